@@ -23,13 +23,13 @@ mod commands;
 #[cfg(feature = "cli")]
 mod control;
 #[cfg(feature = "cli")]
+mod datadir;
+#[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod decoded;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod etcd;
-#[cfg(feature = "cli")]
-mod etcd_files;
 #[cfg(mounts)]
 #[doc(hidden)]
 pub mod fuse;

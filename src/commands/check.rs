@@ -12,7 +12,7 @@ use crate::bolt::check::{Kind, OtherMeta, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
 use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot};
 use crate::commands::args::{KeyFileArgs, Lock};
-use crate::etcd_files::key_files::read_keys;
+use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::lock;
 use crate::host::progress::Progress;

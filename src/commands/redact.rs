@@ -15,6 +15,7 @@ use crate::bolt::{
     self, Bucket, BucketEdit, CommitError, Edit, Edits, Element, Error, OpenOptions, Source,
 };
 use crate::commands::args::{KeyFileArgs, Lock};
+use crate::datadir::key_files::read_keys;
 use crate::etcd::api::Api;
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::index::Index;
@@ -24,7 +25,6 @@ use crate::etcd::kinds::ROOTS;
 use crate::etcd::record::{KeyValue, Record};
 use crate::etcd::redacted::{self, Known, Redacted};
 use crate::etcd::sealed::Closed;
-use crate::etcd_files::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::progress::{Doing, Progress};

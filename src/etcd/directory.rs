@@ -10,24 +10,24 @@ use std::path::{Path, PathBuf};
 
 /// A data directory that holds a database and a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EtcdDirectory {
+pub struct DataDir {
     member: PathBuf,
 }
 
-impl EtcdDirectory {
+impl DataDir {
     /// The data directory at `path`, or the one whose `member` that is.
-    pub fn at(path: &Path) -> Option<EtcdDirectory> {
+    pub fn at(path: &Path) -> Option<DataDir> {
         let places = [path.join("member"), path.to_owned()];
         let is_one =
             |member: &PathBuf| member.join("snap/db").is_file() && member.join("wal").is_dir();
         let member = places.into_iter().find(is_one)?;
-        Some(EtcdDirectory { member })
+        Some(DataDir { member })
     }
 
     /// The data directory that the database at `path`, which has no links in it, lies in.
-    pub fn of_database(path: &Path) -> Option<EtcdDirectory> {
+    pub fn of_database(path: &Path) -> Option<DataDir> {
         let member = path.parent()?.parent()?.to_owned();
-        let found = EtcdDirectory { member };
+        let found = DataDir { member };
         (found.database() == path && found.member.join("wal").is_dir()).then_some(found)
     }
 

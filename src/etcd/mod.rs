@@ -25,7 +25,7 @@
 //! | [`redacted`] | values without what is secret in them |
 //! | [`directory`] | where a member keeps its database and its log |
 //! | [`salvage`] | which records of a damaged database can be brought back |
-//! | [`log`] | etcd's write-ahead log: read, applied to a database, begun anew |
+//! | [`wal`] | etcd's write-ahead log: read, applied to a database, begun anew |
 //! | [`k8s`] | Kubernetes objects: stored bytes, an object model, JSON and YAML |
 //! | [`kinds`] | what people call the kinds, and where etcd has their objects |
 //! | [`sealed`] | objects that the server has encrypted |
@@ -57,7 +57,6 @@ pub mod history;
 pub mod index;
 pub mod k8s;
 pub mod kinds;
-pub mod log;
 pub mod manifests;
 pub mod meta;
 pub mod mounted;
@@ -72,6 +71,7 @@ pub mod salvage;
 pub mod sealed;
 pub mod tree;
 pub mod usage;
+pub mod wal;
 pub mod wire;
 
 use buckets::{KEY_BUCKET, META_BUCKET, bucket};

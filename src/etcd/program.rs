@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::check::{self, Finding};
-use super::directory::EtcdDirectory;
+use super::directory::DataDir;
 use super::edit::last_revision;
 use super::index::{Index, IndexError};
 use super::k8s::apply;
@@ -65,7 +65,7 @@ impl Program for Etcd {
     }
 
     fn database_in(&self, directory: &Path) -> Option<PathBuf> {
-        EtcdDirectory::at(directory).map(|directory| directory.database())
+        DataDir::at(directory).map(|directory| directory.database())
     }
 
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64> {

@@ -8,8 +8,8 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::{DbFile, OpenOptions, Snapshot};
-use crate::etcd_files::past::Past;
-use crate::etcd_files::{self, state};
+use crate::datadir::past::Past;
+use crate::datadir::{self, state};
 use crate::host::failure::Result;
 use crate::host::mount::{self, Allow, Manner, Plan};
 use crate::host::patience::Patience;
@@ -117,7 +117,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     };
     let mut look = request.look.clone();
     look.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
-    let mut store = etcd_files::store(look, goal, plan.point.path(), file, snapshot)?;
+    let mut store = datadir::store(look, goal, plan.point.path(), file, snapshot)?;
     store.keep_original(original);
     if let Some(past) = past {
         store.vfs().keep_past(past);

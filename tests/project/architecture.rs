@@ -26,7 +26,7 @@ const ROOMS: &[&[&str]] = &[
     &["host"],
     &["control"],
     &["store"],
-    &["etcd_files"],
+    &["datadir"],
     &["mount", "commands"],
     &["cli"],
 ];

@@ -17,7 +17,7 @@ use super::directory::is_exported;
 use super::export::export_to;
 use super::exported::Exported;
 use super::kept::has_unknown;
-use crate::etcd_files::key_files::read_keys;
+use crate::datadir::key_files::read_keys;
 use crate::host::command::{Exit, Running};
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;

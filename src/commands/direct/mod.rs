@@ -32,7 +32,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::etcd_files::{self, state};
+use crate::datadir::{self, state};
 use crate::host::failure::{Failure, Result};
 use crate::overlay::Look;
 use crate::programs;
@@ -106,7 +106,7 @@ impl Source {
             read_only,
             ..self.look.clone()
         };
-        let mut store = etcd_files::store(look, goal, Path::new(""), opened.file, snapshot)?;
+        let mut store = datadir::store(look, goal, Path::new(""), opened.file, snapshot)?;
         store.keep_original(opened.original);
         if let Some(past) = opened.past {
             store.vfs().keep_past(past);

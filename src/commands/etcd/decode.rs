@@ -11,9 +11,9 @@ use os_display::Quotable;
 use serde_json::Value;
 
 use crate::commands::args::KeyFileArgs;
+use crate::datadir::key_files::read_keys;
 use crate::etcd::k8s::shown::{Form, Shown};
 use crate::etcd::sealed::{Closed, Keys};
-use crate::etcd_files::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printed;
 use crate::view::{text, visible};

@@ -8,12 +8,12 @@ use clap::Args;
 use os_display::Quotable;
 
 use crate::commands::args::KeyFileArgs;
+use crate::datadir::key_files::read_keys;
 use crate::etcd::k8s::node::Node;
 use crate::etcd::k8s::refusal::{Place, Refusal};
 use crate::etcd::k8s::shown::{self, Saved};
 use crate::etcd::k8s::{apply, json, scalar};
 use crate::etcd::kinds::{self, directory_of};
-use crate::etcd_files::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printed;
 

@@ -8,12 +8,12 @@ use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::args::Lock;
+use crate::datadir::past::Reach;
+use crate::datadir::state;
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::index::{Index, IndexError};
 use crate::etcd::is_etcd;
 use crate::etcd::meta::Compaction;
-use crate::etcd_files::past::Reach;
-use crate::etcd_files::state;
 use crate::host::failure::{Failure, Result};
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;

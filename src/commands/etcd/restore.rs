@@ -18,17 +18,15 @@ use crate::bolt::{
 };
 use crate::commands::args::Lock;
 use crate::commands::exit::SUCCESS;
-use crate::etcd::directory::EtcdDirectory;
+use crate::datadir::member::NewMember;
+use crate::datadir::replay::replay_over_snapshot;
+use crate::datadir::state::{BUMP, warn_of_damage};
+use crate::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
 use crate::etcd::edit::{self, Appended, append};
-use crate::etcd::index::Index;
-use crate::etcd::log::lineage::goes_on;
-use crate::etcd::log::new_cluster::NewCluster;
-use crate::etcd::log::read::Log;
-use crate::etcd::log::replay::{Replayed, Until, replay};
 use crate::etcd::meta::Cluster;
-use crate::etcd_files::log_files::LogFiles;
-use crate::etcd_files::member::NewMember;
-use crate::etcd_files::state::{BUMP, certain, warn_of_damage};
+use crate::etcd::wal::new_cluster::NewCluster;
+use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::host::lock;
 use crate::host::logging::say;
@@ -108,7 +106,7 @@ impl RestoreArgs {
         signals::survive_limits();
         let path = database::find(&self.source, false)?;
         let old = self.directory.canonicalize().ok();
-        let old = old.and_then(|directory| EtcdDirectory::at(&directory));
+        let old = old.and_then(|directory| DataDir::at(&directory));
         // It may be the database of that very directory.
         let is_own = old.as_ref().is_some_and(|old| old.database() == path);
         let (file, base) = database::open(&path, is_own, OpenOptions::default(), self.lock.wait)?;
@@ -121,11 +119,17 @@ impl RestoreArgs {
         let report = self.check(&path, &base, &progress)?;
         let cluster = self.new_cluster(&path, &base)?;
         let index = index(&base, None)?;
-        let old_log = self.log.as_deref().map(open_log).transpose()?;
-        let log = old_log.as_ref().map(LogFiles::read).transpose()?;
+        let old_log = self.log.as_deref().map(open_wal).transpose()?;
+        let log = old_log.as_ref().map(WalFiles::read).transpose()?;
         let added = match &log {
             None => None,
-            Some(log) => Some(go_on(&path, &base, &index, log, self.revision)?),
+            Some(log) => Some(replay_over_snapshot(
+                &path,
+                &base,
+                &index,
+                log,
+                self.revision,
+            )?),
         };
 
         let place = match old {
@@ -300,64 +304,13 @@ fn directory(given: &Path, source: &File) -> Result<PathBuf> {
     ))
 }
 
-fn open_log(directory: &Path) -> Result<LogFiles> {
-    match EtcdDirectory::at(directory) {
-        Some(directory) => directory.open_log(),
+fn open_wal(directory: &Path) -> Result<WalFiles> {
+    match DataDir::at(directory) {
+        Some(directory) => directory.open_wal(),
         None => Err(Failure::new(
             format!("{} is no data directory of etcd", directory.maybe_quote()),
             "Give the directory that has member/wal in it.",
         )),
-    }
-}
-
-/// What the log adds to the snapshot.
-fn go_on<'a>(
-    path: &Path,
-    base: &'a Snapshot,
-    index: &'a Index,
-    log: &Log<'a>,
-    revision: Option<i64>,
-) -> Result<Replayed<'a>> {
-    let from = index.revision();
-    if let Some(asked) = revision.filter(|&asked| asked < from) {
-        return Err(Failure::new(
-            format!(
-                "{} is at revision {from} already, after {asked}",
-                path.maybe_quote()
-            ),
-            "Give an older snapshot, or a later revision.",
-        ));
-    }
-    let applied = Cluster::read(base).consistent_index.unwrap_or(0);
-    if !goes_on(base, index, log, applied) {
-        return Err(Failure::new(
-            format!(
-                "the log is not that of the cluster that {} is from, or the cluster was restored \
-                 or edited since",
-                path.maybe_quote()
-            ),
-            "Give the directory that it was in then, perhaps a member.old-…, or leave out --log.",
-        ));
-    }
-    let until = Until {
-        revision,
-        ..certain(base, log)
-    };
-    let replayed = replay(base, index, log, until).map_err(|e| {
-        Failure::new(
-            format!("the log does not go on from {}: {e}", path.maybe_quote()),
-            "Leave out --log to restore the snapshot alone.",
-        )
-    })?;
-    match revision {
-        Some(asked) if replayed.revisions.1 < asked => Err(Failure::new(
-            format!(
-                "the log ends at revision {}, before {asked}",
-                replayed.revisions.1
-            ),
-            "Leave out --revision to go to its end.",
-        )),
-        _ => Ok(replayed),
     }
 }
 

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::opened::{DatabaseArgs, index, open_with_log};
 use crate::bolt::Disk;
 use crate::commands::size::size;
+use crate::datadir::state::WalSummary;
 use crate::etcd::index::Index;
 use crate::etcd::meta::Cluster;
-use crate::etcd_files::state::InLog;
 use crate::host::failure::Result;
 use crate::host::terminal::print;
 use crate::view::plural;
@@ -159,7 +159,7 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
     text
 }
 
-fn log_json(log: &InLog) -> Value {
+fn log_json(log: &WalSummary) -> Value {
     json!({
         "firstEntry": log.entries.0,
         "lastEntry": log.entries.1,
@@ -173,12 +173,12 @@ fn log_json(log: &InLog) -> Value {
     })
 }
 
-fn changed(log: &InLog) -> Option<ZonedDateTime> {
+fn changed(log: &WalSummary) -> Option<ZonedDateTime> {
     ZonedDateTime::try_from(log.changed?).ok()
 }
 
 /// Adds what the log beside the database adds to it.
-fn add_log(text: &mut String, log: &InLog) {
+fn add_log(text: &mut String, log: &WalSummary) {
     let (first, last) = log.entries;
     let (files, bytes) = (plural::count(log.files.0 as u64, "file"), size(log.files.1));
     let all = format!("entries {first} to {last}, {files}, {bytes}");

@@ -4,10 +4,10 @@
 use boltfs::bolt::{Changes, CommitOptions, Map, OpenOptions, Snapshot, commit, empty_database};
 use boltfs::etcd::edit::last_revision;
 use boltfs::etcd::index::Index;
-use boltfs::etcd::log::frame::{Kind, Writer};
-use boltfs::etcd::log::read::{Log, Segment};
-use boltfs::etcd::log::replay::{Until, replay};
 use boltfs::etcd::record::KeyValue;
+use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::read::{Segment, Wal};
+use boltfs::etcd::wal::replay::{Until, replay};
 use boltfs::etcd::wire::{put_bytes, put_number};
 
 use super::common::disk::MemDisk;
@@ -39,11 +39,11 @@ pub fn run(input: &[u8]) {
         }
     }
     let segments = files.iter().map(|bytes| Segment { name: "log", bytes });
-    judge(&Log::read(segments.collect()));
+    judge(&Wal::read(segments.collect()));
 }
 
 /// Applies the log to an empty database of etcd.
-fn judge(log: &Log<'_>) {
+fn judge(log: &Wal<'_>) {
     let disk = MemDisk::new(empty_database(4096));
     let base = disk.snapshot();
     let buckets = ["key", "lease", "meta"].map(|name| {

@@ -2,7 +2,7 @@ use super::entry::{Content, Entry};
 use super::frame::{Flaw, Kind, Writer};
 use super::members::{cluster_id, go_json, member_id};
 use super::new_cluster::NewCluster;
-use super::read::{Log, Segment};
+use super::read::{Segment, Wal};
 use crate::etcd::wire::{put_bytes, put_number};
 
 /// A log of some files, each with entries of these indexes. An entry holds its number in the order
@@ -29,13 +29,13 @@ fn log(files: &[&[u64]]) -> Vec<Vec<u8>> {
     files.collect()
 }
 
-fn read(files: &[Vec<u8>]) -> Log<'_> {
+fn read(files: &[Vec<u8>]) -> Wal<'_> {
     let segments = files.iter().map(|bytes| Segment { name: "log", bytes });
-    Log::read(segments.collect())
+    Wal::read(segments.collect())
 }
 
 /// Index and number of the entries.
-fn entries(log: &Log<'_>) -> Vec<(u64, u64)> {
+fn entries(log: &Wal<'_>) -> Vec<(u64, u64)> {
     let number = |entry: Entry<'_>| match entry.content {
         Content::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
         Content::Members(_) => panic!("no members were written"),

@@ -5,13 +5,13 @@ use std::fs;
 
 use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
-use crate::etcd::log::adopted::Adopted;
-use crate::etcd_files::member::NewMember;
-use crate::etcd_files::place::InDirectory;
+use crate::datadir::member::NewMember;
+use crate::datadir::place::DataDirTarget;
+use crate::etcd::wal::force_new_cluster::ForceNewCluster;
 use crate::store::opened::{Around, Store, Written};
 use crate::vfs::Committing;
 
-impl Around for InDirectory {
+impl Around for DataDirTarget {
     /// Writes a new `member` with what is staged, and puts it in its place.
     fn write(
         &self,
@@ -30,7 +30,7 @@ impl Around for InDirectory {
         let done = store.write_proved(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
                 let lost = || Error::io("find the member", std::io::ErrorKind::NotFound.into());
-                let adopted = Adopted::new(base, self.own).ok_or_else(lost)?;
+                let adopted = ForceNewCluster::new(base, self.own).ok_or_else(lost)?;
                 let (edits, cluster, uncounted) = adopted.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };

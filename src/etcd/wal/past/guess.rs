@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::before::Before;
 use super::count::Count;
 use super::facts::Facts;
-use crate::etcd::log::request::{Operation, Put, Request, Side, Transaction};
+use crate::etcd::wal::request::{Operation, Put, Request, Side, Transaction};
 
 /// So many revisions that are told are enough.
 const ENOUGH: usize = 256;

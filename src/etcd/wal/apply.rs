@@ -18,7 +18,7 @@ use super::buckets::Buckets;
 use super::entry::{Content, Entry};
 use super::keys::Keys;
 use super::members;
-use super::read::Log;
+use super::read::Wal;
 use super::request::{
     Comparison, Operation, Put, Request, RequestError, Side, Span, Transaction, Unknown,
 };
@@ -144,7 +144,7 @@ impl<'a> State<'a> {
     }
 
     /// Notes the keys of the leases that end in the log after the entry with the index `applied`.
-    pub fn find_attached(&mut self, log: &Log<'a>, applied: u64) {
+    pub fn find_attached(&mut self, log: &Wal<'a>, applied: u64) {
         let ended = log.after(applied).filter_map(|entry| {
             let Content::Request(data) = entry.content else {
                 return None;
@@ -202,8 +202,8 @@ impl<'a> State<'a> {
         }
         let is_done = match request {
             Request::Nothing => true,
-            Request::OldStore { path, value } => {
-                members::old_store(path, value, self.base, &mut self.buckets);
+            Request::V2 { path, value } => {
+                members::v2store(path, value, self.base, &mut self.buckets);
                 true
             }
             Request::Member(data) => {

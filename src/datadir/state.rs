@@ -12,15 +12,16 @@ use os_display::Quotable;
 
 use super::added::{not_applied, with_added};
 use super::past::{Past, Reach};
+use super::replay::committed_limit;
 use crate::bolt::{DbFile, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::directory::EtcdDirectory;
+use crate::etcd::directory::DataDir;
 use crate::etcd::edit::{self, Appended, append, last_revision};
 use crate::etcd::index::Index;
 use crate::etcd::is_etcd;
-use crate::etcd::log::read::{Damage, Log};
-use crate::etcd::log::replay::{self, Until};
 use crate::etcd::meta::Cluster;
+use crate::etcd::wal::read::{Damage, Wal};
+use crate::etcd::wal::replay;
 use crate::host::failure::{Failure, Result};
 use crate::store::{copy, database};
 use crate::view::plural;
@@ -34,14 +35,14 @@ pub struct Opened {
     /// The database as its file is, if `file` has more.
     pub original: Option<DbFile>,
     /// What the log beside the database holds, if there is one.
-    pub log: Option<InLog>,
+    pub log: Option<WalSummary>,
     /// What that log tells of revisions that are compacted.
     pub past: Option<Arc<Past>>,
 }
 
 /// What a log holds.
 #[derive(Debug, Clone, Copy)]
-pub struct InLog {
+pub struct WalSummary {
     /// Its first entry and its last one.
     pub entries: (u64, u64),
     /// The last entry that is known to be on most members.
@@ -73,7 +74,7 @@ pub fn open(path: &Path, write: bool, options: OpenOptions, patience: Duration) 
         log: None,
         past: None,
     };
-    let directory = match EtcdDirectory::of_database(path) {
+    let directory = match DataDir::of_database(path) {
         Some(directory) if options.meta.is_none() => directory,
         _ => {
             find_log_elsewhere(path, &snapshot, write)?;
@@ -142,19 +143,19 @@ pub fn open_past(path: &Path, patience: Duration) -> Result<(Opened, Option<Arc<
 /// The database with what the log adds; `None` if there is nothing in the log, or no key in the
 /// database.
 fn with_log(
-    directory: &EtcdDirectory,
+    directory: &DataDir,
     file: &DbFile,
     base: &Snapshot,
     write: bool,
 ) -> Result<Option<Opened>> {
-    let files = directory.open_log()?;
+    let files = directory.open_wal()?;
     let log = files.read()?;
     log.damage.iter().for_each(warn_of_damage);
     let Some(entries) = log.range().filter(|_| has_keys(base)) else {
         return Ok(None);
     };
     let revision = last_revision(base).unwrap_or(0);
-    let mut told = InLog {
+    let mut told = WalSummary {
         entries,
         committed: log.state.commit,
         applied: Cluster::read(base).consistent_index.unwrap_or(0),
@@ -191,12 +192,12 @@ fn with_log(
 fn apply(
     file: &DbFile,
     base: &Snapshot,
-    log: &Log<'_>,
-    told: &mut InLog,
+    log: &Wal<'_>,
+    told: &mut WalSummary,
 ) -> Result<(DbFile, Snapshot)> {
     let shown = file.path().maybe_quote();
     let index = replay::index(base, log).map_err(|e| not_applied(file.path(), &e))?;
-    let until = certain(base, log);
+    let until = committed_limit(base, log);
     let replayed = replay::replay(base, &index, log, until);
     let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
     told.left_out = told.entries.1.saturating_sub(replayed.entries.1);
@@ -241,16 +242,6 @@ fn raise(file: &DbFile, base: &Snapshot) -> Result<(DbFile, Snapshot)> {
     );
     with_added(file, base, &raised, |raised, _| raised.edits())
         .map_err(|e| copy::failed(file.path(), &e))
-}
-
-/// How far a log is certain. One of several members can have entries that the others never got.
-pub fn certain(base: &Snapshot, log: &Log<'_>) -> Until {
-    let voters = Cluster::read(base).members;
-    let is_alone = voters.iter().filter(|member| !member.is_learner).count() < 2;
-    Until {
-        entry: (!is_alone).then_some(log.state.commit),
-        revision: None,
-    }
 }
 
 /// Says what of the log is not read.

@@ -11,7 +11,7 @@ use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 
 use crate::bolt::{CommitError, DbFile, Error, Meta};
-use crate::etcd::log::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
+use crate::etcd::wal::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
 use crate::host::newfile::{self, NewFile, Over, PutError};
 use crate::host::progress::Progress;
 use crate::journal;

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use boltfs::etcd::log::entry::Content;
-use boltfs::etcd::log::frame::{Kind, Writer};
-use boltfs::etcd::log::read::{Log, Segment};
+use boltfs::etcd::wal::entry::Content;
+use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wire::{put_bytes, put_number};
 use serde_json::Value;
 
@@ -73,7 +73,7 @@ pub fn begin_later(data: &Path, first: u64) {
     files.sort();
     let bytes: Vec<_> = files.iter().map(|file| fs::read(file).unwrap()).collect();
     let segments = bytes.iter().map(|bytes| Segment { name: "log", bytes });
-    let log = Log::read(segments.collect());
+    let log = Wal::read(segments.collect());
     let mut writer = Writer::after(0);
     let mut metadata = Vec::new();
     put_number(&mut metadata, 1, log.metadata.member);

@@ -13,10 +13,10 @@ use super::counted::{Counted, attempted};
 use super::doubt::{Doubt, Known};
 use super::facts::Facts;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::log::apply::State;
-use crate::etcd::log::keys::Keys;
-use crate::etcd::log::request::{Operation, Request, Side, Transaction};
 use crate::etcd::record::{KeyValue, Revision};
+use crate::etcd::wal::apply::State;
+use crate::etcd::wal::keys::Keys;
+use crate::etcd::wal::request::{Operation, Request, Side, Transaction};
 
 /// The log while it is applied.
 pub struct Count<'a, 'l> {

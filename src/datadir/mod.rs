@@ -4,10 +4,11 @@
 mod added;
 mod commit;
 pub mod key_files;
-pub mod log_files;
 pub mod member;
 pub mod past;
 mod place;
+pub mod replay;
 pub mod state;
+pub mod wal_files;
 
 pub use place::store;

@@ -175,7 +175,7 @@ fn set_names(
 }
 
 /// The same and the version of the cluster, as etcd 3.4 and 3.5 write them to their old store.
-pub(super) fn old_store(path: &[u8], value: &[u8], base: &Snapshot, buckets: &mut Buckets) {
+pub(super) fn v2store(path: &[u8], value: &[u8], base: &Snapshot, buckets: &mut Buckets) {
     if path == b"/0/version" {
         return set_version(value, buckets);
     }

@@ -2,10 +2,10 @@
 
 use crate::bolt::Snapshot;
 use crate::etcd::index::Index;
-use crate::etcd::log::entry::Content;
-use crate::etcd::log::read::Log;
-use crate::etcd::log::request::Request;
 use crate::etcd::record::KeyValue;
+use crate::etcd::wal::entry::Content;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
 
 /// What a log is compared with.
 #[derive(Clone, Copy)]
@@ -17,7 +17,7 @@ pub struct Facts<'a, 'l> {
     /// Its last revision.
     pub revision: i64,
     /// The log beside it.
-    pub log: &'l Log<'a>,
+    pub log: &'l Wal<'a>,
     /// The last entry that the database holds.
     pub applied: u64,
 }

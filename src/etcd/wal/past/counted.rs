@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 
 use super::facts::Facts;
-use crate::etcd::log::request::{Operation, Put, Request, Span, Transaction};
 use crate::etcd::record::{KeyValue, RecordKey, Revision};
+use crate::etcd::wal::request::{Operation, Put, Request, Span, Transaction};
 
 type Record<'a> = (RecordKey, KeyValue<'a>);
 

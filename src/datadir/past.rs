@@ -6,13 +6,13 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::added::{not_applied, with_added};
-use super::log_files::LogFiles;
+use super::wal_files::WalFiles;
 
 use crate::bolt::{DbFile, Error, Snapshot};
 use crate::etcd::edit::last_revision;
 use crate::etcd::index::{Index, IndexError};
-use crate::etcd::log::past::{self, Doubts, Facts};
 use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::wal::past::{self, Doubts, Facts};
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
@@ -82,7 +82,7 @@ pub type Known = (Snapshot, Arc<Reach>);
 
 /// The log beside a database, as it was when that was opened.
 pub struct Past {
-    files: LogFiles,
+    files: WalFiles,
     /// The state that the log led to.
     told: Snapshot,
     /// That state, or a later one.
@@ -95,7 +95,7 @@ pub struct Past {
 impl Past {
     /// What `files` tell of the state `told`. It will lie over the state `base` of `file`, which
     /// has all that `told` has.
-    pub fn new(files: LogFiles, told: Snapshot, (file, base): (DbFile, Snapshot)) -> Past {
+    pub fn new(files: WalFiles, told: Snapshot, (file, base): (DbFile, Snapshot)) -> Past {
         Past {
             files,
             told,

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 pub use super::apply::ReplayError;
 use super::apply::State;
 use super::buckets::Buckets;
-use super::read::Log;
+use super::read::Wal;
 use super::touched::Touched;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
@@ -62,7 +62,7 @@ pub struct Until {
 ///
 /// # Errors
 /// As those of [`Index::latest`].
-pub fn index(base: &Snapshot, log: &Log<'_>) -> Result<Index, IndexError> {
+pub fn index(base: &Snapshot, log: &Wal<'_>) -> Result<Index, IndexError> {
     let applied = Cluster::read(base).consistent_index.unwrap_or(0);
     let mut touched = Touched::by(log, applied);
     Index::latest_of(base, &mut |kv| touched.has(kv))
@@ -76,7 +76,7 @@ pub fn index(base: &Snapshot, log: &Log<'_>) -> Result<Index, IndexError> {
 pub fn replay<'a>(
     base: &'a Snapshot,
     index: &'a Index,
-    log: &Log<'a>,
+    log: &Wal<'a>,
     until: Until,
 ) -> Result<Replayed<'a>, ReplayError> {
     if index.damaged() > 0 {

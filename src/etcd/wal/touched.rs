@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::entry::Content;
-use super::read::Log;
+use super::read::Wal;
 use super::request::{Operation, Request, Span, Transaction};
 use crate::etcd::record::KeyValue;
 
@@ -21,7 +21,7 @@ pub(super) struct Touched<'a> {
 
 impl<'a> Touched<'a> {
     /// Those of the entries after the one with the index `applied`.
-    pub fn by(log: &Log<'a>, applied: u64) -> Touched<'a> {
+    pub fn by(log: &Wal<'a>, applied: u64) -> Touched<'a> {
         let mut touched = Touched::default();
         for entry in log.after(applied) {
             // What cannot be read is refused when it is applied.

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::buckets::Buckets;
 use super::frame::{Kind, Writer};
 use super::members::{MEMBERS, REMOVED, cluster_id, go_json, member_id, member_json, member_key};
-use super::old_store;
+use super::v2store;
 use crate::bolt::{Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
@@ -154,7 +154,7 @@ impl NewCluster {
         put_number(&mut metadata, 2, self.last_entry());
         put_number(&mut metadata, 3, FIRST_TERM);
         let mut snapshot = Vec::new();
-        put_bytes(&mut snapshot, 1, old_store::json(&self.members).as_bytes());
+        put_bytes(&mut snapshot, 1, v2store::json(&self.members).as_bytes());
         put_bytes(&mut snapshot, 2, &metadata);
         let mut file = Vec::new();
         put_number(&mut file, 1, crc32c::crc32c(&snapshot).into());

@@ -15,20 +15,20 @@ pub const TOKEN: &str = "etcd-cluster";
 
 /// The member that goes on alone, as the database has it before it is edited.
 #[derive(Debug)]
-pub struct Adopted {
+pub struct ForceNewCluster {
     own: Member,
 }
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
-impl Adopted {
+impl ForceNewCluster {
     /// The member with the number `id`, which wrote the log beside `base`. `None` if the database
     /// does not know its name or where others reach it.
-    pub fn new(base: &Snapshot, id: u64) -> Option<Adopted> {
+    pub fn new(base: &Snapshot, id: u64) -> Option<ForceNewCluster> {
         let members = Cluster::read(base).members;
         let is_known = |member: &Member| !member.name.is_empty() && !member.peer_urls.is_empty();
         let own = members.into_iter().find(|member| member.id == id);
-        own.filter(is_known).map(|own| Adopted { own })
+        own.filter(is_known).map(|own| ForceNewCluster { own })
     }
 
     /// `edits` of the root, with those that make the cluster, and the cluster. What is edited of

@@ -17,7 +17,7 @@ pub struct Segment<'a> {
 
 /// What a log holds.
 #[derive(Debug, Clone, Default)]
-pub struct Log<'a> {
+pub struct Wal<'a> {
     segments: Vec<Segment<'a>>,
     /// Which member wrote it.
     pub metadata: Metadata,
@@ -63,13 +63,13 @@ impl fmt::Display for Damage {
     }
 }
 
-impl<'a> Log<'a> {
+impl<'a> Wal<'a> {
     /// Reads the files, which must be in the order of their names. Damage ends the reading of a
     /// file, and the next one goes on.
-    pub fn read(segments: Vec<Segment<'a>>) -> Log<'a> {
-        let mut log = Log {
+    pub fn read(segments: Vec<Segment<'a>>) -> Wal<'a> {
+        let mut log = Wal {
             segments,
-            ..Log::default()
+            ..Wal::default()
         };
         let mut checksum = None;
         for number in 0..log.segments.len() {

@@ -8,18 +8,18 @@ use std::time::SystemTime;
 use os_display::Quotable;
 
 use crate::bolt::Map;
-use crate::etcd::directory::EtcdDirectory;
-use crate::etcd::log::read::{Log, Segment};
+use crate::etcd::directory::DataDir;
+use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
 
-impl EtcdDirectory {
+impl DataDir {
     /// Opens the files of the log.
     ///
     /// # Errors
     /// They cannot be read.
-    pub fn open_log(&self) -> Result<LogFiles> {
+    pub fn open_wal(&self) -> Result<WalFiles> {
         let directory = self.log();
-        LogFiles::open(&directory).map_err(|e| {
+        WalFiles::open(&directory).map_err(|e| {
             Failure::new(
                 format!(
                     "etcd's log in {} cannot be read: {e}",
@@ -32,15 +32,15 @@ impl EtcdDirectory {
 }
 
 /// The files of a log, mapped.
-pub struct LogFiles {
+pub struct WalFiles {
     /// When one of them was last written to.
     pub changed: Option<SystemTime>,
     directory: PathBuf,
     files: Vec<(String, Map)>,
 }
 
-impl LogFiles {
-    fn open(directory: &Path) -> io::Result<LogFiles> {
+impl WalFiles {
+    fn open(directory: &Path) -> io::Result<WalFiles> {
         let (mut files, mut changed) = (Vec::new(), None);
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
@@ -55,7 +55,7 @@ impl LogFiles {
             }
         }
         files.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(LogFiles {
+        Ok(WalFiles {
             changed,
             directory: directory.to_owned(),
             files,
@@ -66,12 +66,12 @@ impl LogFiles {
     ///
     /// # Errors
     /// Bytes were lost while they were read.
-    pub fn read(&self) -> Result<Log<'_>> {
+    pub fn read(&self) -> Result<Wal<'_>> {
         let segments = self
             .files
             .iter()
             .map(|(name, map)| Segment { name, bytes: map });
-        let log = Log::read(segments.collect());
+        let log = Wal::read(segments.collect());
         self.verify()?;
         Ok(log)
     }
@@ -85,7 +85,7 @@ impl LogFiles {
         };
         let starts: Vec<_> = self.files.iter().map(start).collect();
         let segments = starts.iter().map(|(name, bytes)| Segment { name, bytes });
-        Log::read(segments.collect()).metadata.member
+        Wal::read(segments.collect()).metadata.member
     }
 
     /// Verifies that all that was read from them was there.

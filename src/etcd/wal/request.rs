@@ -14,7 +14,7 @@ pub enum Request<'a> {
     Nothing,
     /// It sets a path of the old store, where the members' names and the version of the cluster
     /// were.
-    OldStore {
+    V2 {
         /// What is set.
         path: &'a [u8],
         /// What to.
@@ -183,7 +183,7 @@ impl<'a> Request<'a> {
     /// # Errors
     /// What is wrong with it.
     pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
-        if let Some(request) = old_store(data) {
+        if let Some(request) = v2store(data) {
             return Ok(request);
         }
         for field in Fields::new(data) {
@@ -193,7 +193,7 @@ impl<'a> Request<'a> {
                 1 | 100 => {}
                 2 => {
                     let inner = field.bytes()?;
-                    return Ok(old_store(inner).unwrap_or(Request::Nothing));
+                    return Ok(v2store(inner).unwrap_or(Request::Nothing));
                 }
                 _ => return request(&field),
             }
@@ -203,7 +203,7 @@ impl<'a> Request<'a> {
 }
 
 /// A request to the store of etcd 2: 2 method, 3 path, 4 value. etcd 3.4 and 3.5 write them bare.
-fn old_store(data: &[u8]) -> Option<Request<'_>> {
+fn v2store(data: &[u8]) -> Option<Request<'_>> {
     let (mut method, mut path, mut value) = (&[][..], &[][..], &[][..]);
     for field in Fields::new(data) {
         let field = field.ok()?;
@@ -215,7 +215,7 @@ fn old_store(data: &[u8]) -> Option<Request<'_>> {
         }
     }
     match method {
-        b"PUT" => Some(Request::OldStore { path, value }),
+        b"PUT" => Some(Request::V2 { path, value }),
         b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
         _ => None,
     }

@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 
 use super::key_files::read_keys;
 use crate::bolt::{DbFile, Snapshot};
-use crate::etcd::directory::EtcdDirectory;
+use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
-use crate::etcd::log::adopted::Adopted;
 use crate::etcd::meta::Cluster;
+use crate::etcd::wal::force_new_cluster::ForceNewCluster;
 use crate::host::failure::{Failure, Result};
 use crate::overlay::Look;
 use crate::store::goal::Goal;
@@ -32,7 +32,7 @@ pub fn store(
     look.secrets = Some(read_keys(&look.key_files)?);
     let is_edited = goal.writes_database() && !look.read_only;
     let directory = match is_edited {
-        true => InDirectory::of(&file, &snapshot)?,
+        true => DataDirTarget::of(&file, &snapshot)?,
         false => None,
     };
     let around = directory.map(|directory| Box::new(directory) as Box<dyn Around>);
@@ -40,8 +40,8 @@ pub fn store(
 }
 
 /// The data directory of a database that is edited.
-pub struct InDirectory {
-    pub directory: EtcdDirectory,
+pub struct DataDirTarget {
+    pub directory: DataDir,
     /// The number of the member whose directory it is.
     pub own: u64,
     /// Members that have started.
@@ -50,19 +50,18 @@ pub struct InDirectory {
     pub kept: Mutex<Option<PathBuf>>,
 }
 
-impl InDirectory {
+impl DataDirTarget {
     /// The directory that `file` is in, if that is etcd's.
     ///
     /// # Errors
     /// No commit could be made to it.
-    pub fn of(file: &DbFile, base: &Snapshot) -> Result<Option<InDirectory>> {
-        let Some(directory) = EtcdDirectory::of_database(file.path()).filter(|_| is_etcd(base))
-        else {
+    pub fn of(file: &DbFile, base: &Snapshot) -> Result<Option<DataDirTarget>> {
+        let Some(directory) = DataDir::of_database(file.path()).filter(|_| is_etcd(base)) else {
             return Ok(None);
         };
-        let own = directory.open_log()?.own_member();
+        let own = directory.open_wal()?.own_member();
         let shown = directory.member().maybe_quote();
-        if Adopted::new(base, own).is_none() {
+        if ForceNewCluster::new(base, own).is_none() {
             return Err(Failure::new(
                 format!("{shown} is of member {own:x}, and the database does not know its name"),
                 "Look with -r, or edit a copy, and make a directory of that: boltfs etcd restore \
@@ -83,7 +82,7 @@ impl InDirectory {
         }
         let members = Cluster::read(base).members;
         let started = members.iter().filter(|member| !member.name.is_empty());
-        Ok(Some(InDirectory {
+        Ok(Some(DataDirTarget {
             directory,
             own,
             members: started.count(),

@@ -13,29 +13,29 @@
 //! | `apply` | what an entry does to the keys |
 //! | `touched` | which keys of the database it asks for |
 //! | [`replay`] | what the log adds to a database |
-//! | [`lineage`] | whether a log goes on where a database ends |
+//! | [`continuity`] | whether a log goes on where a database ends |
 //! | [`past`] | what it tells of revisions that are compacted |
-//! | `old_store`, [`new_cluster`] | the log that a new cluster starts from |
-//! | [`adopted`] | an edited database that goes on as a cluster of one |
+//! | `v2store`, [`new_cluster`] | the log that a new cluster starts from |
+//! | [`force_new_cluster`] | an edited database that goes on as a cluster of one |
 //!
 //! The bytes of a log are hostile, as those of a database. This module opens no file.
 
-pub mod adopted;
 mod alarms;
 mod apply;
 mod buckets;
+pub mod continuity;
 pub mod entry;
+pub mod force_new_cluster;
 pub mod frame;
 mod keys;
-pub mod lineage;
 pub mod members;
 pub mod new_cluster;
-mod old_store;
 pub mod past;
 pub mod read;
 pub mod replay;
 pub mod request;
 mod touched;
+mod v2store;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //! is restored, so they alone do not tell.
 
 use super::entry::Content;
-use super::read::Log;
+use super::read::Wal;
 use super::request::{Operation, Request, Transaction};
 use crate::bolt::Snapshot;
 use crate::etcd::index::Index;
@@ -11,7 +11,7 @@ use crate::etcd::record::KeyValue;
 /// Returns false if the log is of another history than the database, which ends at the entry with
 /// the index `applied`: what was put last of all that is live must be in one of the entries up to
 /// there.
-pub fn goes_on(base: &Snapshot, index: &Index, log: &Log<'_>, applied: u64) -> bool {
+pub fn goes_on(base: &Snapshot, index: &Index, log: &Wal<'_>, applied: u64) -> bool {
     let Some((first, last)) = log.range().filter(|&(first, _)| first <= applied) else {
         return true; // It begins later.
     };

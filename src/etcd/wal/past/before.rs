@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::facts::Facts;
-use crate::etcd::log::apply::{Attached, compares};
-use crate::etcd::log::request::{Comparison, Operation, Request, Side, Transaction};
 use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
 use crate::etcd::record::KeyValue;
+use crate::etcd::wal::apply::{Attached, compares};
+use crate::etcd::wal::request::{Comparison, Operation, Request, Side, Transaction};
 
 /// What etcd held when the log begins.
 pub struct Before<'a> {

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use super::before::Before;
-use crate::etcd::log::keys::Keys;
-use crate::etcd::log::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use crate::etcd::wal::keys::Keys;
+use crate::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
 
 /// What is open about a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
