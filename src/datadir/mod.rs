@@ -3,12 +3,17 @@
 
 mod added;
 mod commit;
+pub mod history;
 pub mod key_files;
 pub mod member;
-pub mod past;
 mod place;
 pub mod replay;
 pub mod state;
 pub mod wal_files;
 
 pub use place::store;
+
+/// The former names of the types in [`history`].
+pub mod past {
+    pub use super::history::{HistoryRange as Reach, WalHistory as Past};
+}

@@ -8,13 +8,13 @@
 //!   with.
 //! - [`tree`]: its keys, as a mount shows and edits them.
 //! - [`objects`], [`secrets`]: objects that it stores in a form of its own, or encrypted.
-//! - [`Past`]: revisions that its database has dropped.
+//! - [`HistorySource`]: revisions that its database has dropped.
 //! - [`names`]: keys as paths, and back; each key has one path.
 //! - [`step`]: what leads from a directory to an entry in it: part of the key, and a name.
 
+mod history;
 pub mod names;
 pub mod objects;
-mod past;
 pub mod secrets;
 pub mod step;
 pub mod tree;
@@ -29,8 +29,8 @@ use serde_json::Value;
 use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Error, Snapshot};
 use crate::view::name::Style;
+pub use history::HistorySource;
 use objects::{Objects, Saved};
-pub use past::Past;
 use secrets::Secrets;
 use tree::Tree;
 

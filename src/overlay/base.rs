@@ -7,7 +7,7 @@ use super::order::{Elements, Order};
 use super::trees::{KeyDir, Trees};
 use super::visited::{Dirs, LongNames};
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
-use crate::keyspace::{Past, Program};
+use crate::keyspace::{HistorySource, Program};
 use crate::programs;
 use parking_lot::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +26,7 @@ pub struct Base {
     /// The program that the database belongs to, and its keys as directories and files.
     pub(super) program: Option<&'static dyn Program>,
     pub(super) trees: Trees,
-    pub(super) past: OnceLock<Arc<dyn Past>>,
+    pub(super) past: OnceLock<Arc<dyn HistorySource>>,
     /// Pages whose keys are known to be in order, each at its number modulo the length.
     in_order: Box<[AtomicU64; 256]>,
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::bolt::{Result, Snapshot};
 use crate::keyspace::tree::Tree;
-use crate::keyspace::{Names, OpenError, Past, Program};
+use crate::keyspace::{HistorySource, Names, OpenError, Program};
 
 impl Base {
     /// The program that the database belongs to.
@@ -20,12 +20,12 @@ impl Base {
     }
 
     /// Has `past` tell of revisions that the snapshot lacks. Only the first one counts.
-    pub fn keep_past(&self, past: Arc<dyn Past>) {
+    pub fn keep_past(&self, past: Arc<dyn HistorySource>) {
         let _ = self.past.set(past);
     }
 
     /// What tells of revisions that the snapshot lacks.
-    pub fn past(&self) -> Option<&dyn Past> {
+    pub fn past(&self) -> Option<&dyn HistorySource> {
         self.past.get().map(|past| &**past)
     }
 

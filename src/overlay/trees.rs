@@ -14,7 +14,7 @@ use super::look::Look;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Element, Result, Snapshot};
 use crate::keyspace::tree::{Directory, Tree};
-use crate::keyspace::{OpenError, Past, Program};
+use crate::keyspace::{HistorySource, OpenError, Program};
 
 /// The opened trees.
 pub struct Trees {
@@ -96,7 +96,7 @@ impl Default for Trees {
 impl Trees {
     /// Opens the tree that `program` has under this name in `parent`, if it is not open yet, with
     /// its segments and values shown as `look` says. `past` knows of older revisions than the
-    /// snapshot. Takes as long as [`Program::open`] and [`Past::state`]: no lock that others need
+    /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that others need
     /// may be held.
     ///
     /// # Errors
@@ -104,7 +104,7 @@ impl Trees {
     pub fn open(
         &self,
         program: &dyn Program,
-        (snapshot, past): (&Snapshot, Option<&dyn Past>),
+        (snapshot, past): (&Snapshot, Option<&dyn HistorySource>),
         parent: Ino,
         name: &[u8],
         look: &Look,

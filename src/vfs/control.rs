@@ -8,7 +8,7 @@ use super::fixed::{CONTROL, DAMAGE, DIR, ENTRIES, INFO, LOST_AND_FOUND, PENDING,
 use super::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
 use crate::bolt::check;
 use crate::bolt::meta::NO_FREELIST;
-use crate::keyspace::{self, Past};
+use crate::keyspace::{self, HistorySource};
 use crate::overlay::{Attrs, Ino, Kind, Selection};
 use crate::view::visible::visible;
 
@@ -177,7 +177,7 @@ impl Vfs {
                 directory: self.tree_name(),
                 count: tree.map(|tree| tree.count()),
                 bump: self.has_to_bump(),
-                oldest: self.base.past().and_then(Past::known_oldest),
+                oldest: self.base.past().and_then(HistorySource::known_oldest),
             };
             self.base.program()?.about(snapshot, &keys)
         });

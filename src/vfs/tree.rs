@@ -2,7 +2,7 @@
 
 use super::{Error, Result, Vfs, fixed};
 use crate::keyspace::objects::Objects;
-use crate::keyspace::{Names, OpenError, Past, step};
+use crate::keyspace::{HistorySource, Names, OpenError, step};
 use crate::overlay::merged::ListEntry;
 use crate::overlay::{Found, Ino, Kind, Position, Staged};
 use crate::programs;
@@ -194,13 +194,13 @@ impl Vfs {
     }
 
     /// Has `past` tell of revisions that the database has dropped.
-    pub fn keep_past(&self, past: Arc<dyn Past>) {
+    pub fn keep_past(&self, past: Arc<dyn HistorySource>) {
         self.base.keep_past(past);
     }
 
     /// Finds out how far back revisions can be seen, for [`info`](Self::info). Can take seconds.
     pub fn look_back(&self) {
-        self.base.past().and_then(Past::oldest);
+        self.base.past().and_then(HistorySource::oldest);
     }
 
     /// Opens the tree called `name` in `dir`, if it is one. To be called without a lock.

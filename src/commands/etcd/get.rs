@@ -14,8 +14,8 @@ use super::opened::{DatabaseArgs, index, open_at, open_past};
 use super::table;
 use crate::bolt::Snapshot;
 use crate::commands::args::KeyFileArgs;
+use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys;
-use crate::datadir::past::Reach;
 use crate::etcd::index::Index;
 use crate::etcd::k8s::json;
 use crate::etcd::k8s::object::{self, ENCRYPTED, MAGIC};
@@ -170,7 +170,7 @@ fn look_back(get: &GetArgs) -> Option<Snapshot> {
 
 /// Says of which keys it is open what they held. Returns false if there are none among those that
 /// are asked for.
-fn say_unknown(get: &GetArgs, reach: &Reach, revision: i64) -> bool {
+fn say_unknown(get: &GetArgs, reach: &HistoryRange, revision: i64) -> bool {
     let is_asked = |key: &[u8]| {
         let mut asked = get.keys.iter().map(|asked| asked.as_bytes());
         // Kinds of objects do not start so.

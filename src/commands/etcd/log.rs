@@ -14,7 +14,7 @@ use similar::TextDiff;
 use super::opened::{DatabaseArgs, open_past};
 use crate::bolt::Snapshot;
 use crate::commands::exit::SUCCESS;
-use crate::datadir::past::Reach;
+use crate::datadir::history::HistoryRange;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::k8s::apply;
 use crate::etcd::k8s::node::Value;
@@ -90,7 +90,8 @@ impl LogArgs {
             for change in changes.iter().rev() {
                 let mut written = Written::of(change);
                 let main = change.record.revision.main;
-                let is_unclear = |reach: &Arc<Reach>| reach.doubts.around(main).is_some();
+                let is_unclear =
+                    |reach: &Arc<HistoryRange>| reach.uncertainty.around(main).is_some();
                 written.is_unclear = reach.as_ref().is_some_and(is_unclear);
                 if let (Some(since), Some(time)) = (self.since, written.time)
                     && time < since
@@ -114,7 +115,7 @@ impl LogArgs {
             _ => {}
         }
         if let Some(reach) = reach {
-            let Reach {
+            let HistoryRange {
                 first, compacted, ..
             } = &*reach;
             log::info!(

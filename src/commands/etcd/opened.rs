@@ -8,7 +8,7 @@ use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::args::Lock;
-use crate::datadir::past::Reach;
+use crate::datadir::history::HistoryRange;
 use crate::datadir::state;
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::index::{Index, IndexError};
@@ -49,7 +49,7 @@ pub(super) fn open_with_log(file: &DatabaseArgs) -> Result<state::Opened> {
 pub(super) fn open_at(
     file: &DatabaseArgs,
     revision: Option<i64>,
-) -> Result<(Snapshot, Option<Arc<Reach>>)> {
+) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     let snapshot = open(file)?;
     let compacted = Compaction::read(&snapshot).lowest_shown();
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
@@ -69,7 +69,7 @@ pub(super) fn open_at(
 }
 
 /// As [`open`], with what etcd's log tells of revisions that are compacted, and how far that is.
-pub(super) fn open_past(file: &DatabaseArgs) -> Result<(Snapshot, Option<Arc<Reach>>)> {
+pub(super) fn open_past(file: &DatabaseArgs) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     let path = database::find(&file.database, false)?;
     let (opened, reach) = state::open_past(&path, file.lock.wait)?;
     verify_etcd(&path, &opened.snapshot)?;

@@ -14,7 +14,7 @@
 //! | `touched` | which keys of the database it asks for |
 //! | [`replay`] | what the log adds to a database |
 //! | [`continuity`] | whether a log goes on where a database ends |
-//! | [`past`] | what it tells of revisions that are compacted |
+//! | [`history`] | what it tells of revisions that are compacted |
 //! | `v2store`, [`new_cluster`] | the log that a new cluster starts from |
 //! | [`force_new_cluster`] | an edited database that goes on as a cluster of one |
 //!
@@ -27,10 +27,10 @@ pub mod continuity;
 pub mod entry;
 pub mod force_new_cluster;
 pub mod frame;
+pub mod history;
 mod keys;
 pub mod members;
 pub mod new_cluster;
-pub mod past;
 pub mod read;
 pub mod replay;
 pub mod request;

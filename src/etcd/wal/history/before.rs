@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::facts::Facts;
+use super::evidence::Evidence;
 use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
 use crate::etcd::record::KeyValue;
 use crate::etcd::wal::apply::{Attached, compares};
@@ -42,7 +42,7 @@ struct Told<'a> {
 
 impl<'a> Before<'a> {
     /// Reads the log. The revision is still to be found.
-    pub fn read(facts: &Facts<'a, '_>) -> Before<'a> {
+    pub fn read(facts: &Evidence<'a, '_>) -> Before<'a> {
         let mut before = Before {
             revision: 0,
             keys: HashMap::new(),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::before::Before;
 use super::count::Count;
-use super::facts::Facts;
+use super::evidence::Evidence;
 use crate::etcd::wal::request::{Operation, Put, Request, Side, Transaction};
 
 /// So many revisions that are told are enough.
@@ -21,7 +21,7 @@ const TRIES: usize = 60;
 
 /// Finds the revision before the first entry. Returns whether it is certain; `None` if nothing
 /// tells it.
-pub fn find_start(facts: &Facts<'_, '_>, before: &mut Before<'_>) -> Option<bool> {
+pub fn find_start(facts: &Evidence<'_, '_>, before: &mut Before<'_>) -> Option<bool> {
     let range = facts.log.range();
     let (first, _) = range.filter(|&(first, _)| first <= facts.applied)?;
     let entries = i64::try_from(facts.applied - first).unwrap_or(i64::MAX);
@@ -37,7 +37,7 @@ pub fn find_start(facts: &Facts<'_, '_>, before: &mut Before<'_>) -> Option<bool
     let guesses = guesses(facts);
     let guesses = guesses.iter().flat_map(|&guess| guess..guess + MISSED);
     let (mut tried, mut best) = (BTreeSet::new(), (0, 0, None));
-    let start = Facts {
+    let start = Evidence {
         applied: facts.applied.min(first + BEGINNING),
         ..*facts
     };
@@ -59,7 +59,7 @@ pub fn find_start(facts: &Facts<'_, '_>, before: &mut Before<'_>) -> Option<bool
 }
 
 /// What the start can be, likely ones first.
-fn guesses(facts: &Facts<'_, '_>) -> Vec<i64> {
+fn guesses(facts: &Evidence<'_, '_>) -> Vec<i64> {
     let mut writes = 0;
     let mut written: HashMap<&[u8], i64> = HashMap::new();
     let mut told: BTreeMap<i64, usize> = BTreeMap::new();

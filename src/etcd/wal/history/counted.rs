@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::facts::Facts;
+use super::evidence::Evidence;
 use crate::etcd::record::{KeyValue, RecordKey, Revision};
 use crate::etcd::wal::request::{Operation, Put, Request, Span, Transaction};
 
@@ -21,7 +21,7 @@ pub struct Counted<'a> {
 impl<'a> Counted<'a> {
     /// What was asked for, where it cannot be found out what of it was done: revisions are spread
     /// between the first one and the last, and all are unclear.
-    pub fn attempts(facts: &Facts<'a, '_>, first: i64) -> Counted<'a> {
+    pub fn attempts(facts: &Evidence<'a, '_>, first: i64) -> Counted<'a> {
         let last = facts.index.revision();
         let (from, to) = facts.log.range().unwrap_or_default();
         let between = (last - first - 2).max(0) as f64;

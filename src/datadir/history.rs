@@ -12,7 +12,7 @@ use crate::bolt::{DbFile, Error, Snapshot};
 use crate::etcd::edit::last_revision;
 use crate::etcd::index::{Index, IndexError};
 use crate::etcd::meta::{Cluster, Compaction};
-use crate::etcd::wal::past::{self, Doubts, Facts};
+use crate::etcd::wal::history::{Evidence, RebuiltRevisions, Uncertainty};
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
@@ -21,19 +21,19 @@ use crate::view::visible::line;
 
 /// How far back a log tells more than the database.
 #[derive(Debug, Clone)]
-pub struct Reach {
+pub struct HistoryRange {
     /// The first revision that is known.
     pub first: i64,
     /// The first one that the database has.
     pub compacted: i64,
     /// What is not known between them.
-    pub doubts: Doubts,
+    pub uncertainty: Uncertainty,
 }
 
-impl Reach {
+impl HistoryRange {
     /// Why `asked` is not shown; `None` if it is certain which changes led to it.
     pub fn refusal(&self, asked: i64) -> Option<Failure> {
-        let (first, last) = self.doubts.around(asked)?.into_inner();
+        let (first, last) = self.uncertainty.around(asked)?.into_inner();
         Some(Failure::new(
             format!(
                 "revision {asked} is compacted, and etcd's log does not tell which change made \
@@ -48,7 +48,7 @@ impl Reach {
     pub fn unknown(&self, revision: i64, asked: impl Fn(&[u8]) -> bool) -> Option<String> {
         /// Keys that are named.
         const NAMED: usize = 10;
-        let unknown = self.doubts.unknown(revision).filter(|key| asked(key));
+        let unknown = self.uncertainty.unknown(revision).filter(|key| asked(key));
         let count = unknown.clone().count();
         let named = unknown.take(NAMED).map(|key| {
             let key = String::from_utf8_lossy(key);
@@ -70,7 +70,7 @@ impl Reach {
 
     /// The oldest revision that can be shown.
     fn oldest(&self) -> i64 {
-        match self.doubts.around(self.first) {
+        match self.uncertainty.around(self.first) {
             Some(unclear) => unclear.end().saturating_add(1).min(self.compacted),
             None => self.first,
         }
@@ -78,10 +78,10 @@ impl Reach {
 }
 
 /// A database with all revisions that are known, and which these are.
-pub type Known = (Snapshot, Arc<Reach>);
+pub type Known = (Snapshot, Arc<HistoryRange>);
 
 /// The log beside a database, as it was when that was opened.
-pub struct Past {
+pub struct WalHistory {
     files: WalFiles,
     /// The state that the log led to.
     told: Snapshot,
@@ -92,11 +92,11 @@ pub struct Past {
     known: Mutex<Option<Option<Known>>>,
 }
 
-impl Past {
+impl WalHistory {
     /// What `files` tell of the state `told`. It will lie over the state `base` of `file`, which
     /// has all that `told` has.
-    pub fn new(files: WalFiles, told: Snapshot, (file, base): (DbFile, Snapshot)) -> Past {
-        Past {
+    pub fn new(files: WalFiles, told: Snapshot, (file, base): (DbFile, Snapshot)) -> WalHistory {
+        WalHistory {
             files,
             told,
             file,
@@ -129,7 +129,7 @@ impl Past {
         let log = self.files.read()?;
         let revision = last_revision(told).map_err(|e| not_applied(path, &e))?;
         let index = Index::at(told, compacted).map_err(|e| not_applied(path, &e))?;
-        let past = past::Past::read(Facts {
+        let past = RebuiltRevisions::read(Evidence {
             base: told,
             index: &index,
             revision,
@@ -145,16 +145,16 @@ impl Past {
         if told.map().has_lost_since(losses) {
             return Err(copy::failed(path, &Error::lost().into()));
         }
-        let reach = Reach {
+        let reach = HistoryRange {
             first,
             compacted,
-            doubts: past.doubts,
+            uncertainty: past.uncertainty,
         };
         Ok(Some((state, Arc::new(reach))))
     }
 }
 
-impl keyspace::Past for Past {
+impl keyspace::HistorySource for WalHistory {
     fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
         let shown = Compaction::read(&self.base).lowest_shown();
         if shown.is_none_or(|shown| revision >= shown) {

@@ -4,7 +4,7 @@ use super::OpenError;
 use crate::bolt::Snapshot;
 
 /// What lies beside a database and tells of revisions that are compacted in it.
-pub trait Past: Send + Sync {
+pub trait HistorySource: Send + Sync {
     /// The database with `revision`, which it is without here; `None` if it has that revision
     /// itself, or nothing tells of it. All other pages lie where they do in the database.
     ///

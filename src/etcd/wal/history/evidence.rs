@@ -9,7 +9,7 @@ use crate::etcd::wal::request::Request;
 
 /// What a log is compared with.
 #[derive(Clone, Copy)]
-pub struct Facts<'a, 'l> {
+pub struct Evidence<'a, 'l> {
     /// The database.
     pub base: &'a Snapshot,
     /// Its keys at the revision that it was compacted at.
@@ -22,7 +22,7 @@ pub struct Facts<'a, 'l> {
     pub applied: u64,
 }
 
-impl<'a> Facts<'a, '_> {
+impl<'a> Evidence<'a, '_> {
     /// The requests that the database holds, each with its place in the log.
     pub fn requests(&self) -> impl Iterator<Item = (u64, Request<'a>)> + '_ {
         let (first, last) = self.log.range().unwrap_or((1, 0));

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 use super::before::Before;
 use super::counted::{Counted, attempted};
 use super::doubt::{Doubt, Known};
-use super::facts::Facts;
+use super::evidence::Evidence;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::record::{KeyValue, Revision};
 use crate::etcd::wal::apply::State;
@@ -20,7 +20,7 @@ use crate::etcd::wal::request::{Operation, Request, Side, Transaction};
 
 /// The log while it is applied.
 pub struct Count<'a, 'l> {
-    facts: Facts<'a, 'l>,
+    facts: Evidence<'a, 'l>,
     before: &'l Before<'a>,
     state: State<'a>,
     /// The keys that the log has changed.
@@ -66,7 +66,7 @@ impl Open {
 const FAR: i64 = 50;
 
 impl<'a, 'l> Count<'a, 'l> {
-    pub fn new(facts: Facts<'a, 'l>, before: &'l Before<'a>) -> Count<'a, 'l> {
+    pub fn new(facts: Evidence<'a, 'l>, before: &'l Before<'a>) -> Count<'a, 'l> {
         let keys = Keys::before(facts.base, facts.index, before.revision, before.keys());
         let attached = before.attached.clone();
         let mut state = State::before(facts.base, keys, before.revision, &before.alarms, attached);

@@ -9,17 +9,17 @@ mod before;
 mod count;
 mod counted;
 mod doubt;
-mod doubts;
-mod facts;
+mod evidence;
 mod guess;
+mod uncertainty;
 
 use std::collections::BTreeMap;
 
 use self::before::Before;
 use self::count::Count;
 use self::counted::Counted;
-pub use self::doubts::Doubts;
-pub use self::facts::Facts;
+pub use self::evidence::Evidence;
+pub use self::uncertainty::Uncertainty;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::compact::compacted_at;
@@ -28,20 +28,20 @@ use crate::etcd::record::{KeyValue, RecordKey};
 
 /// The records that a database had before it was compacted, as far as the log tells.
 #[derive(Debug, Clone, Default)]
-pub struct Past<'a> {
+pub struct RebuiltRevisions<'a> {
     /// In the order of their revisions, up to that of the last compaction: etcd 3.4 drops a
     /// deletion that is there.
     records: BTreeMap<RecordKey, KeyValue<'a>>,
     /// What is not known of them.
-    pub doubts: Doubts,
+    pub uncertainty: Uncertainty,
 }
 
-impl<'a> Past<'a> {
+impl<'a> RebuiltRevisions<'a> {
     /// Reads the log up to the last entry that the database holds.
-    pub fn read(facts: Facts<'a, '_>) -> Past<'a> {
+    pub fn read(facts: Evidence<'a, '_>) -> RebuiltRevisions<'a> {
         let mut before = Before::read(&facts);
         let counted = match guess::find_start(&facts, &mut before) {
-            None => return Past::default(),
+            None => return RebuiltRevisions::default(),
             Some(false) => Counted::attempts(&facts, before.revision),
             Some(true) => {
                 let mut count = Count::new(facts, &before);
@@ -50,7 +50,7 @@ impl<'a> Past<'a> {
             }
         };
         let compacted = facts.index.revision();
-        let mut past = Past::default();
+        let mut past = RebuiltRevisions::default();
         for &(mut key, kv) in &counted.records {
             if key.revision.main > compacted {
                 break;
@@ -61,7 +61,7 @@ impl<'a> Past<'a> {
             }
             past.records.insert(key, kv);
         }
-        past.doubts = Doubts::new(counted, &before, &past.records, compacted);
+        past.uncertainty = Uncertainty::new(counted, &before, &past.records, compacted);
         past
     }
 

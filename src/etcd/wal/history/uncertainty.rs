@@ -9,21 +9,21 @@ use crate::etcd::record::{KeyValue, RecordKey};
 
 /// What is not known of the time before the last compaction.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Doubts {
+pub struct Uncertainty {
     /// Revisions of which it is open which change made them.
     unclear: Vec<RangeInclusive<i64>>,
     /// Keys, and the revisions at which it is open what they held.
     unknown: Vec<(Vec<u8>, Range<i64>)>,
 }
 
-impl Doubts {
+impl Uncertainty {
     pub(super) fn new(
         counted: Counted<'_>,
         before: &Before<'_>,
         records: &BTreeMap<RecordKey, KeyValue<'_>>,
         compacted: i64,
-    ) -> Doubts {
-        let mut doubts = Doubts {
+    ) -> Uncertainty {
+        let mut doubts = Uncertainty {
             unclear: counted.unclear,
             unknown: Vec::new(),
         };
