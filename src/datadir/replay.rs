@@ -12,24 +12,43 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{Replayed, Until, replay};
 use crate::host::failure::{Failure, Result};
 
-/// How far a log is certain. One of several members can have entries that the others never got.
-pub fn committed_limit(base: &Snapshot, log: &Wal<'_>) -> Until {
-    let voters = Cluster::read(base).members;
-    let is_alone = voters.iter().filter(|member| !member.is_learner).count() < 2;
+/// How far a WAL is replayed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ReplayOptions {
+    /// Stop after the entry that creates this revision.
+    pub revision: Option<i64>,
+    /// Also apply the entries that are not known to be committed.
+    pub include_uncommitted: bool,
+    /// `consistent_index` of the database next to the WAL. Applied entries are committed.
+    pub applied_beside_wal: Option<u64>,
+}
+
+/// Where replay over `base` stops. A member of a larger cluster can hold entries that never reached
+/// a quorum; [`Replayed::uncommitted`] counts the requests among them.
+pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -> Until {
+    let cluster = Cluster::read(base);
+    // etcd does not sync the WAL for a new commit index alone, so the database can be ahead of it.
+    let applied = cluster.consistent_index.max(options.applied_beside_wal);
+    let committed = log.state.commit.max(applied.unwrap_or(0));
+    let is_alone = cluster.members.iter().filter(|m| !m.is_learner).count() < 2;
     Until {
-        entry: (!is_alone).then_some(log.state.commit),
-        revision: None,
+        entry: (!is_alone && !options.include_uncommitted).then_some(committed),
+        revision: options.revision,
     }
 }
 
-/// What the log adds to the snapshot.
+/// Replays `log` over the snapshot `base`, which was read from `path`.
+///
+/// # Errors
+/// The WAL does not continue the snapshot, or does not reach the requested revision.
 pub fn replay_over_snapshot<'a>(
     path: &Path,
     base: &'a Snapshot,
     index: &'a Index,
     log: &Wal<'a>,
-    revision: Option<i64>,
+    options: ReplayOptions,
 ) -> Result<Replayed<'a>> {
+    let revision = options.revision;
     let from = index.revision();
     if let Some(asked) = revision.filter(|&asked| asked < from) {
         return Err(Failure::new(
@@ -51,10 +70,7 @@ pub fn replay_over_snapshot<'a>(
             "Give the directory that it was in then, perhaps a member.old-…, or leave out --log.",
         ));
     }
-    let until = Until {
-        revision,
-        ..committed_limit(base, log)
-    };
+    let until = committed_limit(base, log, options);
     let replayed = replay(base, index, log, until).map_err(|e| {
         Failure::new(
             format!("the log does not go on from {}: {e}", path.maybe_quote()),

@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use super::added::{not_applied, with_added};
 use super::past::{Past, Reach};
-use super::replay::committed_limit;
+use super::replay::{ReplayOptions, committed_limit};
 use crate::bolt::{DbFile, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::directory::DataDir;
@@ -197,10 +197,10 @@ fn apply(
 ) -> Result<(DbFile, Snapshot)> {
     let shown = file.path().maybe_quote();
     let index = replay::index(base, log).map_err(|e| not_applied(file.path(), &e))?;
-    let until = committed_limit(base, log);
+    let until = committed_limit(base, log, ReplayOptions::default());
     let replayed = replay::replay(base, &index, log, until);
     let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
-    told.left_out = told.entries.1.saturating_sub(replayed.entries.1);
+    told.left_out = replayed.uncommitted;
     if told.left_out > 0 {
         log::warn!(
             "{shown} is of one of several members. The last {} of its log left out: it does not \

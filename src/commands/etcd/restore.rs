@@ -19,7 +19,7 @@ use crate::bolt::{
 use crate::commands::args::Lock;
 use crate::commands::exit::SUCCESS;
 use crate::datadir::member::NewMember;
-use crate::datadir::replay::replay_over_snapshot;
+use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
 use crate::datadir::state::{BUMP, warn_of_damage};
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
@@ -128,7 +128,10 @@ impl RestoreArgs {
                 &base,
                 &index,
                 log,
-                self.revision,
+                ReplayOptions {
+                    revision: self.revision,
+                    ..ReplayOptions::default()
+                },
             )?),
         };
 

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 pub use super::apply::ReplayError;
 use super::apply::State;
 use super::buckets::Buckets;
+use super::entry::{Content, Entry};
 use super::read::Wal;
+use super::request::Request;
 use super::touched::Touched;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
@@ -25,6 +27,9 @@ pub struct Replayed<'a> {
     pub entries: (u64, u64),
     /// Requests that etcd refuses, too.
     pub refused: u64,
+    /// Entries after [`Until::entry`], skipped because they are not known to be committed. Entries
+    /// that change nothing, such as the empty one of a new leader, are not counted.
+    pub uncommitted: u64,
 }
 
 impl Replayed<'_> {
@@ -102,6 +107,9 @@ pub fn replay<'a>(
         }
     }
     note_applied(&mut state, ends, last);
+    let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
+    let skipped = log.after(last.0).take_while(|_| !is_at_revision);
+    let uncommitted = skipped.filter(carries_request).count() as u64;
     Ok(Replayed {
         base,
         records: state.records,
@@ -109,7 +117,15 @@ pub fn replay<'a>(
         revisions: (index.revision(), state.revision),
         entries: (ends, last.0),
         refused: state.refused,
+        uncommitted,
     })
+}
+
+fn carries_request(entry: &Entry<'_>) -> bool {
+    match entry.content {
+        Content::Request(data) => Request::read(data) != Ok(Request::Nothing),
+        Content::Members(_) => true,
+    }
 }
 
 /// Notes the last entry, and its term.
