@@ -15,12 +15,32 @@ pub struct FreePages {
     pages: PageSet,
     /// The pages that the stored list is on and that nothing else reaches.
     list: PageSet,
+    /// Leaves in use that the check found to have no overflow pages and no nested buckets.
+    plain_leaves: PageSet,
 }
 
 impl FreePages {
     /// States that nothing of the state of `meta` reaches `pages`, and nothing but the meta `list`.
     pub(super) fn proven(state: Meta, pages: PageSet, list: PageSet) -> FreePages {
-        FreePages { state, pages, list }
+        FreePages {
+            state,
+            pages,
+            list,
+            plain_leaves: PageSet::new(),
+        }
+    }
+
+    /// Adds the leaves of this state that lead to no other page.
+    pub(super) fn with_plain_leaves(self, plain_leaves: PageSet) -> FreePages {
+        FreePages {
+            plain_leaves,
+            ..self
+        }
+    }
+
+    /// Returns leaves of this state that lead to no other page: a walk need not read them again.
+    pub(super) fn plain_leaves(&self) -> &PageSet {
+        &self.plain_leaves
     }
 
     /// Pages that are free as soon as the stored list is not needed any more.

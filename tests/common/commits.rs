@@ -155,6 +155,7 @@ impl Db {
             judge(&after, &expected, free.is_some());
             let new = done.pages().len();
             let used = check::check_changed(&after, &base, &report.reachable, new);
+            assert!(used == check::check_changed_since(&after, &base, &report, new));
             assert!(
                 used.unwrap() == findings(&after).0.reachable,
                 "pages in use"

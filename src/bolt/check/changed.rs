@@ -7,7 +7,8 @@
 use super::ground::{Ground, StoredList};
 use super::report::{Findings, Severity, show_pages};
 use super::walk::Walker;
-use super::{WORTH_THREADS, processors, walk_alone, walk_together};
+use super::{Report, WORTH_THREADS, processors, walk_alone, walk_together};
+use crate::bolt::free::FreePages;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 
@@ -26,12 +27,38 @@ pub fn check_changed(
     known: &PageSet,
     new: u64,
 ) -> Result<PageSet, String> {
+    check(now, base, known, None, new)
+}
+
+/// Like [`check_changed`], with the `report` of the check that found `base` sound. Faster, because
+/// the report spares it from reading the replaced leaves of `base` again.
+///
+/// # Errors
+/// As there.
+pub fn check_changed_since(
+    now: &Snapshot,
+    base: &Snapshot,
+    report: &Report,
+    new: u64,
+) -> Result<PageSet, String> {
+    let proof = report.free.as_ref().filter(|free| free.is_of(base.meta()));
+    let leaves = proof.map(FreePages::plain_leaves);
+    check(now, base, &report.reachable, leaves, new)
+}
+
+fn check(
+    now: &Snapshot,
+    base: &Snapshot,
+    known: &PageSet,
+    leaves_of_base: Option<&PageSet>,
+    new: u64,
+) -> Result<PageSet, String> {
     let mut findings = Findings::default();
     let list = StoredList::read(now, &mut findings);
     judge(&findings)?;
     let threads = if new < WORTH_THREADS { 1 } else { processors() };
-    let (new, kept) = walk(now, &list, known, threads)?;
-    let (old, found) = walk(base, &StoredList::default(), &kept, threads)?;
+    let (new, kept) = walk(now, &list, known, None, threads)?;
+    let (old, found) = walk(base, &StoredList::default(), &kept, leaves_of_base, threads)?;
     let twice = without(&kept, &found);
     if !twice.is_empty() {
         return Err(format!("used in two places: {}", show_pages(&twice)));
@@ -54,9 +81,13 @@ fn walk(
     snapshot: &Snapshot,
     list: &StoredList,
     known: &PageSet,
+    checked_leaves: Option<&PageSet>,
     threads: usize,
 ) -> Result<(PageSet, PageSet), String> {
-    let ground = || Ground::over(snapshot, list, Some(known));
+    let ground = || Ground {
+        checked_leaves,
+        ..Ground::over(snapshot, list, Some(known))
+    };
     let mut walked = ground();
     if threads == 1 || walk_together(&walked, threads, &mut |_| {}).is_none() {
         walked = ground();

@@ -31,6 +31,11 @@ pub(super) struct Ground<'a> {
     pub(super) known: Option<&'a PageSet>,
     /// Those of them that were reached.
     pub(super) kept: Marks,
+    /// Set if an earlier check found this very state sound: its leaves that lead to no other page.
+    /// The walk then only finds out which pages are reached, and reads neither these nor `known`.
+    pub(super) checked_leaves: Option<&'a PageSet>,
+    /// The leaves that were read, and have no overflow pages and no nested buckets.
+    pub(super) plain_leaves: Marks,
     /// Runs reached so far.
     pub(super) done: AtomicU64,
     /// A thread found something that only a walk by one thread can report.
@@ -58,6 +63,8 @@ impl<'a> Ground<'a> {
             started: Marks::new(pages),
             known,
             kept: Marks::new(pages),
+            checked_leaves: None,
+            plain_leaves: Marks::new(pages),
             done: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         }

@@ -26,7 +26,7 @@ use super::free::FreePages;
 use super::meta::{MetaError, NO_FREELIST};
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
-pub use changed::check_changed;
+pub use changed::{check_changed, check_changed_since};
 use ground::{Ground, StoredList};
 pub use report::{
     Counts, DescribeTrailing, Finding, Findings, KEPT, Kind, Place, Severity, show_key, show_pages,
@@ -188,8 +188,10 @@ fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pr
     let free = free_pages(&ground, &reachable, &list, &mut findings, &mut counts);
     let own = list.run.clone();
     let own = own.filter(|&pgid| !reachable.contains(pgid)).collect();
+    let free = FreePages::proven(*snapshot.meta(), free, own);
+    let free = free.with_plain_leaves(ground.plain_leaves.to_set());
     let mut report = Report {
-        free: (!findings.hide_pages()).then(|| FreePages::proven(*snapshot.meta(), free, own)),
+        free: (!findings.hide_pages()).then_some(free),
         unshared: !findings.share_pages(),
         freelist_ok: !findings.condemn_freelist(),
         findings,

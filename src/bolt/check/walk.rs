@@ -380,9 +380,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         if !new {
             self.shared(pgid, pgid);
         }
-        if self.ground.known.is_some_and(|known| known.contains(pgid)) {
-            self.ground.kept.insert(pgid);
-            self.inspect_ends(pgid, &bounds);
+        if self.skip_known(pgid, &bounds) {
             return false;
         }
         self.ground.done.fetch_add(1, Relaxed);
@@ -409,6 +407,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.claim_rest(pgid, &page);
         let seen = self.inspect(&page, bounds);
         if page.is_leaf() && seen.buckets == 0 {
+            if page.overflow() == 0 {
+                self.ground.plain_leaves.insert(pgid);
+            }
             return false;
         }
         self.stack.push(Frame {
@@ -417,6 +418,20 @@ impl<'g, 'a> Walker<'g, 'a> {
             bounds,
             seen,
         });
+        true
+    }
+
+    /// Returns true if an earlier check has covered the page `pgid` and all below it.
+    fn skip_known(&mut self, pgid: u64, bounds: &Bounds<'a>) -> bool {
+        let ground = self.ground;
+        let is_in = |set: Option<&PageSet>| set.is_some_and(|set| set.contains(pgid));
+        if !is_in(ground.known) {
+            return is_in(ground.checked_leaves);
+        }
+        ground.kept.insert(pgid);
+        if ground.checked_leaves.is_none() {
+            self.inspect_ends(pgid, bounds);
+        }
         true
     }
 

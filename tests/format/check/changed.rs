@@ -5,7 +5,7 @@ use crate::common::disk::MemDisk;
 use crate::common::rng::seeded;
 use crate::common::staged::Staged;
 use crate::common::tree::Tree;
-use boltfs::bolt::check::{Severity, check_changed};
+use boltfs::bolt::check::{Severity, check_changed, check_changed_since};
 use boltfs::bolt::{CommitOptions, commit, empty_database};
 
 /// Bytes of a page: few, so that a tree has many.
@@ -44,6 +44,8 @@ fn damage_of_new_pages_is_found() {
             let now = MemDisk::new(bytes).snapshot();
             let (full, texts) = findings(&now);
             let changed = check_changed(&now, &base, &report.reachable, new.len());
+            let since = check_changed_since(&now, &base, &report, new.len());
+            assert!(since == changed, "byte {at}: {since:?}, {changed:?}");
             if full.findings.count(Severity::Error) > 0 {
                 assert!(changed.is_err(), "byte {at}: {texts:#?}");
             }
