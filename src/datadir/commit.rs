@@ -8,6 +8,7 @@ use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
 use crate::datadir::member::NewMember;
 use crate::datadir::place::DataDirTarget;
 use crate::etcd::wal::force_new_cluster::ForceNewCluster;
+use crate::store::copy;
 use crate::store::opened::{Around, Store, Written};
 use crate::vfs::Committing;
 
@@ -34,7 +35,8 @@ impl Around for DataDirTarget {
                 let (edits, cluster, uncounted) = adopted.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
-                let mut done = writer::commit(disk, base, prior, changes, &options)?;
+                let done = writer::commit(disk, base, prior, changes, &options);
+                let mut done = done.map_err(copy::abandoned)?;
                 uncounted.correct(&mut done.stats);
                 old = new.finish(&cluster, &done.meta)?;
                 Ok::<_, CommitError>(done)

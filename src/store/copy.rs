@@ -69,6 +69,15 @@ pub fn start(
     Ok((new, copy))
 }
 
+/// Converts the error of a commit to a copy that has no name yet. Whatever became of the copy's
+/// meta page, the copy is thrown away, so the outcome is known: nothing was committed.
+pub fn abandoned(e: CommitError) -> CommitError {
+    match e {
+        CommitError::Unknown { why, .. } => CommitError::NotCommitted(why),
+        e => e,
+    }
+}
+
 /// Fills `new` with the content of `source`.
 fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
     let mut tell = progress.of(Doing::Copying);

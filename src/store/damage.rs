@@ -19,7 +19,10 @@ use os_display::Quotable;
 
 use crate::bolt::check::{self, Kind, Report, Severity, check};
 use crate::bolt::{Disk, OpenOptions, Snapshot};
+use crate::host::failure::Result;
 use crate::store::advice::{COPY_AGAIN, look};
+use crate::store::goal::Goal;
+use crate::store::lost_commit::refuse_overwriting;
 use crate::store::opened::Store;
 use crate::store::salvaged::Lost;
 use crate::store::trailer;
@@ -44,6 +47,21 @@ pub fn first_commit_reads_all(store: &Store) -> bool {
         && bytes_to_read(vfs.snapshot()) > MAX_AT_ONCE
 }
 
+impl Store {
+    /// Refuses the next commit if it could destroy the only copy of a newer commit. A backup keeps
+    /// the old pages, and so does a commit to a data directory.
+    ///
+    /// # Errors
+    /// As [`refuse_overwriting`].
+    pub(super) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
+        let overwrites = self.goal == Goal::Database { backup: None } && self.around.is_none();
+        match overwrites && self.vfs.committed_txid().is_none() {
+            true => refuse_overwriting(self.path(), self.vfs.snapshot()),
+            false => Ok(()),
+        }
+    }
+}
+
 /// Before the mount: warns if the file was cut off, and checks a small database.
 pub fn look_at_once(store: &Store) {
     let vfs = store.vfs();
@@ -66,6 +84,12 @@ pub fn look_at_once(store: &Store) {
             base.meta().bytes_in_use().unwrap_or(u64::MAX),
             base.file_len(),
         );
+    }
+    // A command without a mount is refused at once. A mount is refused only after the edits.
+    if !vfs.options().about.mountpoint.is_empty()
+        && let Err(refusal) = store.refuse_overwriting_lost_commit()
+    {
+        log::warn!("a commit will be refused: {refusal}");
     }
     if bytes_to_read(base) <= MAX_AT_ONCE {
         store.check();
@@ -130,16 +154,16 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         Some(other) if other.is_sound() => format!("{} ", other_state(path, other.slot)),
         _ => String::new(),
     };
-    let edited = if vfs.options().look.read_only {
-        ""
-    } else {
-        " and edited"
+    let rest = match vfs.snapshot().root().root_page() {
+        Err(_) => "No bucket can be read without the root page",
+        Ok(_) if vfs.options().look.read_only => "The undamaged part can be read",
+        Ok(_) => "The undamaged part can be read and edited",
     };
     log::warn!(
-        "{0} is damaged: {1}: {2}{more}. What is not can be read{edited}. If this is a copy that \
-         was made while a program wrote to the database, it is torn: copy it again while nothing \
-         does. {other}To save what is left: boltfs salvage {0} OUT, or mount it with -o salvage, \
-         where cp -a and tar take all that is there. All of it: {3}",
+        "{0} is damaged: {1}: {2}{more}. {rest}. If this is a copy that was made while a program \
+         wrote to the database, it is torn: copy it again while nothing does. {other}To save what \
+         is left: boltfs salvage {0} OUT, or mount it with -o salvage, where cp -a and tar take \
+         all that is there. All of it: {3}",
         path.maybe_quote(),
         first.place,
         first.text,

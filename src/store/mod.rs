@@ -11,6 +11,7 @@ pub mod in_use;
 pub mod kind;
 pub mod last_write;
 pub mod live;
+pub mod lost_commit;
 pub mod not_committed;
 pub mod opened;
 pub mod output;

@@ -229,9 +229,13 @@ impl Store {
         self.vfs.clone()
     }
 
-    /// Why what was staged at `moment` is not committed as it is, where that is known before. With
-    /// `force` a program need not be able to read it.
+    /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
+    /// `force` accepts edits that the database's program cannot read, and gives up a newer commit
+    /// whose meta page is damaged.
     pub fn refusal(&self, moment: &Moment, force: bool) -> Option<Failure> {
+        if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
+            return Some(refusal);
+        }
         let strict = self.vfs.options().look.strict;
         if force && !strict {
             return None;

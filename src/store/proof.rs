@@ -9,7 +9,7 @@ use std::io;
 
 use parking_lot::Mutex;
 
-use crate::bolt::check::{Report, Severity, check, check_changed};
+use crate::bolt::check::{Report, Severity, check, check_changed_since};
 use crate::bolt::{CommitError, Committed, Disk, Error, Map, Meta, PageSet, Snapshot};
 use crate::host::progress::{Doing, Progress};
 use crate::journal::{self, MARKED};
@@ -63,8 +63,26 @@ struct State {
     next: Option<Live>,
     /// Bytes that were written.
     written: u64,
+    /// The lowest offset at which pages other than the meta pages were written.
+    first_page: Option<u64>,
     /// Why a write was not passed on.
     refused: Option<String>,
+}
+
+impl State {
+    /// Returns the slot and the record if `buf` is a meta page of this file. A large value is
+    /// written on its own, and may be a bbolt file itself: only the offset tells the two apart.
+    fn meta_in(&self, buf: &[u8], offset: u64) -> Option<(u8, Meta)> {
+        let meta = Meta::read(buf).ok()?;
+        let page_size = match self.live.last() {
+            Some(live) => live.meta.page_size,
+            // In a new file, a value follows the header of its page, which is already written.
+            None if self.first_page.is_some_and(|first| first < offset) => return None,
+            None => meta.page_size,
+        };
+        let page = offset / u64::from(page_size.max(1));
+        (page < 2).then_some((page as u8, meta))
+    }
 }
 
 struct Live {
@@ -205,7 +223,7 @@ fn changed(now: &Snapshot, base: (&Snapshot, &Report), written: u64) -> Result<L
     let pages = match is_sound {
         true => {
             let new = written / u64::from(meta.page_size);
-            check_changed(now, base, &report.reachable, new).map_err(unproved)?
+            check_changed_since(now, base, report, new).map_err(unproved)?
         }
         false => PageSet::new(),
     };
@@ -229,12 +247,12 @@ impl Disk for Proved<'_> {
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.state.lock();
         let end = offset.saturating_add(buf.len() as u64);
-        let meta = Meta::read(buf).ok();
-        let slot = meta.map(|meta| (offset / u64::from(meta.page_size.max(1)), meta));
-        if let Some((slot @ 0..2, meta)) = slot {
-            self.prove(&mut state, &meta, slot as u8)?;
+        let meta = state.meta_in(buf, offset);
+        match meta {
+            Some((slot, meta)) => self.prove(&mut state, &meta, slot)?,
+            None => state.first_page = Some(state.first_page.unwrap_or(offset).min(offset)),
         }
-        let next = state.next.take().filter(|_| slot.is_some());
+        let next = state.next.take().filter(|_| meta.is_some());
         state.live.extend(next);
         let used = state.live.iter().find_map(|live| {
             let size = u64::from(live.meta.page_size);

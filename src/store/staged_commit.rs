@@ -290,7 +290,7 @@ impl Store {
         let source = written.file_or(&self.base);
         let mounted = self.vfs.snapshot().file_len();
         let (new, copy) = copy::start(source, path, mounted, &self.progress)?;
-        let put = |done: &Committed| {
+        let put = |done: Committed| {
             let trailer = self.trailer();
             copy::finish(
                 (new, &copy),
@@ -299,13 +299,14 @@ impl Store {
                 trailer,
                 replace,
                 &self.progress,
-            )
+            )?;
+            Ok(done)
         };
         let prior = written.prior.as_ref();
         let done = self.write_proved(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
-                let done = writer::commit(disk, base, prior, changes, &options)?;
-                put(&done).map(|()| done)
+                let done = writer::commit(disk, base, prior, changes, &options);
+                done.map_err(copy::abandoned).and_then(put)
             }),
             EditsInCopy::Rescue(lost) => {
                 let options = CommitOptions {
@@ -313,8 +314,8 @@ impl Store {
                     ..options
                 };
                 self.vfs.copy(disk, Some(lost), |disk, base, changes| {
-                    let done = writer::commit(disk, base, prior, changes, &options)?;
-                    put(&done).map(|()| done)
+                    let done = writer::commit(disk, base, prior, changes, &options);
+                    done.map_err(copy::abandoned).and_then(put)
                 })
             }
         })?;

@@ -310,9 +310,11 @@ impl Findings {
         &mut self.kept
     }
 
-    /// Puts the worst first, each severity in the order found.
+    /// Sorts the worst first, and otherwise keeps the order found. Messages quote the first finding,
+    /// so among the errors a wrong freelist, which loses no content, comes last.
     pub(super) fn sort(&mut self) {
-        self.kept.sort_by_key(|f| std::cmp::Reverse(f.severity()));
+        let rank = |f: &Finding| (std::cmp::Reverse(f.severity()), f.kind.condemns_freelist());
+        self.kept.sort_by_key(rank);
     }
 
     /// Nothing found at all.

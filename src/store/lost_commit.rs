@@ -1,0 +1,102 @@
+//! Protects the last commit of a database whose newer meta page is damaged.
+//!
+//! Such a file opens in the state before that commit. The commit's pages are intact, and `salvage`
+//! finds them. But the older state lists them as free, so any write may overwrite them.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::bolt::meta::{META_LEN, fnv1a};
+use crate::bolt::page::{HEADER, u64_at};
+use crate::host::failure::{Failure, Result};
+
+/// Offsets of the transaction ID and of the checksum in a meta record.
+const TXID: usize = 48;
+const CHECKSUM: usize = 56;
+
+/// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
+/// Every command that writes a database in place calls this, unless it keeps a backup or is forced.
+///
+/// # Errors
+/// The other meta page is damaged, and may have been the newer one.
+pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
+    let Some(slot) = damaged_newer_meta(base) else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!(
+            "meta page {slot} of {shown} is damaged and may belong to a commit after transaction \
+             {}; a write would destroy the pages of that commit",
+            base.meta().txid
+        ),
+        format!(
+            "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give \
+             that commit up with --force (for a mount: boltfs umount --force)."
+        ),
+    ))
+}
+
+/// Returns the slot of the other meta page if that page is damaged and is not known to be older
+/// than `base`.
+fn damaged_newer_meta(base: &Snapshot) -> Option<u8> {
+    let slot = 1 - base.slot().min(1);
+    if base.metas().get(slot).is_some() {
+        return None;
+    }
+    let start = usize::from(slot) * base.page_size() + HEADER;
+    let record = base.map().get(start..).and_then(<[u8]>::first_chunk);
+    let is_older = record.is_some_and(|record| precedes(record, base.meta().txid));
+    (!is_older).then_some(slot)
+}
+
+/// Returns true if the damaged meta `record` belongs to the transaction before `txid`.
+fn precedes(record: &[u8; META_LEN], txid: u64) -> bool {
+    let Some(previous) = txid.checked_sub(1) else {
+        return false;
+    };
+    let checksum = u64_at(record, CHECKSUM);
+    // If the transaction ID itself is the damaged field, the checksum tells the original one.
+    let had = |txid: u64| {
+        let mut mended = *record;
+        mended[TXID..CHECKSUM].copy_from_slice(&txid.to_le_bytes());
+        Some(fnv1a(&mended[..CHECKSUM])) == checksum
+    };
+    let says_previous = u64_at(record, TXID) == Some(previous) && checksum != Some(0);
+    had(previous) || says_previous && !had(txid.wrapping_add(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bolt::Meta;
+
+    fn record(txid: u64) -> [u8; META_LEN] {
+        let meta = Meta {
+            page_size: 4096,
+            flags: 0,
+            root: 3,
+            sequence: 0,
+            freelist: 2,
+            hwm: 4,
+            txid,
+        };
+        *meta.to_page(0)[HEADER..].first_chunk().unwrap()
+    }
+
+    #[test]
+    fn one_flipped_bit_never_hides_which_meta_was_newer() {
+        for txid in 1..10 {
+            for bit in 0..META_LEN * 8 {
+                for (other, is_older) in [(txid - 1, true), (txid + 1, false)] {
+                    let mut record = record(other);
+                    record[bit / 8] ^= 1 << (bit % 8);
+                    assert_eq!(precedes(&record, txid), is_older, "{txid} {other} {bit}");
+                }
+            }
+            assert!(!precedes(&[0; META_LEN], txid));
+        }
+    }
+}

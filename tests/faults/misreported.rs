@@ -1,0 +1,74 @@
+//! Sound files that were called damaged, and outcomes that were reported wrongly.
+
+use std::fs;
+
+use boltfs::bolt::meta::Metas;
+use sha2::{Digest, Sha256};
+
+use crate::common::Oracle;
+use crate::common::case::{Case, assert_failed};
+use crate::common::fs::{bucket, database, tree, value};
+
+/// Makes the database an etcd snapshot: a file that ends in its SHA-256.
+fn append_hash(case: &Case) {
+    let mut bytes = fs::read(case.db()).unwrap();
+    let hash = Sha256::digest(&bytes);
+    bytes.extend(hash);
+    fs::write(case.db(), bytes).unwrap();
+}
+
+/// A large value is written on its own, and then starts like a meta page.
+#[test]
+fn a_value_that_is_a_database_is_stored_like_any_other() {
+    let case = Case::new();
+    let content = tree([("inner", bucket([("k", value("v"))]))]);
+    let mut inner = database(&content, 1 << 16);
+    inner.resize(1 << 20, 0);
+    fs::write(case.join("inner"), &inner).unwrap();
+    case.sh("boltfs put db b/backup inner; boltfs compact db compacted
+         boltfs salvage db salvaged; boltfs redact db redacted b/k; boltfs compact --in-place db")
+        .expect_success();
+    for file in ["db", "compacted", "salvaged", "redacted"] {
+        let content = Oracle::shared().dump(&case.join(file)).unwrap();
+        let stored = content.value(&[b"b".to_vec()], b"backup");
+        assert!(stored == Some(&inner[..]), "{file}");
+    }
+}
+
+/// The second sync is that of the meta page, in a copy that never gets a name.
+#[test]
+fn a_failed_sync_of_a_copy_is_no_commit() {
+    for command in ["put db b/k /dev/null", "put --output out db b/k /dev/null"] {
+        let case = Case::new();
+        append_hash(&case);
+        let before = fs::read(case.db()).unwrap();
+        let output = case.sh(&format!(
+            "strace -f -o trace -e inject=fdatasync:error=ENOSPC:when=2 boltfs {command}"
+        ));
+        assert_failed(&output, 1, "as it was");
+        assert!(!output.stderr.contains("not known"), "{output}");
+        assert!(fs::read(case.db()).unwrap() == before, "{command}");
+        assert!(!case.join("out").exists(), "{command}");
+    }
+}
+
+// Proves D7.
+#[test]
+fn messages_name_lost_content_before_a_wrong_freelist() {
+    let case = Case::new();
+    let mut bytes = fs::read(case.db()).unwrap();
+    let metas = Metas::find(&bytes).unwrap();
+    let meta = metas.get(metas.current().unwrap()).unwrap();
+    let size = meta.page_size as usize;
+    for page in [meta.root, meta.freelist] {
+        bytes[page as usize * size..][..size].fill(0);
+    }
+    fs::write(case.db(), bytes).unwrap();
+    let mount = "-r db mnt -- true";
+    for command in [mount, "compact db out", "repair db", "wipe db"] {
+        let said = case.sh(&format!("boltfs {command}")).stderr;
+        assert!(said.contains("root bucket: page"), "{command}: {said}");
+        assert!(!said.contains("No content is lost"), "{command}: {said}");
+        assert!(command != mount || said.contains("No bucket can"), "{said}");
+    }
+}
