@@ -19,6 +19,11 @@ fn a_part_that_cannot_be_noted_is_to_be_exported_again_as_root() {
         said.contains("Export it again before you change more"),
         "{said}"
     );
+    // Nobody else has touched the database, and the buckets b and d were never exported.
+    let refusal = said.lines().last().unwrap();
+    assert!(refusal.contains("no room"), "{refusal}");
+    let blames = refusal.contains("others") || refusal.contains("has changed");
+    assert!(!blames, "{refusal}");
 }
 
 // Proves U4.

@@ -162,18 +162,7 @@ fn compare(exported: &Exported, store: &Store, merge: bool) -> Result<Compared> 
     let directory = exported.directory.maybe_quote();
     let doubtful = compared.doubtful()?;
     if !doubtful.is_empty() {
-        let database = store.path().maybe_quote();
-        return Err(Failure::new(
-            format!(
-                "the last boltfs apply of {directory} was interrupted, and others have changed \
-                 {database} after it: nobody knows which of them has changed {}",
-                plural::names(&doubtful)
-            ),
-            format!(
-                "Nothing was changed. Make a new export, and your changes there: boltfs export \
-                 {database} NEW; diff -r {directory} NEW"
-            ),
-        ));
+        return Err(unknown_outcome(exported, store, &doubtful));
     }
     let found = Compared {
         is_changed: !changed.is_empty(),
@@ -200,4 +189,32 @@ fn compare(exported: &Exported, store: &Store, merge: bool) -> Result<Compared> 
         true => Ok(found),
         false => Err(conflict(store, &exported.directory, &conflicts)),
     }
+}
+
+/// Refuses a directory that does not know what its last apply committed. The database differs from
+/// it at the `doubtful` paths.
+fn unknown_outcome(exported: &Exported, store: &Store, doubtful: &[String]) -> Failure {
+    let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
+    let (origin, paths) = (&exported.origin, plural::names(doubtful));
+    let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
+    let what = match (origin.is_behind, origin.buckets.is_empty()) {
+        (false, _) => format!(
+            "the last boltfs apply of {directory} was interrupted, and others have changed \
+             {database} after it: nobody knows which of them has changed {paths}"
+        ),
+        (true, true) => format!(
+            "{unrecorded}. That apply or another program has changed {database}: nobody knows \
+             which of them has changed {paths}"
+        ),
+        // A bucket that was never exported cannot be told from one that the apply has created.
+        (true, false) => format!(
+            "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
+             edits are already committed"
+        ),
+    };
+    let next = format!(
+        "Nothing was changed. Make a new export, and your changes there: boltfs export {database} \
+         NEW; diff -r {directory} NEW"
+    );
+    Failure::new(what, next)
 }
