@@ -3,6 +3,7 @@
 //! Run by `scripts/bench`, which builds what this needs. Each row measures its contestants in turn,
 //! several rounds in one run, and tells the medians and their ratio. Nothing here passes or fails.
 
+mod commands;
 mod commits;
 mod data;
 mod etcd;
@@ -32,6 +33,9 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     commits::sparse,
     commits::checking,
     commits::copying,
+    commands::whole_buckets,
+    commands::applying,
+    commands::redacting,
     etcd::indexing,
     etcd::printing,
     etcd::editing,

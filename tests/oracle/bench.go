@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"strconv"
@@ -87,6 +88,26 @@ func benchCheck(req request) (interface{}, error) {
 		return nil
 	})
 	return measured{UpdateNs: time.Since(started).Nanoseconds()}, err
+}
+
+// benchRead reads and hashes all keys and values in the buckets of the root.
+func benchRead(req request) (interface{}, error) {
+	db, err := openExisting(req.File, req.Options.bolt(true))
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	hash := sha256.New()
+	err = db.View(func(tx *bolt.Tx) error {
+		return tx.ForEach(func(_ []byte, b *bolt.Bucket) error {
+			return b.ForEach(func(key, value []byte) error {
+				hash.Write(key)
+				hash.Write(value)
+				return nil
+			})
+		})
+	})
+	return fmt.Sprintf("%x", hash.Sum(nil)), err
 }
 
 // compact does what the program `bbolt compact` does, with its size of a transaction.

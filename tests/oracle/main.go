@@ -16,6 +16,7 @@
 //	oracle create FILE SPEC          SPEC: JSON, a seeded bulk database (see bulk.go)
 //	oracle bench-update FILE SPEC    SPEC: JSON, one large transaction (see bench.go)
 //	oracle bench-check FILE          Tx.Check alone
+//	oracle bench-read FILE           the SHA-256 of all keys and values in the buckets of the root
 //	oracle compact FILE COPY         a compacted copy, as `bbolt compact` makes it, and how long it took
 //
 // `oracle churn FILE KEYS` makes a database and commits to it as fast as it can, until it is killed.
@@ -175,6 +176,8 @@ func handle(req request) (a answer) {
 		result, err = benchUpdate(req)
 	case "bench-check":
 		result, err = benchCheck(req)
+	case "bench-read":
+		result, err = benchRead(req)
 	case "compact":
 		result, err = compact(req)
 	case "original":
@@ -191,7 +194,7 @@ func handle(req request) (a answer) {
 // fromArguments builds the request of a shell command line.
 func fromArguments(args []string) (request, error) {
 	if len(args) < 2 {
-		return request{}, fmt.Errorf("usage: oracle serve | oracle dump|check|pages|stats|edit|bench-commit|create|bench-update|bench-check|compact|original FILE [ARGUMENT]")
+		return request{}, fmt.Errorf("usage: oracle serve | oracle dump|check|pages|stats|edit|bench-commit|create|bench-update|bench-check|bench-read|compact|original FILE [ARGUMENT]")
 	}
 	req := request{Op: args[0], File: args[1]}
 	argument := ""
