@@ -47,8 +47,10 @@ pub fn run() -> ExitCode {
     })
 }
 
-/// Runs `boltfs` as it was typed, if that can be meant. Returns its exit status.
-fn run_first(args: &[OsString]) -> u8 {
+/// Runs `boltfs` as it was typed, if that can be meant. Returns its exit status. Public for the
+/// tests that count the allocations of a command.
+#[doc(hidden)]
+pub fn run_first(args: &[OsString]) -> u8 {
     match mistakes::meaning(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {

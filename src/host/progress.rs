@@ -16,6 +16,8 @@ pub enum Doing {
     Checking,
     /// To write it without free pages.
     Compacting,
+    /// To compare it with another database.
+    Comparing,
     /// To copy it.
     Copying,
     /// To write it as plain files.
@@ -35,9 +37,10 @@ pub enum Doing {
 }
 
 impl Doing {
-    const WORDS: [(Doing, &str); 10] = [
+    const WORDS: [(Doing, &str); 11] = [
         (Doing::Checking, "checking"),
         (Doing::Compacting, "compacting"),
+        (Doing::Comparing, "comparing"),
         (Doing::Copying, "copying"),
         (Doing::Exporting, "exporting"),
         (Doing::Hashing, "hashing"),

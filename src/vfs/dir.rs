@@ -1,5 +1,7 @@
 //! Directories: look up, list, create, remove.
 
+mod whole_bucket;
+
 use super::way::is_displaced;
 use super::{Attr, Error, Result, Vfs, fixed};
 use crate::bolt::limits::MAX_KEY;

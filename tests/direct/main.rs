@@ -20,4 +20,5 @@ mod released;
 mod replaced;
 mod saved_meanwhile;
 mod sequence;
+mod whole_buckets;
 mod without_fuse;

@@ -9,6 +9,7 @@ mod targets;
 
 mod buckets;
 mod chaos;
+mod command_costs;
 mod fuzz_corpus;
 mod growth;
 mod load;

@@ -1,6 +1,6 @@
 //! Finds what was changed in an exported directory.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, Read};
@@ -150,11 +150,11 @@ impl<'a> Walk<'a> {
         let mut moved = self.moved(directory)?;
         // Those inside first: the others then still have their paths.
         moved.sort_by_key(|(_, path)| std::cmp::Reverse(path.components().count()));
+        let mut names = (0u64..).map(|number| format!("boltfs-moved-{number}"));
         for (identity, path) in moved {
             if find_exact(self.store, path.as_os_str())?.is_none() {
                 continue;
             }
-            let mut names = (0..).map(|number| format!("boltfs-moved-{number}"));
             let name = loop {
                 let name = names.next().unwrap_or_default();
                 if find_exact(self.store, name.as_ref())?.is_none() {
@@ -224,11 +224,12 @@ impl<'a> Walk<'a> {
     /// Compares what a bucket has with its directory. Adds the buckets in it to `pairs`.
     fn known(&mut self, pair: &Pair, names: &mut Names, pairs: &mut Vec<Pair>) -> Result<()> {
         let is_root = pair.bucket.name.is_empty();
-        for entry in self.touched(&pair.bucket, names)? {
-            let mut moved = self.moved.values();
-            if is_root && moved.any(|name| name.as_bytes() == entry.name) {
-                continue;
-            }
+        let mut touched = self.touched(&pair.bucket, names)?;
+        if is_root {
+            let interim: HashSet<&[u8]> = self.moved.values().map(String::as_bytes).collect();
+            touched.retain(|entry| !interim.contains(&entry.name[..]));
+        }
+        for entry in touched {
             let path = pair.directory.join(OsStr::from_bytes(&entry.name));
             let there = names.get(&entry.name).filter(|there| {
                 // A bucket that was moved to the place of this one is not this one.

@@ -10,11 +10,12 @@ use os_display::Quotable;
 use super::Source;
 use super::look::content;
 use super::path::{Entry, each_inside, lookup, root};
-use super::trees::{differences, is_same_entry, sequence};
+use super::trees::{differences_with_progress, is_same_entry, sequence};
 use crate::commands::diff::Printer;
 use crate::control::change::ShownChange;
 use crate::control::side::Side;
 use crate::host::failure::{Failure, Result};
+use crate::host::progress::{self, Doing, Progress};
 use crate::overlay::Look;
 use crate::store::opened::Store;
 use crate::vfs::{self, Vfs};
@@ -51,6 +52,8 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
     };
     let [old, new] = stores.each_ref().map(Store::vfs);
     let mut printer = Printer::new(look.raw, stat);
+    let progress = Progress::shown(stores[1].path());
+    let mut compared = counter(&progress, &new);
     let trees = stores.each_ref().map(|store| as_objects(store, look));
     let trees = trees.each_ref();
     let keys = trees.map(|vfs| lookup(vfs, KEYS[0].as_ref()));
@@ -58,7 +61,7 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
     let keys = [a.map_err(damaged)?, b.map_err(damaged)?];
     let has_keys = keys.iter().all(Option::is_some);
     if has_keys {
-        print_keys(trees, keys, &mut printer).map_err(damaged)?;
+        print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
     }
     let mut buckets: BTreeMap<Vec<u8>, [Option<Entry>; 2]> = BTreeMap::new();
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
@@ -75,9 +78,21 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
         listed.map_err(damaged)?;
     }
     for pair in buckets.into_values() {
-        print_bucket([&old, &new], pair, &mut printer).map_err(damaged)?;
+        print_bucket([&old, &new], pair, &mut compared, &mut printer).map_err(damaged)?;
     }
+    drop(progress::erase());
     printer.end()
+}
+
+/// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The
+/// total is an estimate: it includes free pages and the unused parts of pages.
+fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
+    let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
+    let (mut done, mut report) = (0u64, progress.of(Doing::Comparing));
+    move |bytes| {
+        done = done.saturating_add(bytes);
+        report(done, total);
+    }
 }
 
 /// The same state, with objects as a mount shows them.
@@ -92,13 +107,14 @@ fn as_objects(store: &Store, look: &Look) -> Vfs {
 fn print_keys(
     trees: [&Vfs; 2],
     pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let mut left = vec![pair];
     while let Some(pair) = left.pop()
         && !printer.has_failed()
     {
-        differences(trees, pair, &mut |a, b| match (a, b) {
+        differences_with_progress(trees, pair, compared, &mut |a, b| match (a, b) {
             (Some(a), None) if a.is_bucket() => {
                 left.push([Some(a.clone()), None]);
                 Ok(true)
@@ -114,13 +130,16 @@ fn print_keys(
 fn print_bucket(
     trees: [&Vfs; 2],
     pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
     let [a, b] = pair.each_ref().map(Option::as_ref);
     if !is_same_entry(trees, [a, b])? && !show(trees, [a, b], printer)? || b.is_none() {
         return Ok(());
     }
-    differences(trees, pair, &mut |a, b| show(trees, [a, b], printer))
+    differences_with_progress(trees, pair, compared, &mut |a, b| {
+        show(trees, [a, b], printer)
+    })
 }
 
 /// Prints one difference. Returns whether more can be printed.
@@ -130,6 +149,7 @@ fn show(trees: [&Vfs; 2], [a, b]: [Option<&Entry>; 2], printer: &mut Printer) ->
     let sides = values
         .each_ref()
         .map(|value| value.as_deref().map(Side::of));
+    let _no_progress_line = progress::erase();
     Ok(printer.show(&change, sides))
 }
 

@@ -147,7 +147,10 @@ fn run_edit(
 ) -> Result<u8> {
     let store = source.source().open_to_edit(&edit.goal())?;
     damage::look_at_once(&store);
-    change(&store)?;
+    let waiting = Patience::new();
+    let listener = waiting.listener(store.path());
+    store.progress.during(listener, || change(&store))?;
+    drop(waiting);
     let report = commit(&store, edit.force)?;
     say(&report.message);
     Ok(report.exit_status())
@@ -304,14 +307,13 @@ fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
         // As mv(1) does between file systems.
         Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
-            .and_then(|()| remove_all(&vfs, entry))
+            .and_then(|()| remove_all(store, entry))
             .map_err(cannot),
         renamed => renamed.map_err(cannot),
     }
 }
 
 fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> Result<()> {
-    let vfs = store.vfs();
     let mut found: Vec<Entry> = Vec::new();
     for path in paths {
         found.extend(match missing {
@@ -333,7 +335,7 @@ fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> 
             let next = "Delete it, with all that is in it, with the option --recursive.";
             return Err(Failure::new(what, next));
         }
-        match remove_all(&vfs, entry) {
+        match remove_all(store, entry) {
             // Two of the paths have named it.
             Ok(()) | Err(Error::NotFound | Error::Stale) => {}
             Err(e) => return Err(refused(store, &shown, &e)),

@@ -144,7 +144,7 @@ impl<'a> Merge<'a> {
         let new: HashSet<&str> = new
             .map(|change| change.path.trim_end_matches('/'))
             .collect();
-        let mut conflicts: Vec<Conflict> = Vec::new();
+        let (mut conflicts, mut reported) = (Vec::new(), HashSet::new());
         for change in &changes {
             let damaged = |e| refused(self.store, &change.path, &e);
             let gone = match change.kind {
@@ -157,7 +157,7 @@ impl<'a> Merge<'a> {
                 (None, Some(from)) => (format!("{from}/"), Some(change.path.clone())),
                 (None, None) => (change.path.clone(), None),
             };
-            if conflicts.iter().all(|known| known.path != path) {
+            if reported.insert(path.clone()) {
                 conflicts.push(Conflict { path, moved_to });
             }
         }

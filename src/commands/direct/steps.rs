@@ -73,7 +73,7 @@ impl Step {
                 store_at(store, path, value)
             }
             Step::Remove(path) => match find_exact(store, path.as_os_str())? {
-                Some(entry) => remove_all(&vfs, entry).map_err(|e| cannot(store, path, &e)),
+                Some(entry) => remove_all(store, entry).map_err(|e| cannot(store, path, &e)),
                 None => Ok(()),
             },
             Step::Number { path, number } => {
@@ -180,14 +180,21 @@ pub(super) fn copy_all(vfs: &Vfs, entry: &Entry, dir: Ino, name: &[u8]) -> vfs::
     Ok(())
 }
 
-/// Removes an entry, and what is in it.
-pub(super) fn remove_all(vfs: &Vfs, entry: Entry) -> vfs::Result<()> {
+/// Removes a key, or a bucket with all its content.
+pub(super) fn remove_all(store: &Store, entry: Entry) -> vfs::Result<()> {
     /// Entries that are listed at once.
     const AT_ONCE: usize = 10_000;
+    let vfs = &*store.vfs();
     let mut left = vec![entry];
     while let Some(entry) = left.last().cloned() {
         if !entry.is_bucket() {
             vfs.unlink(entry.dir, &entry.name)?;
+            left.pop();
+            continue;
+        }
+        // In a damaged database the listing below refuses to delete content that cannot be read.
+        // The commit needs the check anyway, and reuses its result.
+        if store.check().free.is_some() && vfs.drop_bucket(entry.dir, &entry.name)? {
             left.pop();
             continue;
         }

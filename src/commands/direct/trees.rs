@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::look::{PIECE, each_piece};
 use super::path::{Entry, each_inside};
 use super::sequence::SEQUENCE;
-use crate::vfs::{self, Error, Vfs};
+use crate::vfs::{self, Attr, Error, Vfs};
 
 /// Takes what a place has in the one tree and in the other, and returns whether to go on.
 pub(super) type Each<'f> = dyn FnMut(Option<&Entry>, Option<&Entry>) -> vfs::Result<bool> + 'f;
@@ -25,14 +25,30 @@ pub(super) fn sequence(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<u64>> {
 /// # Errors
 /// Damage, after all that can be compared before it; and those of `each`.
 pub(super) fn differences(
-    [old, new]: [&Vfs; 2],
+    trees: [&Vfs; 2],
     pair: [Option<Entry>; 2],
     each: &mut Each<'_>,
 ) -> vfs::Result<()> {
+    differences_with_progress(trees, pair, &mut |_| {}, each)
+}
+
+/// Like [`differences`]. Calls `compared` with the size in bytes of each entry of the new tree.
+///
+/// # Errors
+/// As there.
+pub(super) fn differences_with_progress(
+    [old, new]: [&Vfs; 2],
+    pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+    each: &mut Each<'_>,
+) -> vfs::Result<()> {
     let mut buckets = vec![pair];
-    while let Some([in_old, in_new]) = buckets.pop() {
-        let mut olds = inside(old, in_old.as_ref())?.into_iter().peekable();
-        let mut news = inside(new, in_new.as_ref())?.into_iter().peekable();
+    while let Some(pair) = buckets.pop() {
+        let listings = candidates([old, new], &pair, compared)?;
+        let [mut olds, mut news] = listings.map(|mut entries| {
+            entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+            entries.into_iter().peekable()
+        });
         loop {
             let order = match (olds.peek(), news.peek()) {
                 (None, None) => break,
@@ -69,16 +85,41 @@ pub(super) fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&Entry>; 2]) ->
     }
 }
 
-/// What is in a bucket, by name.
-fn inside(vfs: &Vfs, bucket: Option<&Entry>) -> vfs::Result<Vec<Entry>> {
+/// Lists the entries of a pair of buckets that may differ. Where possible the stored bytes are
+/// compared first, so that equal keys get no name and take no memory.
+fn candidates(
+    [old, new]: [&Vfs; 2],
+    pair: &[Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+) -> vfs::Result<[Vec<Entry>; 2]> {
+    if let [Some(a), Some(b)] = pair
+        && let Some([in_a, in_b]) =
+            Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], compared)
+    {
+        let entries = |bucket: &Entry, listed: Vec<(Vec<u8>, Attr)>| {
+            let entry = |(name, attr): (Vec<u8>, Attr)| bucket.inside(&name, attr);
+            listed.into_iter().map(entry).collect()
+        };
+        return Ok([entries(a, in_a), entries(b, in_b)]);
+    }
+    let [a, b] = pair.each_ref().map(Option::as_ref);
+    Ok([inside(old, a, &mut |_| {})?, inside(new, b, compared)?])
+}
+
+/// Lists a bucket. Calls `listed` with the size in bytes of each entry.
+fn inside(
+    vfs: &Vfs,
+    bucket: Option<&Entry>,
+    listed: &mut dyn FnMut(u64),
+) -> vfs::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     if let Some(bucket) = bucket {
         each_inside(vfs, bucket, &mut |entry| {
+            listed(entry.name.len() as u64 + entry.attr.size);
             entries.push(entry);
             true
         })?;
     }
-    entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     Ok(entries)
 }
 

@@ -10,6 +10,11 @@ thread_local! {
 }
 
 thread_local! {
+    /// How often this thread has allocated memory, or enlarged an allocation.
+    static ALLOCATIONS: Cell<usize> = const { Cell::new(0) };
+}
+
+thread_local! {
     /// So many bytes this thread is given at once, and no more.
     static LIMIT: Cell<usize> = const { Cell::new(usize::MAX) };
 }
@@ -25,6 +30,7 @@ fn is_refused(size: usize) -> bool {
 }
 
 fn count(more: isize) {
+    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + usize::from(more > 0)));
     // A thread that ends frees memory when its count is gone already.
     let _ = HELD.try_with(|held| {
         let (now, most) = held.get();
@@ -76,6 +82,13 @@ pub fn most_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let done = work();
     let (_, most) = HELD.get();
     (done, most as usize)
+}
+
+/// Returns the result of `work`, and how often it allocated memory.
+pub fn allocations_in<T>(work: impl FnOnce() -> T) -> (T, usize) {
+    let before = ALLOCATIONS.get();
+    let done = work();
+    (done, ALLOCATIONS.get() - before)
 }
 
 /// Answers what `work` does where nobody is given more than `limit` bytes in one piece.

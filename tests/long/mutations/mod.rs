@@ -6,7 +6,7 @@
 //! lost; nothing that may still hold something is written to; what is refused changes nothing. Here
 //! come a limit of time, one of memory, and figures.
 
-mod memory;
+pub mod memory;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,0 +1,71 @@
+//! `rm -r`, `cat` and `diff` take shortcuts over whole buckets, which must not change the results.
+
+use std::fs;
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::fs::{bucket, database, tree, value};
+use crate::common::rng::seeded;
+use crate::common::tree::{Node, Tree};
+use crate::common::{Fixture, Oracle};
+
+fn with_content(content: &Tree) -> Case {
+    Case::with(|db| fs::write(db, database(content, 4096)).unwrap())
+}
+
+#[test]
+fn rm_takes_a_bucket_and_paths_inside_it_in_any_order() {
+    let inner = bucket([("k", value("1")), ("c", bucket([("k", value("2"))]))]);
+    let kept = || ("z", bucket([("k", value("3"))]));
+    let content = tree([("a", bucket([("k", value("0")), ("b", inner)])), kept()]);
+    for paths in ["a", "a a/b/c/k a/b", "a/b/c/k a", "a/k a/b/c a", "a a"] {
+        let case = with_content(&content);
+        let output = case.sh(&format!("boltfs rm -r db {paths}"));
+        let said = output.expect_success().stderr;
+        let counts = "0 changed, 3 deleted; 0 buckets added, 0 moved, 3 deleted";
+        assert!(said.contains(counts), "{paths}: {said}");
+        tree([kept()]).assert_same(&case.content(), paths);
+        Oracle::shared().assert_sound(&case.db());
+    }
+}
+
+#[test]
+fn damage_in_a_bucket_is_not_passed_over() {
+    let (_directory, path) = Fixture::named("page-zeroed.db").copy();
+    let case = Case::with(|db| fs::rename(&path, db).unwrap());
+    case.refuses(&["rm", "-r", "db", "bad"]);
+    assert_failed(&case.boltfs(&["cat", "db", "bad/*"]), 1, "boltfs check");
+    assert_failed(&case.boltfs(&["diff", "db", "db"]), 2, "boltfs check");
+}
+
+// Proves U7.
+#[test]
+fn diff_names_exactly_the_keys_that_differ() {
+    seeded(10, |_, rng| {
+        let (mut old, mut new, mut wanted) = (Tree::default(), Tree::default(), Vec::new());
+        for n in 0..500 {
+            let (name, same) = (format!("k{n:03}"), || Some(value([b'a'; 50])));
+            let inside = |text| Some(bucket([("k", value(text))]));
+            let (before, after, paths): (_, _, &[&str]) = match rng.below(40) {
+                0 => (same(), None, &[""]),
+                1 => (None, same(), &[""]),
+                2 => (same(), Some(value([b'b'; 50])), &[""]),
+                3 => (inside("1"), inside("2"), &["/k"]),
+                4 => (same(), inside("1"), &["", "/", "/k"]),
+                5 => (inside("1"), inside("1"), &[]),
+                _ => (same(), same(), &[]),
+            };
+            let entry = |node| (name.clone().into_bytes(), node);
+            old.nodes.extend(before.map(entry));
+            new.nodes.extend(after.map(entry));
+            wanted.extend(paths.iter().map(|end| format!("b/{name}{end}")));
+        }
+        let case = with_content(&tree([("b", Node::Bucket(old))]));
+        let new = database(&tree([("b", Node::Bucket(new))]), 1024);
+        fs::write(case.join("new"), new).unwrap();
+        let text = case.boltfs(&["diff", "--stat", "db", "new"]).text();
+        let paths = text.lines().filter_map(|line| line.split_once('|'));
+        let mut found: Vec<_> = paths.map(|(path, _)| path.trim()).collect();
+        found.sort_unstable();
+        assert_eq!(found, wanted);
+    });
+}

@@ -1,0 +1,90 @@
+//! The work and the memory of the commands without a mount grow no faster than their job.
+//!
+//! The commands run in this process, whose allocator counts. Each look-up and each staged edit
+//! allocates, so the number of allocations measures work, whatever the load of the machine.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+
+use crate::common::case::Case;
+use crate::common::fs::{database, tree, value};
+use crate::common::tree::{Node, Tree};
+use crate::mutations::memory::{allocations_in, most_in};
+
+/// What one command took.
+#[derive(Debug)]
+struct Cost {
+    allocations: usize,
+    peak_bytes: usize,
+}
+
+/// Runs `boltfs` in this thread, which must end with `status`.
+#[track_caller]
+fn cost(status: u8, args: &[&dyn AsRef<OsStr>]) -> Cost {
+    let args: Vec<OsString> = args.iter().map(|arg| arg.as_ref().to_owned()).collect();
+    let run = || most_in(|| boltfs::cli::run_first(&args));
+    let ((ended_with, peak_bytes), allocations) = allocations_in(run);
+    assert_eq!(ended_with, status, "{args:?}");
+    Cost {
+        allocations,
+        peak_bytes,
+    }
+}
+
+/// Makes a database whose bucket `b` has `count` entries, each a copy of `node`.
+fn filled(count: usize, node: &Node) -> Case {
+    let nodes = (0..count).map(|n| (format!("key-{n:06}").into_bytes(), node.clone()));
+    let bucket = Tree {
+        seq: 0,
+        nodes: nodes.collect(),
+    };
+    let content = tree([("b", Node::Bucket(bucket))]);
+    Case::with(|db| fs::write(db, database(&content, 4096)).unwrap())
+}
+
+const FEW: usize = 1_000;
+const MANY: usize = 101_000;
+
+#[test]
+fn rm_does_no_work_for_each_key_of_a_bucket() {
+    let [few, many] = [FEW, MANY].map(|count| {
+        let case = filled(count, &value("v"));
+        let cost = cost(0, &[&"rm", &"-r", &case.db(), &"b"]);
+        assert!(case.content().nodes.is_empty());
+        cost
+    });
+    let for_each_page = (MANY - FEW) / 20;
+    let is_flat = many.allocations < few.allocations + for_each_page;
+    assert!(is_flat, "{few:?} {many:?}");
+}
+
+#[test]
+fn diff_does_no_work_for_each_equal_key() {
+    let [few, many] = [FEW, MANY].map(|count| {
+        let case = filled(count, &value("v"));
+        case.sh("cp db new; printf w | boltfs put new b/key-000500")
+            .expect_success();
+        cost(1, &[&"diff", &"--stat", &case.db(), &case.join("new")])
+    });
+    let is_flat = many.allocations < few.allocations + 100;
+    assert!(is_flat, "{few:?} {many:?}");
+}
+
+#[test]
+fn apply_of_renamed_buckets_is_linear() {
+    let [few, many] = [200, 800].map(|count| {
+        let case = filled(count, &Node::Bucket(Tree::default()));
+        case.boltfs(&["export", "db", "out"]).expect_success();
+        for n in 0..count {
+            let path = |prefix| case.join(&format!("out/b/{prefix}-{n:06}"));
+            fs::rename(path("key"), path("renamed")).unwrap();
+        }
+        let cost = cost(0, &[&"apply", &case.join("out")]);
+        let content = case.content();
+        let names = content.bucket(&[b"b".to_vec()]).unwrap().nodes.keys();
+        let renamed: Vec<_> = names.map(|name| name.starts_with(b"renamed")).collect();
+        assert_eq!(renamed, vec![true; count]);
+        cost
+    });
+    assert!(many.allocations < 5 * few.allocations, "{few:?} {many:?}");
+}
