@@ -56,9 +56,14 @@ impl Appended {
 
     /// As [`value`](keyspace::tree::Appended::value), as it is stored.
     fn stored(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        Some(self.latest(key)?.map(|kv| kv.value))
+    }
+
+    /// Returns the last record of `key`: `None` if there is none, `Some(None)` for a tombstone.
+    pub fn latest(&self, key: &[u8]) -> Option<Option<KeyValue<'_>>> {
         let record = self.records.records.get(*self.last.get(key)?)?;
         let kv = KeyValue::from_bytes(&record.bytes).ok()?;
-        Some((!record.record.is_tombstone).then_some(kv.value))
+        Some((!record.record.is_tombstone).then_some(kv))
     }
 }
 

@@ -152,7 +152,10 @@ impl Tree for Mounted {
                 let key = step::key_below(above, read, step);
                 let found = self.index.find(snapshot, &key);
                 if read.is_directory() {
-                    found.unwrap_or_else(|at| at)
+                    // The next key in order may have the same step below another prefix.
+                    let first = found.unwrap_or_else(|at| at);
+                    let is_below = self.index.get(snapshot, first)?.key.starts_with(&key);
+                    is_below.then_some(first)?
                 } else {
                     found.ok()?
                 }
@@ -230,6 +233,15 @@ impl Tree for Mounted {
 
     fn lease(&self, snapshot: &Snapshot, offset: u64) -> i64 {
         record(snapshot, offset).map_or(0, |kv| kv.lease)
+    }
+
+    fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64> {
+        let appended = Appended::of(earlier).and_then(|earlier| earlier.latest(key));
+        let mounted = || {
+            self.index
+                .get(snapshot, self.index.find(snapshot, key).ok()?)
+        };
+        appended.unwrap_or_else(mounted).map(|kv| kv.lease)
     }
 
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2] {

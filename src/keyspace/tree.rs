@@ -92,6 +92,10 @@ pub trait Tree: Send + Sync {
     /// The lease of the key whose record lies at `offset`; 0 for none.
     fn lease(&self, snapshot: &Snapshot, offset: u64) -> i64;
 
+    /// Returns the lease that `key` has after the commits `earlier`: 0 for none, `None` if the key
+    /// is not live.
+    fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64>;
+
     /// The keys from the root of the database to what it has of `lease`.
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2];
 

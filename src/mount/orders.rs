@@ -118,6 +118,9 @@ impl Orders {
     fn commit(&self) -> Result<Message, (Error, Message)> {
         self.hand_over();
         let mut report = end::commit(&self.store, false);
+        if let Some(kernel) = self.kernel.get() {
+            fuse::forget(kernel, &self.store.vfs().take_removed_by_commit());
+        }
         if report.failed {
             report.message.text.push_str(&self.still_pending());
             log::error!("{}", report.message);

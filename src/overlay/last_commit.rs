@@ -27,10 +27,12 @@ use std::sync::Arc;
 pub struct LastCommit {
     /// What was staged then: it says where in the committed state a node is.
     staged: Arc<Staged>,
-    /// `None` before the first commit.
-    state: Option<State>,
+    state: State,
     /// What was appended to the records of a tree of keys, by all commits.
-    appended: Option<Box<dyn Appended>>,
+    appended: Option<Arc<dyn Appended>>,
+    /// Where the directories that were looked up are in the committed state; `None` if it does not
+    /// have the directory.
+    buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
 }
 
 /// What the last commit has left at a key.
@@ -43,14 +45,20 @@ pub enum CommittedValue {
     Value(Vec<u8>),
 }
 
-/// A committed state.
-struct State {
-    snapshot: Snapshot,
-    /// Keeps the writer from using its pages again.
-    _pages: Arc<PageSet>,
-    /// Where the directories that were looked up are in it; `None` if it does not have the
-    /// directory.
-    buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
+/// The committed state of the database.
+#[derive(Clone, Default)]
+enum State {
+    /// There was no commit yet: the state is the mounted one.
+    #[default]
+    Mounted,
+    /// The state that the last commit has written.
+    Written {
+        snapshot: Arc<Snapshot>,
+        /// Keeps the writer from using its pages again.
+        _pages: Arc<PageSet>,
+    },
+    /// The last commit cannot be read back.
+    Unreadable,
 }
 
 impl LastCommit {
@@ -77,12 +85,12 @@ impl LastCommit {
         }
         Ok(LastCommit {
             staged,
-            appended,
-            state: Some(State {
-                snapshot,
+            appended: appended.map(Arc::from),
+            state: State::Written {
+                snapshot: Arc::new(snapshot),
                 _pages: Arc::clone(committed.pages()),
-                buckets: Mutex::default(),
-            }),
+            },
+            buckets: Mutex::default(),
         })
     }
 
@@ -90,14 +98,25 @@ impl LastCommit {
     pub fn unreadable(staged: Arc<Staged>) -> LastCommit {
         LastCommit {
             staged,
-            state: None,
-            appended: None,
+            state: State::Unreadable,
+            ..LastCommit::default()
         }
     }
 
-    /// There was no commit yet.
+    /// Returns the same commit as seen from `staged`, a later tree that has the same keys and
+    /// values.
+    pub fn with_staged(&self, staged: Arc<Staged>) -> LastCommit {
+        LastCommit {
+            staged,
+            state: self.state.clone(),
+            appended: self.appended.clone(),
+            buckets: Mutex::default(),
+        }
+    }
+
+    /// Returns true if no commit has written a state that can be read.
     pub fn is_none(&self) -> bool {
-        self.state.is_none()
+        !matches!(self.state, State::Written { .. })
     }
 
     /// What was appended to the records of a tree of keys, by all commits of this mount.
@@ -204,14 +223,17 @@ impl LastCommit {
     }
 
     fn snapshot<'a>(&'a self, base: &'a Base) -> &'a Snapshot {
-        self.state
-            .as_ref()
-            .map_or(base.snapshot(), |state| &state.snapshot)
+        match &self.state {
+            State::Written { snapshot, .. } => snapshot,
+            State::Mounted | State::Unreadable => base.snapshot(),
+        }
     }
 
     /// The committed value at `key` of the directory `dir`.
     fn value(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let state = self.state.as_ref().ok_or_else(Error::lost)?;
+        if matches!(self.state, State::Unreadable) {
+            return Err(Error::lost());
+        }
         if dir.is_in_tree() {
             let key = self.tree(base).key_of(dir, key);
             return Ok(match (self.appended_value(&key), base.latest_tree()) {
@@ -220,19 +242,19 @@ impl LastCommit {
                 (None, None) => None,
             });
         }
-        let known = state.buckets.lock().get(&dir).copied();
+        let known = self.buckets.lock().get(&dir).copied();
         let bucket = match known {
             Some(bucket) => bucket,
             None => {
                 let path = self.tree(base).path(dir);
-                let found = path.map(|path| find_bucket(&state.snapshot, &path));
+                let found = path.map(|path| find_bucket(self.snapshot(base), &path));
                 let bucket = found.transpose()?.flatten();
-                state.buckets.lock().insert(dir, bucket);
+                self.buckets.lock().insert(dir, bucket);
                 bucket
             }
         };
         match bucket {
-            Some(bucket) => find_value(&state.snapshot, bucket, key),
+            Some(bucket) => find_value(self.snapshot(base), bucket, key),
             None => Ok(None),
         }
     }

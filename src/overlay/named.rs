@@ -116,7 +116,7 @@ impl Merged<'_> {
     }
 
     /// Whether the key that the directory `dir` stands for has its file in there.
-    fn has_key_inside(&self, dir: Ino) -> bool {
+    pub fn has_key_inside(&self, dir: Ino) -> bool {
         self.place(dir).is_some_and(|(above, step)| {
             let name = self.naming(above).name(&step);
             above.is_in_tree() && names::beside(&name) == Beside::Inside

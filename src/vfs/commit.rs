@@ -56,6 +56,7 @@ impl Committing<'_> {
         *vfs.key_stats.lock() = appended
             .as_ref()
             .and_then(|appended| appended.since(last.appended()));
+        let staged = &vfs.align_with_commit(staged, appended.as_deref());
         vfs.end_journal(Some(&done.meta), staged);
         let now = LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
             log::error!(
@@ -292,7 +293,8 @@ impl Vfs {
     }
 
     /// Removes the journal if nothing is pending, because the staged edits have cancelled each
-    /// other out.
+    /// other out. The staged tree then counts as committed: it has the values of the database,
+    /// though its files may be other ones than the last commit has seen.
     ///
     /// # Returns
     /// Whether nothing is pending.
@@ -309,7 +311,11 @@ impl Vfs {
             ControlFlow::Break(())
         })?;
         if none {
+            let staged = self.align_with_commit(&staged, last.appended());
             self.end_journal(None, &staged);
+            if !Arc::ptr_eq(&staged, last.staged()) {
+                *self.committed.write() = Arc::new(last.with_staged(staged));
+            }
         }
         Ok(none)
     }

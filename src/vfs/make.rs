@@ -2,10 +2,9 @@
 
 use super::dir::Called;
 use super::{Attr, Error, Result, Vfs};
-use crate::journal::{Op, Place};
+use crate::journal::Op;
 use crate::overlay::{Attrs, Ino, Key, Kind, Node, Staged};
 use crate::view::name::Decoded;
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -64,10 +63,16 @@ impl Vfs {
         let lease = twin
             .as_ref()
             .map(|twin| self.merged(&plan.tree()).lease(twin.ino));
-        let twin_key = twin.as_ref().map(|twin| &*twin.key);
         let mut edit = plan.record(|names| {
-            let at = names.entry(dir, &key);
-            at.map_or(Vec::new(), |at| recorded(at, kind, twin_key))
+            if let Some(twin) = &twin {
+                // This notes the value that the new file replaces.
+                names.entry(dir, &twin.key);
+            }
+            let at = names.entry(dir, &key)?;
+            Some(match kind {
+                Kind::File => Op::Create { at },
+                Kind::Directory => Op::Mkdir { at },
+            })
         })?;
         edit.enter(way);
         if let Some(twin) = twin {
@@ -123,23 +128,6 @@ impl Vfs {
             None if cut => Err(Error::NameTooLong),
             None => Err(Error::Invalid),
         }
-    }
-}
-
-/// What a journal has of a new entry, which takes the place of its twin if there is one.
-fn recorded<'a>(at: Place<'a>, kind: Kind, twin: Option<&'a [u8]>) -> Vec<Op<'a>> {
-    match (twin, kind) {
-        (Some(twin), _) => {
-            let from = Place {
-                dir: at.dir,
-                key: Cow::Borrowed(twin),
-            };
-            let (to, exchange) = (at.clone(), false);
-            let rename = Op::Rename { from, to, exchange };
-            vec![rename, Op::Resize { at, size: 0 }]
-        }
-        (None, Kind::File) => vec![Op::Create { at }],
-        (None, Kind::Directory) => vec![Op::Mkdir { at }],
     }
 }
 

@@ -18,9 +18,9 @@
 //! 3. `staged`: the tree that readers see. Held to take a share of it, and to change it once the
 //!    edit is recorded: see `shared_tree.rs`.
 //! 4. `committed`: what the last commit has left. Held to take a share, and to put in a new one.
-//! 5. `texts`, `findings`, `shown`, `saved`, `key_stats`: text that was made for readers, what
-//!    edited objects mean, what a commit changed, and damage that was reported. Held for work in
-//!    memory alone; no thread holds two of them.
+//! 5. `texts`, `findings`, `shown`, `saved`, `key_stats`, `removed_by_commit`: text that was made
+//!    for readers, what edited objects mean, what a commit changed, and damage that was reported.
+//!    Held for work in memory alone; no thread holds two of them.
 //! 6. The locks inside [`Base`](crate::overlay::Base), [`LastCommit`](crate::overlay::LastCommit)
 //!    and the journal's [`ContentReader`](crate::journal::ContentReader): what was found in the
 //!    base, and where written bytes are in the journal. Held for work in memory alone.
@@ -30,6 +30,7 @@
 
 mod append;
 mod attr;
+mod baseline;
 mod commit;
 mod control;
 mod damage;

@@ -5,7 +5,6 @@ use super::{Error, RenameMode, Result, SetAttr, Vfs};
 use crate::journal::{self, Journal, Op, Place, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
-use std::borrow::Cow;
 use std::collections::HashMap;
 
 /// A journal whose operations were replayed, and that will be continued.
@@ -39,7 +38,7 @@ impl Vfs {
 
     fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
         let (uid, gid) = (self.options.uid, self.options.gid);
-        let (file, dir) = (self.options.file_mode.into(), self.options.dir_mode.into());
+        let file = self.options.file_mode.into();
         replayed.count += 1;
         match op {
             Op::Directory { at, number } => {
@@ -50,15 +49,10 @@ impl Vfs {
                 let (parent, key) = replayed.entry(at)?;
                 self.make(parent, key, Kind::File, file, uid, gid).map(drop)
             }
-            Op::Mkdir { at } => {
-                self.clear_name(at, replayed)?;
-                let (parent, key) = replayed.entry(at)?;
-                self.make(parent, key, Kind::Directory, dir, uid, gid)
-                    .map(drop)
-            }
+            Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
             Op::Unlink { at } => {
-                let (parent, key) = self.entry_now(at, replayed)?;
-                self.remove(parent, Called::Key(&key), Kind::File)
+                let (parent, key) = self.aligned(at, replayed)?;
+                self.remove(parent, key, Kind::File)
             }
             Op::Rmdir { at } => {
                 let (parent, key) = replayed.entry(at)?;
@@ -74,8 +68,13 @@ impl Vfs {
                 } else {
                     RenameMode::Replace
                 };
-                let (parent, key) = self.entry_now(from, replayed)?;
-                self.move_entry((parent, Called::Key(&key)), replayed.entry(to)?, mode)
+                let is_twin = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
+                if replayed.dir(to)?.is_in_tree() && step::other(&from.key).is_some_and(is_twin) {
+                    // Both names stand for one key.
+                    return self.node_at(to, replayed).map(drop);
+                }
+                let (from, to) = (self.aligned(from, replayed)?, self.aligned(to, replayed)?);
+                self.move_entry(from, to, mode)
             }
             Op::Write { at, offset, data } => {
                 self.write_again(self.node_at(at, replayed)?, *offset, data)
@@ -107,12 +106,7 @@ impl Vfs {
         let ino = match self.node_at(place, replayed) {
             // No commit stores an empty directory of a tree of keys.
             Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
-                self.clear_name(place, replayed)?;
-                let (parent, key) = replayed.entry(place)?;
-                let (uid, gid) = (self.options.uid, self.options.gid);
-                let mode = self.options.dir_mode.into();
-                let made = self.make(parent, key, Kind::Directory, mode, uid, gid);
-                made?.ino
+                self.make_directory(place, replayed)?
             }
             found => found?,
         };
@@ -136,48 +130,48 @@ impl Vfs {
     /// The node at `place`.
     fn node_at(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
-        let (dir, key) = self.entry_now(place, replayed)?;
+        let (dir, _) = self.aligned(place, replayed)?;
         let staged = self.read_staged();
-        let found = self.merged(&staged).find(dir, &key)?;
+        let found = self.merged(&staged).find(dir, &place.key)?;
         Ok(found.ok_or(Error::NotFound)?.ino)
     }
 
-    /// The directory and the key of the entry that was at `place`. After a commit a tree of keys is
-    /// made anew: what was `p%` is `p` then, if there is no directory `p`.
-    fn entry_now<'a>(
-        &self,
-        place: &'a Place<'_>,
-        replayed: &Replayed,
-    ) -> Result<(Ino, Cow<'a, [u8]>)> {
-        let dir = replayed.dir(place)?;
-        if dir.is_in_tree() {
-            let staged = self.read_staged();
-            let tree = self.merged(&staged);
-            if tree.find(dir, &place.key)?.is_none()
-                && let Some((other, _)) = tree.twin(dir, &place.key)?
-            {
-                return Ok((dir, Cow::Owned(other)));
-            }
+    /// Returns the directory and the key of `place`, after giving its file the name that the
+    /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
+    /// if there is no directory `p`.
+    fn aligned<'a>(&self, place: &'a Place<'_>, replayed: &Replayed) -> Result<(Ino, Called<'a>)> {
+        let (dir, key) = replayed.entry(place)?;
+        let twin = self.twin(&self.read_staged(), dir, &place.key)?;
+        if let Some(twin) = twin {
+            let from = (dir, Called::Key(&twin.key));
+            self.move_entry(from, (dir, key), RenameMode::NoReplace)?;
         }
-        Ok((dir, Cow::Borrowed(&place.key)))
+        Ok((dir, key))
     }
 
-    /// Moves the file away that has the name of a new directory of a tree of keys, for the same
-    /// reason.
-    fn clear_name(&self, place: &Place<'_>, replayed: &Replayed) -> Result<()> {
-        let dir = replayed.dir(place)?;
+    /// Makes a directory. In a tree of keys, a file of the same name moves to where a key is shown
+    /// that is also a prefix: beside the directory, or into it if the name is too long for that.
+    fn make_directory(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+        let (dir, key) = replayed.entry(place)?;
+        let (uid, gid) = (self.options.uid, self.options.gid);
+        let mode = self.options.dir_mode.into();
+        let made = self.make(dir, key, Kind::Directory, mode, uid, gid)?.ino;
         let Some(file) = place.key.strip_suffix(b"/").filter(|_| dir.is_in_tree()) else {
-            return Ok(());
+            return Ok(made);
         };
-        let is_there = self.merged(&self.read_staged()).find(dir, file)?.is_some();
-        match step::other(file).filter(|_| is_there) {
-            Some(other) => self.move_entry(
-                (dir, Called::Key(file)),
-                (dir, Called::Key(&other)),
-                RenameMode::NoReplace,
-            ),
-            None => Ok(()),
+        let (is_there, is_inside) = {
+            let staged = self.read_staged();
+            let tree = self.merged(&staged);
+            (tree.find(dir, file)?.is_some(), tree.has_key_inside(made))
+        };
+        if let Some(beside) = step::other(file).filter(|_| is_there) {
+            let to = match is_inside {
+                true => (made, Called::Key(step::TO_INSIDE)),
+                false => (dir, Called::Key(&beside)),
+            };
+            self.move_entry((dir, Called::Key(file)), to, RenameMode::NoReplace)?;
         }
+        Ok(made)
     }
 }
 

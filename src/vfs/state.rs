@@ -6,7 +6,7 @@ use super::journal_file::Journaled;
 use super::shared_tree::{Reading, SharedTree};
 use super::shown::ShownCache;
 use super::turn::Turns;
-use super::{Error, Options, Result};
+use super::{Error, Forgotten, Options, Result};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Counts;
 use crate::keyspace::objects::Objects;
@@ -24,6 +24,8 @@ pub struct Vfs {
     pub(super) committed: RwLock<Arc<LastCommit>>,
     /// What the last commit, or copy, has changed in a tree of keys.
     pub(super) key_stats: Mutex<Option<KeyStats>>,
+    /// Files that a commit has removed and that the kernel may still have in its cache.
+    pub(super) removed_by_commit: Mutex<Forgotten>,
     pub(super) options: Options,
     pub(super) shown: ShownCache,
     /// What edited objects mean, for the next one who asks.
@@ -50,6 +52,7 @@ impl Vfs {
             staged: SharedTree::default(),
             committed: RwLock::default(),
             key_stats: Mutex::default(),
+            removed_by_commit: Mutex::default(),
             options,
             shown: ShownCache::default(),
             saved: SavedObjects::default(),

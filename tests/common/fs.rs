@@ -125,7 +125,10 @@ impl Fs {
             let (meta, raw) = (recovered.vfs.snapshot().meta(), self.vfs.options().look.raw);
             assert_eq!(reader.origin(), Origin::of(meta, raw));
             let made = recovered.vfs.replay(&mut reader);
-            made.unwrap_or_else(|(number, e)| panic!("operation {number} of the journal: {e:?}"));
+            made.unwrap_or_else(|(number, e)| {
+                let op = reader.again().nth(number as usize - 1);
+                panic!("operation {number} of the journal, {op:?}: {e:?}")
+            });
             assert_eq!(reader.rest(), 0, "all of the journal was read");
         }
         recovered
@@ -357,6 +360,17 @@ impl Fs {
             });
         done.unwrap_or_else(|e: CommitError| panic!("salvage: {e}"));
         (judged(&copy), self.vfs.paths(&left_out.all()))
+    }
+
+    /// Returns what the database would hold after a commit. The edits stay pending.
+    #[track_caller]
+    pub fn would_commit(&self) -> Tree {
+        let (copy, options) = (MemDisk::new(self.disk.bytes()), CommitOptions::default());
+        let done = self.vfs.copy(&copy, None, |disk, base, changes| {
+            commit(disk, base, self.prior.as_ref(), changes, &options)
+        });
+        done.unwrap_or_else(|e: CommitError| panic!("commit to a copy: {e}"));
+        super::read::read(&copy.snapshot()).tree
     }
 
     /// Commits, knowing this much about the database.

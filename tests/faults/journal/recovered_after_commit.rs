@@ -152,3 +152,30 @@ fn a_second_commit_leaves_other_keys_alone() {
     assert_eq!(output.expect_success().text(), format!("{line}{line}"));
     assert_eq!(case.value("b", "k").as_deref(), Some("three\n"));
 }
+
+/// The commit deletes an object whose last finalizer was removed. Its file must go, too.
+// Proves K9, T6.
+#[test]
+fn an_object_that_a_commit_has_deleted_leaves_the_mount() {
+    let case = Case::with(|db| {
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd-sample.db");
+        fs::copy(sample, db).expect("the fixture is there");
+    });
+    let key = "/registry/example.com/things/shop/stuck";
+    let object = r#"{"apiVersion":"example.com/v1","kind":"Thing","metadata":{"name":"stuck",
+        "deletionTimestamp":"2026-01-01T00:00:00Z","finalizers":["a/b"],"namespace":"shop"}}"#;
+    fs::write(case.join("object"), object).unwrap();
+    let output = case.sh(&format!(
+        "boltfs put --raw db {key} object; boltfs db mnt; file=mnt/.etcd{key}
+         sed -i '/finalizers:/,+1d' $file; ls $(dirname $file); boltfs commit mnt
+         ls $(dirname $file); if [ -e $file ]; then exit 9; fi
+         printf one > mnt/.etcd/plain; boltfs commit mnt; rm -f $file
+         printf precious > mnt/.etcd/plain"
+    ));
+    assert_eq!(output.expect_success().text(), "stuck\n");
+    case.kill();
+    let output = case.sh(&format!(
+        "boltfs --recover db -- true; boltfs cat db /plain; if boltfs cat db {key}; then exit 9; fi"
+    ));
+    assert_eq!(output.expect_success().text().trim(), "precious");
+}

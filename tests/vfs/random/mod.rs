@@ -2,6 +2,7 @@
 //! what they mean: every answer, every listing, every content, the list of what is pending, and
 //! what a commit leaves in the database.
 
+mod etcd;
 mod model;
 
 use crate::common::fs::{Fs, database, options};

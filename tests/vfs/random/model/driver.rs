@@ -92,8 +92,9 @@ impl Driver {
             34..=35 => self.forget(rng),
             36 => self.not_a_name(rng),
             37 if rng.one_in(4) => self.check(),
-            37 if rng.one_in(4) => self.kill(),
-            38 if rng.one_in(8) => self.commit(),
+            37 if rng.one_in(2) => self.kill(),
+            38 if rng.one_in(6) => self.commit(),
+            38 if rng.one_in(8) => self.undo_move_by_copies(rng),
             39 if rng.one_in(8) => self.discard(),
             _ => {}
         }
@@ -130,6 +131,10 @@ impl Driver {
     fn create(&mut self, rng: &mut Rng, dirs: bool) {
         let dir = self.dir(rng);
         let key = self.key(rng, dir);
+        self.create_at(dir, key, dirs);
+    }
+
+    fn create_at(&mut self, dir: Id, key: Vec<u8>, dirs: bool) {
         let at = self.ino(dir);
         let (name, possible) = self.name(dir, &key);
         let expected = if dir == ROOT && !dirs {

@@ -6,6 +6,7 @@ use boltfs::view::name;
 use super::super::{Model, ROOT, Told};
 use super::Driver;
 use crate::common::fs::Fs;
+use crate::common::read::read;
 
 impl Driver {
     /// Compares everything that can be seen.
@@ -61,9 +62,16 @@ impl Driver {
         );
     }
 
+    /// Commits as a mount does: edits that cancel each other out write nothing.
     pub(super) fn commit(&mut self) {
         let expected = self.model.tree(&self.base, ROOT);
-        expected.assert_same(&self.fs.commit(), "the database after the commit");
+        let found = match self.fs.vfs.settle().unwrap() {
+            true => read(&self.fs.disk.snapshot()).tree,
+            false => self.fs.commit(),
+        };
+        expected.assert_same(&found, "the database after the commit");
+        // Until a commit has written, there is no earlier state to copy values back from.
+        self.model.is_recovered = self.fs.vfs.committed_txid().is_none();
         self.model.committed(&self.base);
         self.committed = self.model.clone();
         self.ever_committed = true;

@@ -123,6 +123,37 @@ impl Driver {
         }
     }
 
+    /// Moves a file over another one, copies both contents back, and commits. Such a commit finds
+    /// nothing to do, though the files are other ones.
+    pub(super) fn undo_move_by_copies(&mut self, rng: &mut Rng) {
+        let (Some((one, _)), Some((other, _))) = (self.file(rng), self.file(rng)) else {
+            return;
+        };
+        let (from, to) = (
+            self.model.parent[&one].clone(),
+            self.model.parent[&other].clone(),
+        );
+        if one == other || from.1.len() > 255 {
+            return;
+        }
+        if self.fs.vfs.pending_count().unwrap() > 0 {
+            self.commit();
+        }
+        let contents = [one, other].map(|id| self.model.shown(id));
+        self.rename_at((from.0, &from.1), (to.0, &to.1), RenameMode::Replace);
+        self.create_at(from.0, from.1.clone(), false);
+        let copy = self.model.entries(from.0)[&from.1];
+        for (id, content) in [copy, one].into_iter().zip(contents) {
+            let ino = self.ino(id);
+            self.resize(id, ino, 0);
+            self.put(id, ino, 0, &content);
+        }
+        self.commit();
+        let ino = self.ino(one);
+        self.write_at(rng, one, ino);
+        self.kill();
+    }
+
     pub(super) fn sequence(&mut self, rng: &mut Rng) {
         let dir = self.dir(rng);
         if dir == ROOT {
