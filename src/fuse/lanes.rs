@@ -10,7 +10,8 @@
 //!   until what is pending was compared, and read back from the journal for that, or until the
 //!   index of the keys was made.
 //! - *kernel*: questions to the kernel whether it knows a node, which wait for the turn to edit;
-//!   and notices to forget content, which wait for requests on the file.
+//!   notices to forget content, which wait for requests on the file; and requests for the
+//!   attributes of such a file, which wait for that notice.
 //!
 //! No lane waits for another. The commands `commit` and `discard` have a thread of their own each
 //! time.
@@ -21,6 +22,7 @@ use super::panics::guarded;
 use crate::overlay::Ino;
 use crate::vfs::{Leftover, Vfs};
 use fuser::{INodeNo, ReplyEmpty};
+use parking_lot::Mutex;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -35,6 +37,9 @@ pub(super) struct Lanes {
     syncs: Sender<(INodeNo, ReplyEmpty)>,
     fixed: Sender<Job>,
     kernel: Sender<Notice>,
+    device: Arc<OwnedFd>,
+    /// The files of the notices to forget content that are not delivered yet, once for each.
+    stale: Arc<Mutex<Vec<Ino>>>,
 }
 
 /// What the kernel is asked or told.
@@ -43,6 +48,8 @@ enum Notice {
     Leftover(Leftover),
     /// To forget the content of the file.
     Forget(Ino),
+    /// The answer to a request that has waited for the notices before it.
+    Answer(Job),
 }
 
 impl Lanes {
@@ -60,19 +67,30 @@ impl Lanes {
                 .collect();
             guarded(vfs, || answer_syncs(vfs, asked));
         };
+        let stale = Arc::<Mutex<Vec<Ino>>>::default();
+        let (own_device, own_stale) = (Arc::clone(&device), Arc::clone(&stale));
         let ask = move |vfs: &Arc<Vfs>, notice, _: &dyn Fn() -> Option<Notice>| match notice {
             Notice::Leftover(leftover) => {
                 if notify::is_unknown(&device, leftover.ino) {
                     guarded(vfs, || vfs.drop_leftover(leftover));
                 }
             }
-            Notice::Forget(ino) => notify::forget_content(&device, ino),
+            Notice::Forget(ino) => {
+                notify::forget_content(&device, ino);
+                let mut stale = stale.lock();
+                if let Some(index) = stale.iter().position(|&other| other == ino) {
+                    stale.swap_remove(index);
+                }
+            }
+            Notice::Answer(job) => guarded(vfs, || job(vfs)),
         };
         Ok(Lanes {
             edits: lane("edits", vfs, run)?,
             syncs: lane("syncs", vfs, sync)?,
             fixed: lane("fixed", vfs, run)?,
             kernel: lane("kernel", vfs, ask)?,
+            device: own_device,
+            stale: own_stale,
         })
     }
 
@@ -99,10 +117,26 @@ impl Lanes {
         let _ = self.kernel.send(Notice::Leftover(leftover));
     }
 
-    /// Has the kernel forget the content of `ino`, after a write to it was answered with an error:
-    /// from Linux 7.3 on its cache keeps what was refused.
+    /// Has the kernel forget the content of `ino`. To be called before a write is answered with an
+    /// error: from Linux 7.3 on the page cache keeps the refused bytes.
+    ///
+    /// The answer cannot wait for this notice, because the write may hold a page that the notice
+    /// needs. So the attributes are invalidated first. The kernel asks for them before the next
+    /// read, and that request [waits](Self::after_notices).
     pub fn forget_refused(&self, ino: Ino) {
+        notify::forget_attributes(&self.device, ino);
+        self.stale.lock().push(ino);
         let _ = self.kernel.send(Notice::Forget(ino));
+    }
+
+    /// Returns true if the page cache may still have refused bytes of `ino`.
+    pub fn is_stale(&self, ino: Ino) -> bool {
+        self.stale.lock().contains(&ino)
+    }
+
+    /// Answers a request after the kernel has got all earlier notices.
+    pub fn after_notices(&self, job: impl FnOnce(&Vfs) + Send + 'static) {
+        let _ = self.kernel.send(Notice::Answer(Box::new(job)));
     }
 }
 

@@ -57,9 +57,12 @@ impl Filesystem for Fuse {
     }
 
     fn getattr(&self, _req: &Request, node: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
-        self.look(node, move |vfs| {
-            answer::attr(vfs, node, vfs.getattr(ino(node)), reply);
-        });
+        let answer = move |vfs: &Vfs| answer::attr(vfs, node, vfs.getattr(ino(node)), reply);
+        if self.lanes.is_stale(ino(node)) {
+            self.lanes.after_notices(answer);
+        } else {
+            self.look(node, answer);
+        }
     }
 
     fn setattr(
@@ -266,8 +269,8 @@ impl Filesystem for Fuse {
                 reply.error(answer::failed(vfs, node, e));
             }
             Err(e) => {
-                reply.error(answer::failed(vfs, node, e));
                 lanes.forget_refused(ino(node));
+                reply.error(answer::failed(vfs, node, e));
             }
         };
         match write(&self.vfs, data) {

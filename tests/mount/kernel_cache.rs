@@ -12,7 +12,14 @@ fn what_was_refused_is_not_read_as_root() {
         "mkdir full; mount -t tmpfs -o size=400k tmpfs full; mv db full/db; boltfs full/db mnt
          cat mnt/b/k > /dev/null; dd if=/dev/zero of=full/fill bs=4k status=none || true
          printf other > new; not dd if=new of=mnt/b/k conv=notrunc status=none
-         until [ $(cat mnt/b/k) = value ]; do sleep 0.1; done
+         [ $(cat mnt/b/k) = value ]
+         python3 -c '
+import os
+file = os.open(\"mnt/b/k\", os.O_RDWR)
+for _ in range(3000):
+    try: os.pwrite(file, b\"other\", 0)
+    except OSError: pass
+    assert os.pread(file, 9, 0) == b\"value\"'
          boltfs umount --discard mnt; umount full",
     );
     output.expect_success();
