@@ -13,6 +13,8 @@
 //! - Where a file is cut inside a page, the rest of that page reads as zeros without any signal.
 //!   The file already has its new length then, so a look at the length after reading finds the
 //!   loss.
+//! - A full tmpfs raises SIGBUS for a hole, since it allocates a page to map one. The zeros are the
+//!   content then, and no loss is noted.
 //! - What was lost once stays lost ([`Map::has_lost`]), even if the file grows again.
 
 use std::fs::File;
@@ -322,11 +324,13 @@ unsafe fn give_up(watch: &Watch, address: usize) -> bool {
     // as the protection is the same.
     unsafe {
         let mut stat: libc::stat = std::mem::zeroed();
-        let known = libc::fstat(watch.file.load(Ordering::SeqCst), &raw mut stat) == 0;
+        let file = watch.file.load(Ordering::SeqCst);
+        let known = libc::fstat(file, &raw mut stat) == 0;
         let size = usize::try_from(stat.st_size).unwrap_or(0);
         let is_inside = known && (offset < size || !watch.is_cut(size));
+        let is_hole = || is_hole(file, offset..watch.needed().min(offset + page_size()));
         // The notes come before the zeros.
-        let len = if is_inside && watch.cannot_read(offset) {
+        let len = if is_inside && (is_hole() || watch.cannot_read(offset)) {
             page_size()
         } else {
             watch.cut_to(if known { size.min(offset) } else { offset });
@@ -342,6 +346,33 @@ unsafe fn give_up(watch: &Watch, address: usize) -> bool {
         );
         zeros != libc::MAP_FAILED
     }
+}
+
+/// Returns true if `file` is on a tmpfs and has only zeros in `range`, as a hole has. Makes only
+/// calls that a signal handler may make, and needs little stack.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn is_hole(file: libc::c_int, range: Range<usize>) -> bool {
+    const TMPFS_MAGIC: u64 = 0x0102_1994;
+    const CHUNK: usize = 512;
+    // SAFETY: fstatfs(2) fills the structure or fails.
+    let is_tmpfs = unsafe {
+        let mut system: libc::statfs = std::mem::zeroed();
+        libc::fstatfs(file, &raw mut system) == 0 && system.f_type as u64 == TMPFS_MAGIC
+    };
+    let has_zeros = |at: usize| {
+        let (mut bytes, len) = ([0u8; CHUNK], CHUNK.min(range.end - at));
+        // SAFETY: the buffer has at least `len` bytes.
+        let read = unsafe { libc::pread(file, bytes.as_mut_ptr().cast(), len, at as libc::off_t) };
+        usize::try_from(read) == Ok(len) && bytes == [0; CHUNK]
+    };
+    is_tmpfs && !range.is_empty() && range.clone().step_by(CHUNK).all(has_zeros)
+}
+
+/// Only the tmpfs of Linux raises SIGBUS for a hole.
+#[cfg(not(target_os = "linux"))]
+fn is_hole(_file: libc::c_int, _range: Range<usize>) -> bool {
+    false
 }
 
 /// Does what the signal did before this handler was installed.

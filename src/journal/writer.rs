@@ -17,6 +17,9 @@ pub(super) const TOGETHER: usize = 32 << 10;
 /// thousand removals.
 const KEPT: u64 = 64 << 10;
 
+/// Part of [`KEPT`] that no edit may use, in bytes: the commit needs it for its record.
+const KEPT_FOR_COMMIT: u64 = 4 << 10;
+
 /// What an edit does to the room on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
@@ -104,31 +107,65 @@ impl Journal {
     }
 
     /// Appends `ops`, of which a reader sees all or none. They survive the death of the process
-    /// from here on.
+    /// from here on. They may use all the reserved room.
     ///
     /// # Errors
     /// What the disk says; the journal is as before then.
     pub fn append(&mut self, ops: &[Op<'_>]) -> io::Result<()> {
-        self.append_with(ops, Need::Frees)
+        self.append_leaving(ops, None)
     }
 
-    /// Like [`append`](Self::append). An edit that takes room leaves what is kept for others.
+    /// Like [`append`](Self::append), for an edit. An edit that takes room leaves all the reserved
+    /// room; one that frees room leaves enough for the record of the commit.
     ///
     /// # Errors
     /// As there.
     pub fn append_with(&mut self, ops: &[Op<'_>], need: Need) -> io::Result<()> {
+        let spare = match need {
+            Need::Takes => KEPT,
+            Need::Frees => KEPT_FOR_COMMIT,
+        };
+        self.append_leaving(ops, Some(spare))
+    }
+
+    /// Appends `ops` if `spare` bytes can be reserved behind them.
+    fn append_leaving(&mut self, ops: &[Op<'_>], spare: Option<u64>) -> io::Result<()> {
         let mut record = std::mem::take(&mut self.buffer);
         record.clear();
         record.resize(RECORD, 0);
         let data: &[u8] = encode(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
-        let done = match (self.disk.make_room(self.len, end + KEPT), need) {
-            (Err(e), Need::Takes) => Err(e),
-            _ => self.write(&mut record, data),
-        };
+        let reserve = |bytes| self.disk.make_room(self.len, end + bytes);
+        let reserved = reserve(KEPT).or_else(|_| spare.map_or(Ok(()), reserve));
+        let done = reserved.and_then(|()| self.write(&mut record, data));
         record.shrink_to(TOGETHER * 2);
         self.buffer = record;
         done
+    }
+
+    /// Appends the record of a commit: `commit`, and the `marks` of its new pages. On a full disk
+    /// only as many marks are written as fit into the reserved room, evenly spread.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub fn append_commit(&mut self, commit: Op<'_>, marks: &[(u64, u64)]) -> io::Result<()> {
+        /// Number of marks that take at most half of the reserved room. The other half is for a
+        /// second attempt.
+        const FEW: usize = KEPT_FOR_COMMIT as usize / 2 / 32;
+        let record = |step| {
+            let marks = marks.iter().step_by(step);
+            let marks = marks.map(|&(offset, mark)| Op::Bytes { offset, mark });
+            std::iter::once(commit.clone())
+                .chain(marks)
+                .collect::<Vec<_>>()
+        };
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        match self.append_with(&record(1), Need::Frees) {
+            Err(e) if matches!(e.kind(), StorageFull | QuotaExceeded) => {
+                self.append(&record(marks.len().div_ceil(FEW).max(1)))
+            }
+            appended => appended,
+        }
     }
 
     fn write(&mut self, record: &mut Vec<u8>, data: &[u8]) -> io::Result<()> {

@@ -186,18 +186,18 @@ impl Vfs {
     /// # Errors
     /// [`bolt::Error::Io`]: the commit must not go on.
     pub fn committing(&self, meta: &Meta, bytes: &[(u64, u64)]) -> bolt::Result<()> {
-        let mut ops = vec![Op::Commit {
+        let commit = Op::Commit {
             txid: meta.txid,
             checksum: meta.checksum(),
-        }];
-        let bytes = bytes.iter();
-        ops.extend(bytes.map(|&(offset, mark)| Op::Bytes { offset, mark }));
+        };
         let unwritten = |e| bolt::Error::io("write the journal", e);
         {
             let mut journaled = self.journal.lock();
             let in_memory = journaled.in_memory;
             match &mut journaled.journal {
-                Some(journal) if !in_memory => journal.append(&ops).map_err(unwritten)?,
+                Some(journal) if !in_memory => {
+                    journal.append_commit(commit, bytes).map_err(unwritten)?
+                }
                 // No later mount finds it.
                 _ => return Ok(()),
             }

@@ -125,6 +125,46 @@ fn a_full_disk_takes_removals_as_root() {
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
+/// Removals cannot use up the room that the commit needs in the journal.
+// Proves T7.
+#[test]
+fn removals_that_a_full_disk_has_taken_are_committed_as_root() {
+    let case = Case::with(database);
+    let output = case.sh(&format!(
+        "{FILL}; head -c 2M /dev/zero | boltfs put db b/big
+         boltfs db mnt -- sh -c 'cd mnt/b; seq -f many-%0100g 2000 | xargs touch'
+         boltfs rm db b/big; boltfs put db b/x /dev/null
+         mkdir full; $as_root mount -t tmpfs -o size=8m,mode=777 tmpfs full
+         cp --sparse=never db full/db; boltfs full/db mnt; rm mnt/b/x; fill
+         if rm mnt/b/many-* 2> /dev/null; then exit 9; fi; ls mnt/b | grep -c many
+         if rm mnt/b/key* 2> /dev/null; then exit 9; fi
+         boltfs umount mnt; cp full/db db; $as_root umount -l full"
+    ));
+    let left: usize = output.expect_success().text().trim().parse().unwrap();
+    let content = dump(&case.db());
+    let keys = content.bucket(&[b"b".to_vec()]).unwrap().nodes.keys();
+    assert_eq!(keys.filter(|key| key.starts_with(b"many")).count(), left);
+    assert!(left < 1800, "{left}");
+}
+
+/// A full tmpfs cannot map a hole, such as bbolt leaves at the end of a file that it has grown.
+// Proves T7.
+#[test]
+fn holes_are_read_on_a_full_tmpfs_as_root() {
+    let case = Case::with(database);
+    let output = case.sh(&format!(
+        "{FILL}; head -c 200K /dev/zero > zeros; boltfs put db b/zeros zeros
+         yes | head -c 200K | boltfs put db b/big || true
+         boltfs rm db b/big; boltfs put db b/x /dev/null
+         mkdir full; $as_root mount -t tmpfs -o size=2m,mode=777 tmpfs full
+         cp --sparse=always db full/sparse; cp --sparse=never db full/db; truncate -s +16M full/db
+         fill; boltfs cat full/sparse b/zeros | cmp - zeros
+         boltfs check full/db; boltfs rm full/db b/k; cp full/db db; $as_root umount -l full"
+    ));
+    output.expect_success();
+    assert_eq!(case.value("b", "k"), None);
+}
+
 /// Every kind of edit, tried where there is no room for it: it has not happened, and nothing of it.
 // Proves T7.
 #[test]

@@ -105,9 +105,14 @@ impl Watch {
             && address.checked_sub(start).is_some_and(|at| at < len)
     }
 
+    /// Returns the number of bytes that the file must have.
+    pub fn needed(&self) -> usize {
+        self.needed.load(Ordering::SeqCst)
+    }
+
     /// Whether a file of `len` bytes is cut.
     pub fn is_cut(&self, len: usize) -> bool {
-        len < self.needed.load(Ordering::SeqCst)
+        len < self.needed()
     }
 
     /// The file has `len` bytes.
