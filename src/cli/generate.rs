@@ -12,6 +12,7 @@ use super::manual;
 use super::version::VERSION;
 use crate::commands::exit::{SUCCESS, usage};
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::printed;
 
 /// What can be printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -63,14 +64,18 @@ impl GenerateArgs {
             let e = "only completions are made for a shell";
             return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
         }
-        print(self.kind, self.shell, command).map_err(|e| {
-            Failure::new(format!("cannot write: {e}"), "Write it to another place.")
+        let text = generate(self.kind, self.shell, command).map_err(|e| {
+            let what = format!("cannot find the path of this program: {e}");
+            Failure::new(what, "Mount /proc, and try again.")
         })?;
+        let mut out = io::stdout().lock();
+        printed(out.write_all(&text).and_then(|()| out.flush()))?;
         Ok(SUCCESS)
     }
 }
 
-fn print(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<()> {
+/// Returns the text to print. Only the search for this program's path can fail.
+fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     // The help leaves some options out, to stay on one screen.
     let command = command.mut_args(|arg| {
@@ -96,7 +101,7 @@ fn print(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<()> {
             text = with_paths(&script).into_bytes();
         }
     }
-    io::stdout().lock().write_all(&text)
+    Ok(text)
 }
 
 /// The names of the helpers.

@@ -29,6 +29,8 @@ const COMMANDS: &[(&str, &str)] = &[
     ("undo", "boltfs discard …"),
     ("revert", "boltfs discard …"),
     ("recover", "boltfs --recover …"),
+    ("restore", "boltfs etcd restore …"),
+    ("import", "boltfs apply …"),
     ("create", "boltfs --create …"),
     ("pending", "boltfs status …"),
     ("verify", "boltfs check …"),
@@ -82,11 +84,6 @@ const OTHERS: &[(&[&str], &str, &str)] = &[
         &["mkdir"],
         "make a bucket, mount it",
         "boltfs {db} mnt && mkdir mnt/{path} && boltfs umount mnt",
-    ),
-    (
-        &["restore"],
-        "give it back to etcd",
-        "etcdutl snapshot restore {db} --skip-hash-check --data-dir NEW",
     ),
     (
         &["cp"],

@@ -1,4 +1,23 @@
 
+# Prints a typed word without its quotes and backslashes, and with a leading ~/ expanded. Nothing in
+# the word is executed.
+_boltfs_unquote() {
+    local typed=$1 word= quote= char
+    if [[ $typed == '~/'* ]]; then
+        word=$HOME typed=${typed:1}
+    fi
+    while [[ $typed ]]; do
+        char=${typed:0:1} typed=${typed:1}
+        case $quote$char in
+            \' | \") quote=$char ;;
+            \'\' | \"\") quote= ;;
+            \\ | \"\\) word+=${typed:0:1} typed=${typed:1} ;;
+            *) word+=$char ;;
+        esac
+    done
+    printf %s "$word"
+}
+
 # Files where a database is meant, and paths inside of it after its name.
 _boltfs_paths() {
     local word operands=() current=${COMP_WORDS[COMP_CWORD]} tree=
@@ -21,11 +40,13 @@ _boltfs_paths() {
     case ${operands[*]:0:2} in
         "etcd get") operands=("${operands[@]:1}") tree=.etcd ;;
         put*) (( ${#operands[@]} < 3 )) || return 0 ;; # the value is in a file
-        ls*|cat*|mv*|rm*) ;;
+        ls*|cat*|mv*|rm*|sequence*) ;;
         *) return 0 ;;
     esac
-    [[ -f ${operands[1]-} ]] || return 0
-    mapfile -t COMPREPLY < <(command boltfs ls -d -- "${operands[1]}" "$tree$current*" 2>/dev/null)
+    local database
+    database=$(_boltfs_unquote "${operands[1]-}") current=$(_boltfs_unquote "$current")
+    [[ -e $database ]] || return 0
+    mapfile -t COMPREPLY < <(command boltfs ls -d -- "$database" "$tree$current*" 2>/dev/null)
     COMPREPLY=("${COMPREPLY[@]#"$tree"}")
     compopt -o filenames -o nospace 2>/dev/null || true
 }

@@ -15,6 +15,7 @@ use crate::datadir::key_files::read_keys;
 use crate::etcd::k8s::shown::{Form, Shown};
 use crate::etcd::sealed::{Closed, Keys};
 use crate::host::failure::{Failure, Result};
+use crate::host::logging::say;
 use crate::host::terminal::printed;
 use crate::view::{text, visible};
 
@@ -25,7 +26,7 @@ const LONGEST: u64 = 1 << 30;
 ///
 /// As in: etcdctl get KEY | boltfs etcd decode. It takes what etcdctl prints: with
 /// --print-value-only, without it, and for many keys with -w json. Exit status: 0 done; 1 a value
-/// was not printed, as it is encrypted or damaged.
+/// was not printed, as it is encrypted, damaged, or binary and meant for a terminal.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db -o raw cm/app -n shop | boltfs etcd decode")]
 pub struct DecodeArgs {
@@ -68,7 +69,16 @@ impl DecodeArgs {
         let (many, mut out, mut status) = (pairs.len() > 1, io::stdout().lock(), 0);
         for pair in &pairs {
             match shown(&keys, pair, form) {
-                Ok(text) => {
+                Ok(text) if out.is_terminal() && !text::is_text(&text) => {
+                    let what = format!("{} is binary", pair.name());
+                    say(&Failure::new(what, "Redirect the output, or add: | xxd"));
+                    status = 1;
+                }
+                Ok(mut text) => {
+                    if out.is_terminal() {
+                        let plain = String::from_utf8_lossy(&text);
+                        text = visible::visible(&plain).as_bytes().to_vec();
+                    }
                     let head = format!("---\n# {}\n", visible::key(&pair.key));
                     let head = if many && form == Form::Yaml {
                         &*head
@@ -79,15 +89,8 @@ impl DecodeArgs {
                     printed(written.and_then(|()| io::Write::write_all(&mut out, &text)))?;
                 }
                 Err(closed) => {
-                    let name = match &pair.key[..] {
-                        b"" => "the value".to_owned(),
-                        key => visible::key(key),
-                    };
-                    let what = format!("{name} is {closed}");
-                    crate::host::logging::say(&Failure::new(
-                        what,
-                        closed.advice().unwrap_or_default(),
-                    ));
+                    let what = format!("{} is {closed}", pair.name());
+                    say(&Failure::new(what, closed.advice().unwrap_or_default()));
                     status = 1;
                 }
             }
@@ -101,6 +104,16 @@ struct Pair {
     /// Empty if it is not known.
     key: Vec<u8>,
     value: Vec<u8>,
+}
+
+impl Pair {
+    /// Returns the key as messages show it.
+    fn name(&self) -> String {
+        match &self.key[..] {
+            b"" => "the value".to_owned(),
+            key => visible::key(key),
+        }
+    }
 }
 
 fn read(request: &DecodeArgs) -> Result<Vec<u8>> {

@@ -19,8 +19,26 @@ fn place(shell: &str, file: &str) -> TempDir {
     fs::copy(sample, dir.join("files/real.db")).unwrap();
     let cluster = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
     fs::copy(cluster, dir.join("files/cluster.db")).unwrap();
+    fs::copy(sample, dir.join("files/with space.db")).unwrap();
+    let restore = [
+        "etcd",
+        "restore",
+        cluster,
+        "data",
+        "--name",
+        "control-plane-1",
+    ];
+    run(Command::new(BOLTFS).args(restore).current_dir(dir.path())).expect_success();
     dir
 }
+
+/// Ways to type a database that has the bucket `lease`. The home is the [`place`].
+const DATABASES: [&str; 4] = [
+    "~/files/real.db",
+    "with\\ space.db",
+    "\"with space.db\"",
+    "../data",
+];
 
 /// Where `boltfs` is found that a shell asks for the paths in a database.
 fn path() -> String {
@@ -32,10 +50,10 @@ fn path() -> String {
 fn bash(dir: &Path, words: &[&str]) -> Vec<String> {
     let last = words.len() - 1;
     let script = format!(
-        "PATH={}; source ../boltfs; COMP_WORDS=({}); COMP_CWORD={last}
+        "PATH={}; HOME=$PWD/..; source ../boltfs; COMP_WORDS=({}); COMP_CWORD={last}
          _boltfs_paths boltfs '{}' '{}'; printf '%s\\n' \"${{COMPREPLY[@]}}\"; complete -p boltfs",
         path(),
-        words.join(" "),
+        Vec::from_iter(words.iter().map(|word| format!("'{word}'"))).join(" "),
         words[last],
         words[last - 1],
     );
@@ -58,6 +76,10 @@ fn bash_completes() {
     let paths = offers(&["boltfs", "cat", "--raw", "real.db", "members/8"]);
     assert_eq!(paths[0], "members/80020537c70f3495");
     assert!(offers(&["boltfs", "rm", "real.db", "mem"]).contains(&"members/".to_owned()));
+    for database in DATABASES {
+        let paths = offers(&["boltfs", "cat", database, "lea"]);
+        assert_eq!(paths[0], "lease/", "{database}");
+    }
     // A database is as good as a command, and no command comes after it.
     assert!(offers(&["boltfs", "my"]).contains(&"my-db".to_owned()));
     assert!(!offers(&["boltfs", "my-db", "m"]).contains(&"mv".to_owned()));
@@ -85,6 +107,10 @@ fn fish_completes() {
     let all = offers("boltfs -");
     assert!(!all.contains("serving"), "{all}");
     assert!(offers("boltfs cat --raw real.db members/8").contains("members/80020537c70f3495"));
+    for database in DATABASES {
+        let paths = offers(&format!("boltfs cat {database} lea"));
+        assert!(paths.contains("lease/"), "{database}");
+    }
     let keys = offers("boltfs etcd get cluster.db /registry/conf");
     assert!(keys.contains("/registry/configmaps/"), "{keys}");
 }
@@ -106,6 +132,7 @@ fn zsh_completes() {
         let output = run(Command::new("bash")
             .args(["-c", &script])
             .env("ZDOTDIR", dir.path())
+            .env("HOME", dir.path())
             .env("TERM", "dumb")
             .env("PATH", path())
             .current_dir(dir.join("files")));
@@ -136,6 +163,14 @@ fn zsh_completes() {
         "boltfs cat real.db members/8\\t",
         "<cat real.db members/80020537c70f3495>",
     );
+    let home = format!("{}/files/real.db", dir.path().display());
+    let expanded = [&home, "with space.db", "with space.db", "../data"];
+    for (typed, database) in DATABASES.iter().zip(expanded) {
+        completes(
+            &format!("boltfs cat {} lea\\t", typed.replace('\\', "\\\\")),
+            &format!("<cat {database} lease/>"),
+        );
+    }
     completes(
         "boltfs etcd get cluster.db /registry/configmaps/sh\\t",
         "<etcd get cluster.db /registry/configmaps/shop/>",
