@@ -16,7 +16,7 @@ pub struct StatusArgs {
     #[arg(value_name = "MOUNTPOINT")]
     point: Option<PathBuf>,
 
-    /// Print .boltfs/info of each mount, as a JSON array
+    /// Print .boltfs/info and the pending changes of each mount, as a JSON array
     #[arg(long)]
     json: bool,
 }

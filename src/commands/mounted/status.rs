@@ -12,6 +12,7 @@ use super::reach::{self, NoAnswer, Stranger};
 use crate::commands::diff::list::{self, MAX_LISTED};
 use crate::commands::size::size;
 use crate::control::change::{self, ShownChange};
+use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
 use crate::host::mountinfo::{self, Mount};
 use crate::host::mountpoint::no_table;
@@ -49,12 +50,12 @@ fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
     Ok(table)
 }
 
-/// Prints what `.boltfs/info` says in these mounts, as a JSON array. Returns the exit status: 1 if
-/// a mount does not answer, which then has an `error`.
+/// Prints `.boltfs/info` and the pending changes of these mounts, as a JSON array. Returns the exit
+/// status: 1 if a mount does not answer, which then has an `error`.
 fn run_json(mounts: &[Mount]) -> Result<u8> {
     let mut status = 0;
-    let states = mounts.iter().map(|mount| match ask(mount, Some(A_WHILE)) {
-        Ok(mut answer) => answer["info"].take(),
+    let states = mounts.iter().map(|mount| match ask_for_all_changes(mount) {
+        Ok(state) => state,
         Err(e) => {
             status = 1;
             json!({
@@ -108,11 +109,38 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
 }
 
 fn ask(mount: &Mount, patience: Option<Duration>) -> std::result::Result<Value, NoAnswer> {
+    request(mount, patience, |client| client.status(MAX_LISTED))
+}
+
+/// Returns `.boltfs/info` with the additional key `changes`.
+fn ask_for_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
+    request(mount, Some(A_WHILE), |client| {
+        let Some(Value::Object(mut state)) = client.status(0)?.get_mut("info").map(Value::take)
+        else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        // The mount is alive. It streams the changes, which may be millions.
+        client.give_up_after(None)?;
+        let mut changes = Vec::new();
+        client.changes(&mut |change, _| {
+            changes.push(change.clone());
+            Ok(())
+        })?;
+        state.insert("changes".to_owned(), changes.into());
+        Ok(state.into())
+    })
+}
+
+fn request(
+    mount: &Mount,
+    patience: Option<Duration>,
+    send: impl FnOnce(&mut Client) -> io::Result<Value>,
+) -> std::result::Result<Value, NoAnswer> {
     let otherwise = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
     let mut client = reach::try_connect(mount, patience, &otherwise)?;
     client
         .give_up_after(patience)
-        .and_then(|()| client.status(MAX_LISTED))
+        .and_then(|()| send(&mut client))
         .map_err(|e| match e.kind() {
             io::ErrorKind::WouldBlock => NoAnswer::Silent,
             _ => NoAnswer::Other(Failure::new(

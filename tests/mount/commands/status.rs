@@ -140,3 +140,17 @@ fn a_script_gets_what_info_says() {
     assert!(output.text().contains("\"error\": "), "{output}");
     case.boltfs(&["umount", "mnt"]).expect_success();
 }
+
+#[test]
+fn json_lists_every_pending_change() {
+    let case = Case::new();
+    let output = case.sh(
+        "boltfs db mnt; rm mnt/b/k; for i in $(seq 100); do printf 1 >mnt/b/new$i; done
+         boltfs status --json mnt; boltfs umount --discard mnt",
+    );
+    let states: serde_json::Value = serde_json::from_str(&output.expect_success().text()).unwrap();
+    let changes = states[0]["changes"].as_array().unwrap();
+    assert_eq!((changes.len(), &states[0]["pending"]), (101, &101.into()));
+    assert_eq!(changes[0]["kind"], "deleted");
+    assert_eq!(changes[0]["path"], "b/k");
+}
