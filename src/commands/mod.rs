@@ -23,6 +23,7 @@ mod stats;
 mod status;
 mod table;
 mod umount;
+mod value;
 mod wipe;
 #[cfg(not(mounts))]
 pub mod without_mounts;
@@ -44,6 +45,7 @@ table::commands!(Command {
         Put(direct::edit::PutArgs),
         Mv(direct::edit::MvArgs),
         Rm(direct::edit::RmArgs),
+        Sequence(direct::edit::sequence::SequenceArgs),
         Export(direct::export::ExportArgs),
         Apply(direct::apply::ApplyArgs),
         Commit(commit::CommitArgs),
@@ -67,5 +69,6 @@ table::commands!(Command {
     "Others" {
         Name(names::NameArgs),
         Key(names::KeyArgs),
+        Value(value::ValueArgs),
     }
 });

@@ -1,17 +1,19 @@
 //! `boltfs name` and `boltfs key`: from keys to file names, and back.
 
 use std::ffi::OsString;
-use std::io::{self, Read, Write};
+use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 
 use crate::commands::exit::SUCCESS;
+use crate::decoded::decoded_key;
 use crate::hex;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::printed;
 use crate::view::name::{Decoded, decode, encode};
 use crate::view::plural::count;
+use crate::view::text::is_text;
 use crate::view::visible::{self, line};
 
 /// How keys are typed and printed.
@@ -159,9 +161,32 @@ pub struct KeyArgs {
 
     #[command(flatten)]
     form: FormArgs,
+
+    /// Print each name with what its binary key can be: a number, a time, a UUID
+    #[arg(long, conflicts_with_all = ["int", "hex"])]
+    decoded: bool,
 }
 
 impl KeyArgs {
+    /// Returns the line to print for `key`, which has the file name `name`.
+    fn shown(&self, name: &str, key: Vec<u8>) -> Result<Vec<u8>> {
+        if self.decoded {
+            let reading = decoded_key(&key).map(|reading| format!("\t{reading}"));
+            return Ok(format!("{name}{}", reading.unwrap_or_default()).into_bytes());
+        }
+        let shown = self.form.form().shown(key)?;
+        if !io::stdout().is_terminal() {
+            return Ok(shown);
+        }
+        match str::from_utf8(&shown) {
+            Ok(text) if is_text(&shown) => Ok(visible::visible(text).as_bytes().to_vec()),
+            _ => Err(Failure::new(
+                format!("the key of {name} is binary, and standard output is a terminal"),
+                "Add --int, --hex or --decoded, or redirect the output.",
+            )),
+        }
+    }
+
     /// Prints the key that each file name stands for, a line for each.
     ///
     /// # Errors
@@ -170,7 +195,7 @@ impl KeyArgs {
         let keys = given(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
             match decode(&name, false) {
-                Ok(Decoded::Key(key)) => self.form.form().shown(key),
+                Ok(Decoded::Key(key)) => self.shown(&shown, key),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(
                     format!("{shown} does not have all of its key, which is too long"),
                     "In a mount: getfattr -n user.bbolt.key FILE",

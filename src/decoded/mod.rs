@@ -4,7 +4,7 @@
 //! first, and none is a claim. The bytes may be hostile: 4 MiB are read and written at most, and no
 //! value is looked into deeper than 16 levels.
 //!
-//! - `numbers`: times, integers, UUIDs
+//! - `numbers`: times, integers, floats, UUIDs
 //! - `protobuf`, `msgpack`, `gob`: structures
 //! - `packed`: compressed values, with what is in them, and encrypted ones
 //! - `broken`: structures that an edit has broken
@@ -28,7 +28,7 @@ const LONGEST: usize = 4 << 20;
 
 /// What `value` is shown as: text as in a mount, anything else by what it can be.
 pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
-    if value.len() > LONGEST || text::is_text(value) {
+    if is_passed_through(value) {
         return text::shown(value, false);
     }
     let mut out = Out::default();
@@ -41,6 +41,22 @@ pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
         out.inside(|out| hex_lines(out, value));
     }
     Cow::Owned(out.into_bytes())
+}
+
+/// Says what a binary `key` most likely is, as in "a number: 14". Returns `None` for text, and if
+/// there is no reading.
+pub fn decoded_key(key: &[u8]) -> Option<String> {
+    numbers::key(key).filter(|_| !text::is_text(key))
+}
+
+/// Returns [`decoded_key`] as the line that follows the readings of a value.
+pub fn key_line(key: &[u8]) -> Option<String> {
+    decoded_key(key).map(|reading| format!("the key can be {reading}\n"))
+}
+
+/// Returns true if [`decoded`] shows `value` as the mount does, so that programs can parse it.
+pub fn is_passed_through(value: &[u8]) -> bool {
+    value.len() > LONGEST || text::is_text(value)
 }
 
 /// Writes all readings of `value`, the likeliest first.
@@ -79,7 +95,7 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
         protobuf::reading(out, value, depth, inner);
     }
     if is_short {
-        numbers::integers(out, value);
+        numbers::fixed_width(out, value);
     }
     if !is_likely {
         protobuf::reading(out, value, depth, inner);

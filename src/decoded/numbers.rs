@@ -1,15 +1,13 @@
-//! Times, integers and UUIDs.
+//! Times, integers, floats and UUIDs.
 
 use jiff::Timestamp;
 
 use super::out::Out;
+use crate::view::binary_number::{ByteOrder, Layout, timestamp_unit};
 use crate::{hex, varint};
 
 /// Seconds from the year 1, where Go counts from, to 1970.
 const YEAR_1_TO_1970: i64 = 62_135_596_800;
-
-/// Seconds since 1970 that are times of today: from 2001 to 2096.
-const SECONDS: std::ops::Range<u64> = 1_000_000_000..4_000_000_000;
 
 /// A time as Go's `MarshalBinary` writes it: a version, seconds, nanoseconds, and minutes to UTC;
 /// in version 2 seconds too.
@@ -63,44 +61,87 @@ pub(super) fn uuid(value: &[u8]) -> Option<String> {
     })
 }
 
-/// Writes what a value of at most eight bytes is as a number. A time of today is the likeliest one,
-/// and then the smaller number.
-pub(super) fn integers(out: &mut Out, value: &[u8]) {
-    let number = |bytes: &mut dyn Iterator<Item = &u8>| {
-        bytes.fold(0u64, |number, &byte| number << 8 | u64::from(byte))
-    };
-    let (big, little) = (number(&mut value.iter()), number(&mut value.iter().rev()));
-    let mut both = [
-        (big, "the highest byte first"),
-        (little, "the lowest byte first"),
+/// Writes what a value of at most eight bytes is as a number, the likeliest reading first.
+pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
+    use ByteOrder::{BigEndian, LittleEndian};
+    let guess = Layout::guess(value);
+    let mut orders = [
+        (BigEndian, "the highest byte first"),
+        (LittleEndian, "the lowest byte first"),
     ];
-    both.sort_by_key(|&(number, _)| (!SECONDS.contains(&number), number));
-    if big == little {
-        out.line(format_args!("can be a number: {big}"));
-        return;
+    orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
+    let floats = |out: &mut Out| {
+        for (order, words) in orders {
+            if let Some(float) = order.read_float(value) {
+                out.line(format_args!("can be a float64, {words}: {float}"));
+            }
+        }
+    };
+    let is_float = guess.is_some_and(|guess| guess.is_float);
+    if is_float {
+        floats(out);
     }
-    for (index, (number, order)) in both.into_iter().enumerate() {
-        // The other one is a time only by chance.
-        let time = time(number).filter(|_| index == 0);
-        let time = time.map_or(String::new(), |time| format!(" ({time})"));
-        out.line(format_args!("can be a number, {order}: {number}{time}"));
+    let [first, second] = orders.map(|(order, words)| (order.read(value), words));
+    if first.0 == second.0 {
+        out.line(format_args!("can be a number: {}", first.0));
+    } else {
+        // The second reading is a time only by chance.
+        let number = with_any_time(first.0);
+        out.line(format_args!("can be a number, {}: {number}", first.1));
+        out.line(format_args!("can be a number, {}: {}", second.1, second.0));
+    }
+    if !is_float {
+        floats(out);
     }
 }
 
-/// What a number is as a time, if that is one that computers have seen: seconds, or nanoseconds.
-fn time(number: u64) -> Option<Timestamp> {
-    if SECONDS.contains(&number) {
-        return Timestamp::from_second(number.cast_signed()).ok();
+/// Returns the likeliest reading of a binary key.
+pub(super) fn key(key: &[u8]) -> Option<String> {
+    let number = |bytes| with_any_time(ByteOrder::BigEndian.read(bytes));
+    if let Some(time) = go_time(key) {
+        return Some(format!("a time, as Go stores it: {time}"));
     }
-    let is_nanos = SECONDS.contains(&(number / 1_000_000_000));
-    is_nanos.then(|| Timestamp::from_nanosecond(number.into()).ok())?
+    if let Some(uuid) = uuid(key) {
+        return Some(format!("a UUID: {uuid}"));
+    }
+    // A timestamp with a counter, or a pair of IDs.
+    if let (12 | 16, Some((first, second))) = (key.len(), key.split_at_checked(8)) {
+        return Some(format!(
+            "two numbers: {} and {}",
+            number(first),
+            number(second)
+        ));
+    }
+    let layout = Layout::guess(key)?;
+    Some(match (layout.order, layout.is_float) {
+        (order @ ByteOrder::BigEndian, true) => format!("a float64: {}", order.read_float(key)?),
+        (order @ ByteOrder::LittleEndian, false) => format!(
+            "a number, the lowest byte first: {}",
+            with_any_time(order.read(key))
+        ),
+        _ => format!("a number: {}", number(key)),
+    })
+}
+
+/// Reads a number as a recent Unix time, in any unit from seconds to nanoseconds.
+fn time(number: u64) -> Option<Timestamp> {
+    let nanos = number.checked_mul(1_000_000_000 / timestamp_unit(number)?)?;
+    Timestamp::from_nanosecond(nanos.into()).ok()
+}
+
+/// Formats a number, with the time that it can be.
+fn with_any_time(number: u64) -> String {
+    match time(number) {
+        Some(time) => format!("{number} ({time})"),
+        None => number.to_string(),
+    }
 }
 
 /// A number that is inside of a value, with the time if it can be nanoseconds.
 pub(super) fn with_time(number: u64) -> String {
-    match time(number).filter(|_| !SECONDS.contains(&number)) {
-        Some(time) => format!("{number} ({time})"),
-        None => number.to_string(),
+    match timestamp_unit(number) {
+        Some(1_000_000_000) => with_any_time(number),
+        _ => number.to_string(),
     }
 }
 

@@ -48,6 +48,37 @@ fn numbers_and_times() {
 
 // Proves C9.
 #[test]
+fn floats() {
+    let first = |value: &[u8]| {
+        let shown = String::from_utf8_lossy(&decoded(value)).into_owned();
+        shown.lines().next().unwrap().to_owned()
+    };
+    let wanted = "can be a float64, the highest byte first: 21.5";
+    assert_eq!(first(&21.5f64.to_be_bytes()), wanted);
+    let wanted = "can be a float64, the lowest byte first: -0.1";
+    assert_eq!(first(&(-0.1f64).to_le_bytes()), wanted);
+}
+
+// Proves C9.
+#[test]
+fn keys() {
+    for id in 0..100_000u64 {
+        let wanted = format!("a number: {id}");
+        assert_eq!(decoded_key(&id.to_be_bytes()), Some(wanted));
+    }
+    let millis = 1_700_000_000_500u64.to_be_bytes();
+    let time = "1700000000500 (2023-11-14T22:13:20.5Z)";
+    assert_eq!(decoded_key(&millis), Some(format!("a number: {time}")));
+    let pair = [&millis[..], &7u32.to_be_bytes()].concat();
+    assert_eq!(
+        decoded_key(&pair),
+        Some(format!("two numbers: {time} and 7"))
+    );
+    assert_eq!(decoded_key(b"sixteen letters!"), None);
+}
+
+// Proves C9.
+#[test]
 fn messages_without_a_definition() {
     // authpb.User { name: "root", password: "x\x01", roles: ["root"] }
     check(

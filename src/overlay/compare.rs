@@ -5,6 +5,7 @@ use super::changes::new_sequence;
 use super::form::remarks;
 use super::ino::Ino;
 use super::key_changes::compare_keys;
+use super::key_sample::KeySample;
 use super::merged::Merged;
 use super::pending::{Change, Each, Kind, Pending, Selection};
 use super::program::{refusal, refusal_of_none};
@@ -13,10 +14,12 @@ use super::stored::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::bolt::Result;
 use crate::keyspace::Program;
 use crate::programs;
+use crate::view::ids::check_new_key;
 use crate::view::leftover::is_leftover;
 use crate::view::remark::Remark;
 use crate::view::text::Stored;
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::cmp::Ordering;
 use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
@@ -146,6 +149,9 @@ fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item
 struct DirPair<'a> {
     old: StagedDir<'a>,
     new: StagedDir<'a>,
+    dir: Ino,
+    /// Keys of the old directory and the sequence of the new one, read for the first new key.
+    ids: OnceCell<(KeySample, u64)>,
     entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
 
@@ -159,10 +165,21 @@ impl<'a> DirPair<'a> {
         Ok(DirPair {
             old: StagedDir::new(old, dir, rules)?,
             new: StagedDir::new(new, dir, rules)?,
+            dir,
+            ids: OnceCell::new(),
             entries: (Box::new(entries(old.staged, new.staged, dir))
                 as Box<dyn Iterator<Item = _>>)
                 .peekable(),
         })
+    }
+
+    /// Returns the warning about a new key, or a new `bucket`, that conflicts with the IDs here.
+    fn check_new_key(&self, key: &[u8], bucket: bool) -> Option<Remark> {
+        let (sample, sequence) = self.ids.get_or_init(|| {
+            let sequence = sequence(self.new.tree, self.dir).unwrap_or(0);
+            (KeySample::of(self.old.tree, self.dir), sequence)
+        });
+        check_new_key(key, sample.keys(bucket), *sequence)
     }
 
     /// Whether this entry of both trees is a file that nobody has written to since. Its stored
@@ -194,7 +211,7 @@ impl<'a> DirPair<'a> {
         let new = self.new.stored(&entries.key, entries.new, &mut known)?;
         let old = self.old.stored(&entries.key, entries.old, &mut known)?;
         let key = KeyPair {
-            dir: &self.new,
+            dirs: self,
             trees: [self.old.tree, self.new.tree],
             path,
             old: &old,
@@ -218,8 +235,8 @@ impl<'a> DirPair<'a> {
 
 /// One key of both trees.
 struct KeyPair<'a, 'b> {
-    /// The new directory.
-    dir: &'b StagedDir<'a>,
+    /// The directory that it is in.
+    dirs: &'b DirPair<'a>,
     /// The old and the new one.
     trees: [Merged<'a>; 2],
     path: &'b [Vec<u8>],
@@ -233,8 +250,11 @@ impl<'b> KeyPair<'_, 'b> {
         let is_new = matches!(kind, Kind::Added | Kind::Moved);
         let is_free = matches!(self.old, StoredEntry::Nothing);
         let key = self.path.last().map_or(&[][..], |key| key);
-        let remark =
-            (is_new && is_free && is_leftover(key, look.names)).then_some(Remark::Leftover);
+        let remark = match is_new && is_free {
+            true if is_leftover(key, look.names) => Some(Remark::Leftover),
+            true => self.dirs.check_new_key(key, bucket),
+            false => None,
+        };
         Pending {
             kind,
             path: Cow::Borrowed(self.path),
@@ -296,11 +316,11 @@ impl<'b> KeyPair<'_, 'b> {
             ..self.pending(kind, false)
         };
         // A leftover is to be deleted, whatever is in it.
-        if pending.remarks.is_empty() {
-            pending.remarks = remarks(old, &new.bytes, new.note);
+        if !pending.remarks.contains(&Remark::Leftover) {
+            pending.remarks.extend(remarks(old, &new.bytes, new.note));
             let key = self.path.last().map_or(&[][..], |key| key);
             if old.is_none() && pending.remarks.contains(&Remark::EndsInNewline) {
-                let is_odd = self.dir.is_newline_odd(key, &new.bytes);
+                let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);
                 pending
                     .remarks
                     .retain(|r| is_odd || *r != Remark::EndsInNewline);

@@ -26,6 +26,7 @@ mod finished;
 pub mod form;
 pub mod ino;
 pub mod key_changes;
+mod key_sample;
 pub mod last_commit;
 pub mod look;
 pub mod merged;

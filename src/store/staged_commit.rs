@@ -389,7 +389,7 @@ impl Store {
         let counted = self
             .vfs
             .survey_at(moment, &mut |change| survey.add(&change));
-        let mut surveyed = Surveyed::from(survey);
+        let mut surveyed = survey.finish(&self.vfs.options().about);
         match counted {
             Ok(counted) => surveyed.counted = counted,
             Err(e) => surveyed.notes.extend(survey::failed(&e.to_string()).notes),

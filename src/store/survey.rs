@@ -1,5 +1,10 @@
 //! What the report of a commit says beside its counts.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use os_display::Quotable;
+
 use crate::bolt::Snapshot;
 use crate::bolt::writer::Stats;
 use crate::host::failure::Failure;
@@ -7,6 +12,7 @@ use crate::keyspace::End;
 use crate::overlay::{Change, Selection};
 use crate::programs;
 use crate::vfs::{Moment, Vfs};
+use crate::view::info::About;
 use crate::view::remark::Remark;
 use crate::view::{name, plural};
 
@@ -19,6 +25,8 @@ pub struct Survey {
     more: u64,
     /// A value was in a format that its program reads, and is not any more.
     breaks: bool,
+    /// The highest new ID above the sequence, by the path of its bucket.
+    sequences: BTreeMap<Vec<Vec<u8>>, u64>,
 }
 
 /// What is to be said of a commit.
@@ -31,16 +39,6 @@ pub struct Surveyed {
     pub counted: Option<Stats>,
 }
 
-impl From<Survey> for Surveyed {
-    fn from(survey: Survey) -> Surveyed {
-        Surveyed {
-            breaks: survey.breaks,
-            notes: survey.notes(),
-            counted: None,
-        }
-    }
-}
-
 impl Survey {
     /// Number of remarks that are shown.
     const MAX_SHOWN: usize = 10;
@@ -51,6 +49,14 @@ impl Survey {
             return;
         };
         self.breaks |= change.pending.remarks.iter().any(Remark::is_break);
+        for remark in &change.pending.remarks {
+            if let (Remark::AboveSequence { id, .. }, [bucket @ .., _]) =
+                (remark, &*change.pending.path)
+            {
+                let highest = self.sequences.entry(bucket.to_vec()).or_default();
+                *highest = (*highest).max(*id);
+            }
+        }
         if self.remarks.len() < Self::MAX_SHOWN {
             self.remarks.push(remark);
         } else {
@@ -58,14 +64,44 @@ impl Survey {
         }
     }
 
+    /// Ends the survey of a commit to the database that `about` describes.
+    pub fn finish(self, about: &About) -> Surveyed {
+        Surveyed {
+            breaks: self.breaks,
+            notes: self.notes(about),
+            counted: None,
+        }
+    }
+
     /// What the person should look at.
-    pub fn notes(self) -> Vec<String> {
+    fn notes(self, about: &About) -> Vec<String> {
         let mut notes = self.remarks;
         if self.more > 0 {
             notes.push(format!("and {} more of this kind", self.more));
         }
+        let sequences = self.sequences.iter();
+        notes.extend(sequences.map(|(bucket, id)| raise_sequence(about, bucket, *id)));
         notes
     }
+}
+
+/// Returns the commands that raise the sequence of `bucket` to `id`.
+fn raise_sequence(about: &About, bucket: &[Vec<u8>], id: u64) -> String {
+    let bucket = name::path(bucket.iter().map(Vec::as_slice));
+    let database = about.output.as_ref().unwrap_or(&about.database);
+    let mut note = format!(
+        "raise the sequence: boltfs sequence {} {} {id}",
+        database.maybe_quote(),
+        bucket.maybe_quote()
+    );
+    if !about.mountpoint.is_empty() {
+        let directory = Path::new(&about.mountpoint).join(bucket);
+        note.push_str(&format!(
+            "; or, while mounted: setfattr -n user.bbolt.sequence -v {id} {}",
+            directory.maybe_quote()
+        ));
+    }
+    note
 }
 
 /// Returns why what was staged at `moment` is not committed as it is: a program could not read it,
@@ -94,7 +130,7 @@ pub fn refusal(vfs: &Vfs, moment: &Moment, strict: bool) -> Option<Failure> {
         Ok(()) if !refused.remarks.is_empty() => Some(Failure::new(
             format!(
                 "the database's program could not read these edits:\n  {}",
-                refused.notes().join("\n  ")
+                refused.notes(&vfs.options().about).join("\n  ")
             ),
             "\nChange that.\nOr store it all the same: boltfs umount, put, mv, rm and apply have \
              the option --force.",
@@ -102,7 +138,7 @@ pub fn refusal(vfs: &Vfs, moment: &Moment, strict: bool) -> Option<Failure> {
         Ok(()) if strict && !all.remarks.is_empty() => Some(Failure::new(
             format!(
                 "--strict commits nothing with a remark on it:\n  {}",
-                all.notes().join("\n  ")
+                all.notes(&vfs.options().about).join("\n  ")
             ),
             "\nChange that.\nOr commit it in a mount without --strict.",
         )),

@@ -6,6 +6,7 @@
 use super::shown::cut;
 use super::{Attr, DirEntry, Error, Result, Vfs, fixed};
 use crate::bolt::Element;
+use crate::decoded::{is_passed_through, key_line};
 use crate::overlay::{self, Form, Ino, Kind};
 use std::sync::Arc;
 
@@ -17,7 +18,11 @@ impl Vfs {
             Kind::File => match self.decoded_edit(attr.ino)? {
                 Some(text) => text.len() as u64,
                 None => {
-                    self.decoded_value(attr.ino, |element| self.shown.len(element, Form::Decoded))?
+                    let key_line = self.key_line(attr.ino)?;
+                    self.decoded_value(attr.ino, |element| {
+                        let len = self.shown.len(element, Form::Decoded);
+                        len + after(element.value, &key_line).len() as u64
+                    })?
                 }
             },
         };
@@ -33,6 +38,17 @@ impl Vfs {
             volatile: true,
             ..attr
         })
+    }
+
+    /// Returns the line that says what the binary key of `ino` can be; empty if there is none.
+    fn key_line(&self, ino: Ino) -> Result<Vec<u8>> {
+        let staged = self.read_staged();
+        let ino = self.node_of(&staged, ino)?;
+        if ino.is_in_tree() {
+            return Ok(Vec::new());
+        }
+        let line = self.steady(|| key_line(&self.merged(&staged).place(ino)?.1));
+        Ok(line.unwrap_or_default().into_bytes())
     }
 
     /// What `read` makes of the value that the base has for the file `ino`.
@@ -61,7 +77,9 @@ impl Vfs {
         }
         let rules = self.rules(&moment.last);
         let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
-        let text: Arc<[u8]> = Form::Decoded.shown(&value.unwrap_or_default()).into();
+        let (value, key_line) = (value.unwrap_or_default(), self.key_line(ino)?);
+        let text = [&Form::Decoded.shown(&value), after(&value, &key_line)].concat();
+        let text: Arc<[u8]> = text.into();
         self.shown.put_edited((ino, version), &text);
         Ok(Some(text))
     }
@@ -112,10 +130,26 @@ impl Vfs {
         if let Some(text) = self.decoded_edit(ino)? {
             return Ok(reply(cut(&text, offset, size)));
         }
+        let key_line = self.key_line(ino)?;
         let piece = self.decoded_value(ino, |element| {
-            let whole = |bytes: &[u8]| bytes.to_vec();
-            self.shown.read(element, Form::Decoded, offset, size, whole)
+            let (form, whole) = (Form::Decoded, |bytes: &[u8]| bytes.to_vec());
+            let mut piece = self.shown.read(element, form, offset, size, whole);
+            let line = after(element.value, &key_line);
+            if !line.is_empty() && piece.len() < size {
+                let start = offset.saturating_sub(self.shown.len(element, form));
+                piece.extend_from_slice(cut(line, start, size - piece.len()));
+            }
+            piece
         })?;
         Ok(reply(&piece))
+    }
+}
+
+/// Returns the text that follows the readings of `value`. Nothing follows text and JSON, which
+/// programs such as `jq` read from here.
+fn after<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
+    match key_line.is_empty() || is_passed_through(value) {
+        true => &[],
+        false => key_line,
     }
 }

@@ -15,6 +15,9 @@ const BACKUPS: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save"
 /// Whether a key, which is shown by the style `names`, looks like such a file, which should have
 /// been removed.
 pub fn is_leftover(key: &[u8], names: Style) -> bool {
+    if names.is_derived(key) {
+        return true;
+    }
     if names.is_hex(key) {
         return false;
     }

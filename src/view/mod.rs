@@ -7,13 +7,15 @@
 //! - [`text`]: which value saved content stands for, in whatever [encoding](encoding) it comes.
 //! - [`remark`]: what a person should be told about a change. It looks for [files that tools left
 //!   behind](leftover), [rounded numbers](number), [rewritten escapes](escapes) and [broken
-//!   JSON](broken).
+//!   JSON](broken), and checks [binary numbers](binary_number) and [IDs](ids).
 //! - [`visible`]: text that is safe for a terminal.
 //! - [`info`]: what a mount says about itself.
 
+pub mod binary_number;
 pub mod broken;
 pub mod encoding;
 pub mod escapes;
+pub mod ids;
 pub mod info;
 pub mod json;
 pub mod leftover;

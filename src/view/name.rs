@@ -15,6 +15,10 @@
 //! 3. A name that would exceed 255 bytes is cut, at a character, an escape or a hex pair, to at
 //!    most 237 bytes and ends in `%~` and the 16 hex digits of the [FNV-1a](fnv1a) hash of the key.
 //!    `%~` occurs nowhere else, since `%` is always escaped.
+//! 4. Tools *derive* names by appending a suffix: `NAME.tmp`, `NAME.bak`, `NAME~`. If `NAME` is in
+//!    hex, or the suffix changes how the key is escaped, rules 1 to 3 give the result to no key.
+//!    All ordinary keys have a name already and must keep it. So such a name stands for a key of
+//!    its own: the name, a zero byte, and `boltfs`.
 //!
 //! A control character is what Unicode calls one (category Cc: C0, DEL and C1), because a terminal
 //! acts on these: `ls`, `grep -l` and `cp -v` print names as they are, and a hostile database must
@@ -56,6 +60,9 @@ const HEX_PREFIX: &[u8] = b"0x";
 
 /// The name of the control directory in the root.
 const CONTROL_DIR: &[u8] = b".boltfs";
+
+/// Ends the key of a derived name.
+const DERIVED_MARK: &[u8] = b"\0boltfs";
 
 /// Which keys are shown as text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -197,6 +204,12 @@ impl Style {
     pub fn is_hex(self, key: &[u8]) -> bool {
         !is_shown_as_text(key, self)
     }
+
+    /// Returns true if `key` only exists because a tool appended a suffix to another key's name, as
+    /// in `0x00ff.bak`.
+    pub fn is_derived(self, key: &[u8]) -> bool {
+        derived_name(key, false, self).is_some()
+    }
 }
 
 /// [`Style::encode`] by the default style.
@@ -221,6 +234,51 @@ pub fn path<'a>(
 
 /// As [`Style::encode_into`], for a key that is not its own name.
 fn encode_odd(out: &mut Vec<u8>, key: &[u8], at_root: bool, style: Style) {
+    match derived_name(key, at_root, style) {
+        Some(name) => out.extend_from_slice(name),
+        None => encode_escaped(out, key, at_root, style),
+    }
+}
+
+/// As [`Style::decode`], for a name that is not its own key.
+fn decode_odd(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameError> {
+    match decode_escaped(name, at_root, style) {
+        Ok(Decoded::Key(key)) if derived_name(&key, at_root, style).is_some() => {
+            Err(NameError::NotCanonical)
+        }
+        Err(e) => derived_key(name, at_root, style).map(Decoded::Key).ok_or(e),
+        decoded => decoded,
+    }
+}
+
+/// Returns the key that `name` stands for if it is a derived name.
+fn derived_key(name: &[u8], at_root: bool, style: Style) -> Option<Vec<u8>> {
+    is_derived(name, at_root, style).then(|| [name, DERIVED_MARK].concat())
+}
+
+/// Returns the derived name that `key` has, if any.
+fn derived_name(key: &[u8], at_root: bool, style: Style) -> Option<&[u8]> {
+    key.strip_suffix(DERIVED_MARK)
+        .filter(|name| is_derived(name, at_root, style))
+}
+
+fn is_derived(name: &[u8], at_root: bool, style: Style) -> bool {
+    if name.len() > MAX_NAME
+        || is_its_own_name(name, at_root)
+        || decode_escaped(name, at_root, style).is_ok()
+    {
+        return false;
+    }
+    let mut splits = (1..name.len()).filter_map(|at| name.split_at_checked(at));
+    splits.any(|(stem, suffix)| {
+        matches!(suffix, [b'~', ..] | [b'.', _, ..])
+            && is_its_own_name(suffix, false)
+            && matches!(decode_escaped(stem, at_root, style), Ok(Decoded::Key(_)))
+    })
+}
+
+/// Appends the name that rules 1 to 3 give to `key`.
+fn encode_escaped(out: &mut Vec<u8>, key: &[u8], at_root: bool, style: Style) {
     if is_shown_as_text(key, style) {
         encode_text(out, key, at_root);
     } else {
@@ -228,7 +286,8 @@ fn encode_odd(out: &mut Vec<u8>, key: &[u8], at_root: bool, style: Style) {
     }
 }
 
-fn decode_odd(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameError> {
+/// Reverses [`encode_escaped`].
+fn decode_escaped(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameError> {
     if let Some((shown, hash)) = split_hash(name) {
         let prefix = decode_prefix(shown, at_root, style).ok_or(NameError::NotCanonical)?;
         return Ok(Decoded::Hashed { prefix, hash });
@@ -242,7 +301,7 @@ fn decode_odd(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameE
     let key = key.filter(|key| !key.is_empty() && !is_its_own_name(key, at_root));
     let key = key.ok_or(NameError::NotCanonical)?;
     let mut again = Vec::with_capacity(name.len());
-    encode_odd(&mut again, &key, at_root, style);
+    encode_escaped(&mut again, &key, at_root, style);
     match again == name {
         true => Ok(Decoded::Key(key)),
         false => Err(NameError::NotCanonical),

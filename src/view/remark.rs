@@ -5,8 +5,9 @@
 
 use std::borrow::Cow;
 
+use super::binary_number::{self, Layout};
 use super::text::{Note, is_text};
-use super::{broken, encoding, escapes, json, number};
+use super::{broken, encoding, escapes, json, name, number};
 
 /// One remark.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +52,27 @@ pub enum Remark {
     Rounded(String),
     /// A new bucket has a lower sequence number than the one before had, which is this.
     SequenceLost(u64),
+    /// A new key is an ID that the bucket's sequence has not reached yet.
+    AboveSequence {
+        /// The ID.
+        id: u64,
+        /// The bucket's sequence.
+        sequence: u64,
+    },
+    /// A new key has another form than the binary IDs in its bucket.
+    UnlikeIds {
+        /// Length of those IDs, in bytes.
+        width: usize,
+        /// The number that the key spells, if `boltfs name --int` gives it the form of the IDs.
+        number: Option<u64>,
+    },
+    /// A binary number was replaced by text, or by a value of another length.
+    NoLongerNumber {
+        /// How the number was stored.
+        layout: Layout,
+        /// The new value, if it is a number in decimal.
+        typed: Option<String>,
+    },
     /// The program that the database belongs to would not read it; why.
     Refused(String),
     /// That program could read it, and do what nobody has meant; why.
@@ -67,7 +89,10 @@ impl Remark {
     pub fn is_break(&self) -> bool {
         matches!(
             self,
-            Remark::NoLongerJson | Remark::BrokenJson(_) | Remark::NoLonger { .. }
+            Remark::NoLongerJson
+                | Remark::BrokenJson(_)
+                | Remark::NoLonger { .. }
+                | Remark::NoLongerNumber { .. }
         )
     }
 
@@ -92,6 +117,15 @@ impl Remark {
             Remark::OnlyEscapes => "only escapes differ",
             Remark::Rounded(number) => return format!("number {number} was rounded").into(),
             Remark::SequenceLost(was) => return format!("sequence number was {was}").into(),
+            Remark::AboveSequence { id, sequence } => {
+                return format!("ID {id} is above the sequence {sequence}").into();
+            }
+            Remark::UnlikeIds { width, .. } => {
+                return format!("other keys are {width}-byte numbers").into();
+            }
+            Remark::NoLongerNumber { layout, .. } => {
+                return format!("no longer a binary number of {}", bytes(layout.width)).into();
+            }
             Remark::Refused(why) => return format!("cannot be read: {why}").into(),
             Remark::Doubtful(why) => return why.clone().into(),
         })
@@ -109,15 +143,7 @@ impl Remark {
                 format,
                 place,
                 lengths,
-            } => {
-                let why = lengths.map_or(String::new(), |[stored, now]| {
-                    format!(
-                        ", which has {now} bytes now, and {stored} by the length that is stored \
-                         before it: keep its length, or change it with its program"
-                    )
-                });
-                return format!("was {format} and is not any more, from {place} on{why}").into();
-            }
+            } => return no_longer(format, place, *lengths).into(),
             Remark::EncodingKept => {
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
                  before"
@@ -152,27 +178,84 @@ impl Remark {
                 "only escapes in its JSON strings differ, as jq rewrites \\u003c; take the old \
                  value back if you changed nothing else"
             }
-            Remark::Rounded(number) => {
-                return format!(
-                    "number {number} was rounded, as jq before 1.7 and JavaScript do; set it right"
-                )
-                .into();
-            }
-            Remark::SequenceLost(was) => {
-                return format!(
-                    "the bucket before had the sequence number {was}: its program may give numbers \
-                     twice; set it with setfattr -n user.bbolt.sequence -v {was}"
-                )
-                .into();
+            Remark::Rounded(number) => return rounded(number).into(),
+            Remark::SequenceLost(was) => return sequence_lost(*was).into(),
+            Remark::AboveSequence { id, sequence } => return above_sequence(*id, *sequence).into(),
+            Remark::UnlikeIds { width, number } => return unlike_ids(*width, *number).into(),
+            Remark::NoLongerNumber { layout, typed } => {
+                return no_longer_number(*layout, typed.as_deref()).into();
             }
             Remark::Refused(why) | Remark::Doubtful(why) => return why.clone().into(),
         })
     }
 }
 
+fn bytes(width: usize) -> String {
+    super::plural::count(width as u64, "byte")
+}
+
+fn no_longer(format: &str, place: &str, lengths: Option<[usize; 2]>) -> String {
+    let why = lengths.map_or(String::new(), |[stored, now]| {
+        format!(
+            ", which has {now} bytes now, and {stored} by the length that is stored before it: \
+             keep its length, or change it with its program"
+        )
+    });
+    format!("was {format} and is not any more, from {place} on{why}")
+}
+
+fn rounded(number: &str) -> String {
+    format!("number {number} was rounded, as jq before 1.7 and JavaScript do; set it right")
+}
+
+fn sequence_lost(was: u64) -> String {
+    format!(
+        "the bucket before had the sequence number {was}: its program may give numbers twice; set \
+         it with setfattr -n user.bbolt.sequence -v {was}"
+    )
+}
+
+fn above_sequence(id: u64, sequence: u64) -> String {
+    format!(
+        "ID {id} is above the bucket's sequence, {sequence}: the application may assign this ID \
+         again and overwrite the record"
+    )
+}
+
+fn unlike_ids(width: usize, number: Option<u64>) -> String {
+    let next = match number {
+        Some(number) => {
+            let name = name::encode(&number.to_be_bytes(), false);
+            let name = String::from_utf8_lossy(&name);
+            format!("rename it to {name} (boltfs name --int {number})")
+        }
+        None => "name it like those".to_owned(),
+    };
+    format!(
+        "the other keys in this bucket are binary numbers of {width} bytes, and the application \
+         may crash on this one; {next}"
+    )
+}
+
+fn no_longer_number(layout: Layout, typed: Option<&str>) -> String {
+    format!(
+        "was a binary number of {} and is not any more; write the output of: {}",
+        bytes(layout.width),
+        layout.command(typed.unwrap_or("NUMBER"))
+    )
+}
+
 /// The remarks on a key whose value was `old` (`None` for a new key) and will be `new`, which came
 /// from the content as `note` says.
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
+    if let Some(layout) = old.and_then(|old| binary_number::replaced(old, new)) {
+        let typed = binary_number::typed_number(new).map(str::to_owned);
+        return vec![Remark::NoLongerNumber { layout, typed }];
+    }
+    // One number replaces another: bytes that look like a byte order mark or a newline are none.
+    if old.is_some_and(|old| old.len() == new.len() && Layout::guess(old).is_some()) {
+        return Vec::new();
+    }
     let mut remarks = Vec::new();
     match note {
         Note::NoLongerJson => remarks.push(no_json(new)),

@@ -17,6 +17,7 @@ mod installed;
 mod kernel_cache;
 mod lifecycle;
 mod lock_holder;
+mod numeric_keys;
 mod options;
 mod ordinary_user;
 mod papers;

@@ -191,7 +191,7 @@ fn a_newline_from_echo_has_a_remark() {
         fs.pending(),
         [
             "added\tmeta/bytes\t-\t2\t",
-            "changed\tmeta/consistent_index\t8\t9\tends in a newline",
+            "changed\tmeta/consistent_index\t8\t9\tno longer a binary number of 8 bytes",
             "added\tmeta/new\t-\t3\tends in a newline",
             "added\tmeta/other\t-\t2\t",
         ]

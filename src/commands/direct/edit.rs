@@ -1,5 +1,7 @@
 //! `boltfs put`, `mv` and `rm`: one transaction each.
 
+pub mod sequence;
+
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -10,7 +12,9 @@ use clap::Args;
 use rustix::fs::OFlags;
 
 use super::args::{EditArgs, SourceArgs};
-use super::path::{Entry, TREE, find, find_one, matches, meant, names, root, see_all};
+use super::path::{
+    Entry, TREE, cannot_create, find, find_one, matches, meant, names, root, see_all, stored_as,
+};
 use super::refused;
 use super::steps::{copy_all, make_bucket, read_all, remove_all, store_value};
 use crate::bolt::limits::MAX_VALUE;
@@ -231,13 +235,17 @@ fn put(store: &Store, path: &OsStr, value: Vec<u8>, parents: bool) -> Result<()>
     let vfs = store.vfs();
     let path = meant(store, path);
     let shown = path.to_string_lossy();
-    let cannot = |e: Error| refused(store, &shown, &e);
+    let cannot = |e: Error| cannot_create(store, &shown, &e);
     let names = names(&path);
     let parents = parents || is_of_etcd(&names);
     let Some((name, above)) = names.split_last() else {
         return Err(cannot(Error::IsDirectory));
     };
-    let bucket = walk(store, above, Some(parents))?;
+    let bucket = walk(store, above, Some(parents));
+    let bucket = bucket.map_err(|failure| match stored_as(store, &path) {
+        Some(next) => Failure::new(failure.what(), next),
+        None => failure,
+    })?;
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(cannot)
 }
 
@@ -268,7 +276,7 @@ fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<Entry> 
                 };
                 return Err(Failure::new(what, next));
             }
-            Err(e) => return Err(refused(store, &shown, &e)),
+            Err(e) => return Err(cannot_create(store, &shown, &e)),
         };
         if !bucket.is_bucket() {
             return Err(refused(store, &shown, &Error::NotDirectory));
@@ -282,7 +290,7 @@ fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let entry = find_one(store, from)?;
     let to = meant(store, to);
     let names = names(&to);
-    let cannot = |e: Error| refused(store, &to.to_string_lossy(), &e);
+    let cannot = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
     // Into a bucket that is there, as mv(1) does.
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),

@@ -15,12 +15,14 @@ use super::args::SourceArgs;
 use super::path::{Entry, each_inside, find, root};
 use super::refused;
 use crate::commands::size::size;
+use crate::decoded::key_line;
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::terminal::{printed, wants_colours};
 use crate::keyspace::secrets::Closed;
 use crate::store::opened::Store;
 use crate::vfs::{self, Vfs};
+use crate::view::name::{self, Decoded};
 use crate::view::text::is_text;
 use crate::view::visible::line;
 
@@ -241,7 +243,7 @@ pub struct CatArgs {
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 
-    /// Say what a value can be that is no text: a time, a number, protobuf, MessagePack, gzip, …
+    /// Say what binary keys and values can be: a time, a number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
     decoded: bool,
 }
@@ -261,9 +263,12 @@ impl CatArgs {
                 path = Path::new(DECODED).join(path).into();
             }
             let printed = find(&store, &path).and_then(|found| {
-                found
-                    .iter()
-                    .try_for_each(|entry| cat(&store, entry, &mut out))
+                found.iter().try_for_each(|entry| {
+                    if self.decoded {
+                        say_key(&store.vfs(), entry);
+                    }
+                    cat(&store, entry, &mut out)
+                })
             });
             if let Err(failure) = printed {
                 say(&failure);
@@ -272,6 +277,21 @@ impl CatArgs {
         }
         printed(out.flush())?;
         Ok(status)
+    }
+}
+
+/// Says on standard error what a binary key can be, unless the decoded value does: text and JSON
+/// are printed unchanged.
+fn say_key(vfs: &Vfs, entry: &Entry) {
+    let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
+        return;
+    };
+    if let Some(line) = key_line(&key)
+        && let Ok(Some(text)) = content(vfs, entry)
+        && !text.ends_with(line.as_bytes())
+    {
+        let name = String::from_utf8_lossy(&entry.name);
+        say(&format!("{name}: {}", line.trim_end()));
     }
 }
 

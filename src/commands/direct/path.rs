@@ -1,5 +1,7 @@
 //! Paths in a database, as a mount names them.
 
+mod spelling;
+
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 
@@ -136,7 +138,7 @@ pub(super) fn find_exact(store: &Store, path: &OsStr) -> Result<Option<Entry>> {
 pub(super) fn find(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
     let found = matches(store, given)?;
     if found.is_empty() {
-        return Err(missing(store, &given.to_string_lossy()));
+        return Err(missing(store, given));
     }
     Ok(found)
 }
@@ -219,7 +221,8 @@ pub(super) fn each_inside(
 }
 
 /// Says that there is no such path.
-fn missing(store: &Store, path: &str) -> Failure {
+fn missing(store: &Store, given: &OsStr) -> Failure {
+    let path = given.to_string_lossy();
     let database = store.path().maybe_quote();
     let below = path.trim_start_matches('/');
     let in_tree = format!("{TREE}/{below}");
@@ -233,8 +236,30 @@ fn missing(store: &Store, path: &str) -> Failure {
     }
     Failure::new(
         format!("{database} has no {}", path.maybe_quote()),
-        see_all(store),
+        stored_as(store, given).unwrap_or_else(|| see_all(store)),
     )
+}
+
+/// Says why `path` cannot be created, with the valid spelling if that is the reason.
+pub(super) fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
+    match (e, spelling::escaped(path)) {
+        (Error::Invalid, Some(escaped)) => Failure::new(
+            format!("{} is not the encoded name of a key", path.maybe_quote()),
+            format!(
+                "For a key with that text, type {}. For other keys see: boltfs name --help",
+                escaped.maybe_quote()
+            ),
+        ),
+        _ => refused(store, path, e),
+    }
+}
+
+/// Says under which name the key exists that `given` spells differently, if there is one.
+pub(super) fn stored_as(store: &Store, given: &OsStr) -> Option<String> {
+    let given = given.as_encoded_bytes();
+    let given = given.strip_prefix(b".boltfs/decoded/").unwrap_or(given);
+    let path = spelling::existing(&store.vfs(), given)?;
+    (path.as_bytes() != given).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
 }
 
 /// What to do where a path leads nowhere.

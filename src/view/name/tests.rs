@@ -1,5 +1,6 @@
 //! Names: a table for each rule, and the law over random keys and names.
 
+mod derived;
 use super::*;
 use crate::view::testing::Rng;
 

@@ -1,0 +1,172 @@
+//! Fixed-width binary numbers, as Go's `encoding/binary` writes them into keys and values.
+
+use super::text::is_text;
+
+/// The byte order of a binary number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ByteOrder {
+    /// Most significant byte first: the convention for bbolt keys, which then sort by number.
+    BigEndian,
+    /// Least significant byte first.
+    LittleEndian,
+}
+
+impl ByteOrder {
+    /// Reads up to eight bytes as an unsigned integer.
+    pub fn read(self, bytes: &[u8]) -> u64 {
+        let push = |number: u64, &byte: &u8| number << 8 | u64::from(byte);
+        match self {
+            ByteOrder::BigEndian => bytes.iter().fold(0, push),
+            ByteOrder::LittleEndian => bytes.iter().rev().fold(0, push),
+        }
+    }
+
+    /// Returns the lowest `width` bytes of `number`, at most eight.
+    pub fn write(self, number: u64, width: usize) -> Vec<u8> {
+        let mut bytes = number.to_le_bytes().to_vec();
+        bytes.truncate(width);
+        if self == ByteOrder::BigEndian {
+            bytes.reverse();
+        }
+        bytes
+    }
+
+    /// Reads eight bytes as a float64 of an everyday magnitude. Integers and timestamps fall
+    /// outside of that range.
+    pub fn read_float(self, bytes: &[u8]) -> Option<f64> {
+        let float = f64::from_bits(self.read(bytes));
+        (bytes.len() == 8 && (1e-9..1e15).contains(&float.abs())).then_some(float)
+    }
+}
+
+/// How a number is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Layout {
+    /// Length in bytes: 1, 2, 4 or 8.
+    pub width: usize,
+    /// The byte order.
+    pub order: ByteOrder,
+    /// A float64, not an integer.
+    pub is_float: bool,
+}
+
+impl Layout {
+    /// Guesses the layout of `value`. Returns `None` for text and for other lengths than those of
+    /// numbers.
+    pub fn guess(value: &[u8]) -> Option<Layout> {
+        use ByteOrder::{BigEndian, LittleEndian};
+        if !matches!(value.len(), 1 | 2 | 4 | 8) || is_text(value) {
+            return None;
+        }
+        let (big, little) = (BigEndian.read(value), LittleEndian.read(value));
+        let is_small = |number: u64| number >> (value.len() * 4) == 0;
+        // Round floats end in zeros, so in the other byte order they are small integers. And a
+        // small integer can be a timestamp in the other byte order.
+        let (order, is_float) = if BigEndian.read_float(value).is_some() {
+            (BigEndian, true)
+        } else if is_timestamp(big) && !is_small(little) {
+            (BigEndian, false)
+        } else if is_timestamp(little) && !is_small(big) {
+            (LittleEndian, false)
+        } else if LittleEndian.read_float(value).is_some() && !is_small(big) {
+            (LittleEndian, true)
+        } else if little < big && is_small(little) {
+            (LittleEndian, false)
+        } else {
+            (BigEndian, false)
+        };
+        Some(Layout {
+            width: value.len(),
+            order,
+            is_float,
+        })
+    }
+
+    /// Returns the `boltfs value` command that prints `number` in this layout.
+    pub fn command(self, number: &str) -> String {
+        let kind = if self.is_float { "--float" } else { "--int" };
+        let mut command = format!("boltfs value {kind} {number}");
+        if self.width != 8 {
+            command.push_str(&format!(" --bytes {}", self.width));
+        }
+        if self.order == ByteOrder::LittleEndian {
+            command.push_str(" --little-endian");
+        }
+        command
+    }
+}
+
+/// Unix times from 2001 to 2096, in seconds.
+const SECONDS: std::ops::Range<u64> = 1_000_000_000..4_000_000_000;
+
+/// Returns how many units make a second if `number` is a recent Unix time in seconds, milliseconds,
+/// microseconds or nanoseconds.
+pub fn timestamp_unit(number: u64) -> Option<u64> {
+    let mut units = [1, 1_000, 1_000_000, 1_000_000_000].into_iter();
+    units.find(|unit| SECONDS.contains(&(number / unit)))
+}
+
+fn is_timestamp(number: u64) -> bool {
+    timestamp_unit(number).is_some()
+}
+
+/// Returns `value` without surrounding white space if it is a number typed in decimal.
+pub fn typed_number(value: &[u8]) -> Option<&str> {
+    /// Longer than any 64-bit number.
+    const LONGEST: usize = 32;
+    let short = Some(value).filter(|value| value.len() <= LONGEST)?;
+    let text = str::from_utf8(short.trim_ascii()).ok()?;
+    text.parse::<f64>()
+        .is_ok_and(f64::is_finite)
+        .then_some(text)
+}
+
+/// Returns the layout of `old` if it is a binary number and `new` cannot be one in the same layout:
+/// `new` is typed in decimal, or has another length.
+pub fn replaced(old: &[u8], new: &[u8]) -> Option<Layout> {
+    let layout = Layout::guess(old)?;
+    // Short variable-length encodings, such as protobuf, have these lengths by chance.
+    let number = layout.order.read(old);
+    let is_likely = old.len() >= 4
+        && (layout.is_float || is_timestamp(number) || number >> (old.len() * 4) == 0);
+    (typed_number(new).is_some() || is_likely && new.len() != old.len()).then_some(layout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn advice(old: &[u8], new: &[u8]) -> Option<String> {
+        replaced(old, new).map(|layout| layout.command("N").replace("boltfs value ", ""))
+    }
+
+    #[test]
+    fn the_advised_command_keeps_the_layout() {
+        let nanos = 1_700_000_000_000_000_000u64;
+        for (old, wanted) in [
+            (&7u64.to_be_bytes()[..], "--int N"),
+            (&64u64.to_be_bytes(), "--int N"),
+            (&20u64.to_be_bytes(), "--int N"),
+            (&0u64.to_be_bytes(), "--int N"),
+            (&nanos.to_be_bytes(), "--int N"),
+            (&7u64.to_le_bytes(), "--int N --little-endian"),
+            (&7u32.to_be_bytes(), "--int N --bytes 4"),
+            (&[1], "--int N --bytes 1"),
+            (&1.5f64.to_be_bytes(), "--float N"),
+            (&0.1f64.to_le_bytes(), "--float N --little-endian"),
+        ] {
+            assert_eq!(advice(old, b"8").as_deref(), Some(wanted), "{old:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_broken_number_is_reported() {
+        let seven = 7u64.to_be_bytes();
+        for new in [&b"12345678"[..], b"8\n", b"-1.5", b"\x08", b"", b"eight"] {
+            assert!(advice(&seven, new).is_some(), "{new:?}");
+        }
+        assert_eq!(advice(&seven, &10u64.to_be_bytes()), None);
+        assert_eq!(advice(b"1234", b"8"), None);
+        assert_eq!(advice(b"\x08\x01\x10\x02", b"\x08\x01"), None);
+    }
+}

@@ -1,0 +1,154 @@
+//! Checks a new key against the IDs that its bucket already has.
+//!
+//! Most applications take the ID of a new record from the bucket's sequence (`NextSequence`) and
+//! store it as a big-endian uint64. bbolt enforces neither, so a bucket's convention is inferred
+//! from a sample of its keys.
+
+use super::binary_number::ByteOrder;
+use super::remark::Remark;
+use super::text::is_text;
+
+/// An ID further above the sequence than this is not reached soon. It is more likely a timestamp, a
+/// hash, or chosen to stay out of the application's way.
+const REACH: u64 = 1 << 24;
+
+/// How an application turns an ID into a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Encoding {
+    Binary(usize, ByteOrder),
+    Decimal,
+}
+
+const USUAL: Encoding = Encoding::Binary(8, ByteOrder::BigEndian);
+
+const ENCODINGS: [Encoding; 5] = [
+    USUAL,
+    Encoding::Binary(4, ByteOrder::BigEndian),
+    Encoding::Binary(8, ByteOrder::LittleEndian),
+    Encoding::Binary(4, ByteOrder::LittleEndian),
+    Encoding::Decimal,
+];
+
+impl Encoding {
+    fn read(self, key: &[u8]) -> Option<u64> {
+        match self {
+            Encoding::Binary(width, order) => (key.len() == width).then(|| order.read(key)),
+            Encoding::Decimal if key.iter().all(u8::is_ascii_digit) => {
+                str::from_utf8(key).ok()?.parse().ok()
+            }
+            Encoding::Decimal => None,
+        }
+    }
+
+    /// Returns the ID in `key` if the sequence has yet to reach it.
+    fn ahead_of(self, sequence: u64, key: &[u8]) -> Option<u64> {
+        let id = self.read(key)?;
+        (id > sequence && id - sequence <= REACH).then_some(id)
+    }
+}
+
+/// Returns the ID in `key`, in any common encoding, if a sequence at `sequence` will assign it.
+pub fn ahead_of(sequence: u64, key: &[u8]) -> Option<u64> {
+    let mut encodings = ENCODINGS.into_iter();
+    encodings.find_map(|encoding| encoding.ahead_of(sequence, key))
+}
+
+/// Returns the binary keys that a person can mean by typing `name`, the likeliest first.
+pub fn binary_keys(name: &[u8]) -> Vec<Vec<u8>> {
+    let Some(id) = Encoding::Decimal.read(name) else {
+        return Vec::new();
+    };
+    let keys = ENCODINGS.into_iter().filter_map(|encoding| match encoding {
+        Encoding::Binary(width, order) => {
+            Some(order.write(id, width)).filter(|key| order.read(key) == id)
+        }
+        Encoding::Decimal => None,
+    });
+    keys.collect()
+}
+
+/// Returns the warning about the new `key` of a bucket with this `sequence`, which already has the
+/// keys in `sample`.
+pub fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
+    unlike_ids(key, sample).or_else(|| above_sequence(key, sample, sequence))
+}
+
+fn unlike_ids(key: &[u8], sample: &[Vec<u8>]) -> Option<Remark> {
+    /// Fewer keys can have the same length by chance.
+    const CONVINCING: usize = 3;
+    let width = sample.first()?.len();
+    let is_id = |key: &Vec<u8>| key.len() == width && !is_text(key);
+    if !matches!(width, 4 | 8) || !sample.iter().all(is_id) {
+        return None;
+    }
+    let number = Encoding::Decimal.read(key);
+    let is_unlike = number.is_some() || key.len() != width && sample.len() >= CONVINCING;
+    let is_usual = |key: &Vec<u8>| {
+        width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
+    };
+    is_unlike.then(|| Remark::UnlikeIds {
+        width,
+        number: number.filter(|_| sample.iter().any(is_usual)),
+    })
+}
+
+fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
+    if sequence == 0 {
+        return None; // the application has never used it
+    }
+    let is_in_use = |encoding: &Encoding| {
+        let mut ids = sample.iter().filter_map(|key| encoding.read(key));
+        ids.any(|id| id <= sequence) || sample.is_empty() && *encoding == USUAL
+    };
+    let mut encodings = ENCODINGS.into_iter().filter(is_in_use);
+    let id = encodings.find_map(|encoding| encoding.ahead_of(sequence, key))?;
+    Some(Remark::AboveSequence { id, sequence })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn big(id: u64) -> Vec<u8> {
+        id.to_be_bytes().to_vec()
+    }
+
+    #[test]
+    fn an_id_above_the_sequence_is_found_in_each_encoding() {
+        let encoders: [fn(u64) -> Vec<u8>; 5] = [
+            big,
+            |id| id.to_le_bytes().to_vec(),
+            |id| (id as u32).to_be_bytes().to_vec(),
+            |id| id.to_string().into_bytes(),
+            |id| format!("{id:08}").into_bytes(),
+        ];
+        for key in encoders {
+            let check = |id, sequence| check_new_key(&key(id), &[key(1), key(2)], sequence);
+            let (id, sequence) = (3, 2);
+            assert_eq!(check(3, 2), Some(Remark::AboveSequence { id, sequence }));
+            assert_eq!(check(3, 3), None);
+            assert_eq!(check(3, 0), None);
+        }
+        assert!(check_new_key(&big(8), &[], 7).is_some(), "a drained queue");
+    }
+
+    #[test]
+    fn keys_that_do_not_come_from_the_sequence_are_left_alone() {
+        let time = 1_700_000_000;
+        assert_eq!(check_new_key(&big(time + 1), &[big(time)], 5), None);
+        assert_eq!(check_new_key(&big(901), &[big(900)], 5), None);
+        assert_eq!(check_new_key(b"7", &[b"name".to_vec()], 5), None);
+    }
+
+    #[test]
+    fn a_key_of_another_form_is_found() {
+        let ids = [big(1), big(2), big(3)];
+        let unlike = |number| Some(Remark::UnlikeIds { width: 8, number });
+        assert_eq!(check_new_key(b"21", &ids[..1], 0), unlike(Some(21)));
+        assert_eq!(check_new_key(b"\x15", &ids, 0), unlike(None));
+        assert_eq!(check_new_key(b"name", &ids, 0), unlike(None));
+        assert_eq!(check_new_key(b"name", &ids[..1], 0), None);
+        let mixed = [big(1), big(2), b"count".to_vec()];
+        assert_eq!(check_new_key(b"name", &mixed, 0), None);
+    }
+}

@@ -1,0 +1,189 @@
+//! Buckets with uint64 IDs and binary numbers, as most Go applications have them.
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::tree::{Node, Tree};
+use crate::common::{Options, Oracle};
+
+const ONE: &str = "0x0000000000000001";
+
+/// `users` has the IDs 1 to 3 and the sequence 3; `meta/schema` is the uint64 7.
+fn application() -> Case {
+    let value = |key: &[u8], value: &[u8]| (key.to_vec(), Node::Value(value.to_vec()));
+    let bucket = |name: &str, seq, nodes: Vec<_>| {
+        let nodes = nodes.into_iter().collect();
+        (name.into(), Node::Bucket(Tree { seq, nodes }))
+    };
+    let users = (1..=3u64).map(|id| value(&id.to_be_bytes(), br#"{"name":"old"}"#));
+    let meta = vec![
+        value(b"schema", &7u64.to_be_bytes()),
+        value(b"core/audit", b"on"),
+        value(b"50%", b"half"),
+    ];
+    let time = 1_700_000_000u64.to_be_bytes();
+    let nodes = [
+        bucket("users", 3, users.collect()),
+        bucket("meta", 0, meta),
+        bucket("samples", 0, vec![value(&time, &21.5f64.to_be_bytes())]),
+    ];
+    let (seq, nodes) = (0, nodes.into());
+    Case::with(|db| {
+        let made = Oracle::shared().create(db, &Tree { seq, nodes }, Options::default());
+        made.expect("bbolt makes a database");
+    })
+}
+
+/// Reads a bucket with the real bbolt.
+fn bucket(case: &Case, name: &str) -> Tree {
+    case.content().bucket(&[name.into()]).unwrap().clone()
+}
+
+/// Runs `lines` in a strict mount, which must refuse them. Returns its message.
+#[track_caller]
+fn refused_by_strict(case: &Case, lines: &str) -> String {
+    let before = case.content();
+    let lines = format!("cd \"$BOLTFS_MOUNT\" && {lines}");
+    let output = case.boltfs(&["--strict", "db", "--", "sh", "-c", &lines]);
+    assert_eq!(output.code(), Some(125), "{output}");
+    assert!(case.content() == before);
+    case.sh("rm -f db.boltfs-journal").expect_success();
+    output.to_string()
+}
+
+// Proves V16, U10.
+#[test]
+fn the_advised_command_raises_the_sequence_to_the_highest_new_id() {
+    let case = application();
+    let add = "for id in $(seq 4 30); do printf {} >users/$(boltfs name --int $id); done";
+    assert!(refused_by_strict(&case, add).contains("user.bbolt.sequence -v 30"));
+    for edit in [
+        format!("boltfs db mnt; (cd mnt; {add}); boltfs umount mnt"),
+        "printf {} | boltfs put db users/$(boltfs name --int 31)".to_owned(),
+    ] {
+        case.sh(&format!(
+            "{{ {edit}; }} 2>said; eval \"$(grep -o 'boltfs sequence [^;]*' said)\""
+        ))
+        .expect_success();
+        let users = bucket(&case, "users");
+        assert_eq!(users.seq, users.nodes.len() as u64);
+    }
+    let printed = case.boltfs(&["sequence", "db", "users"]).expect_success();
+    assert_eq!(printed.text(), "31\n");
+    case.sh(
+        "boltfs --strict db mnt; printf {} >mnt/users/$(boltfs name --int 32)
+         setfattr -n user.bbolt.sequence -v 32 mnt/users; boltfs umount mnt",
+    )
+    .expect_success();
+}
+
+// Proves U10.
+#[test]
+fn a_sequence_that_repeats_ids_needs_force() {
+    let case = application();
+    case.refuses(&["sequence", "db", "users", "2"]);
+    case.refuses(&["sequence", "db", "meta/schema", "2"]);
+    case.sh("boltfs sequence --force db users 1")
+        .expect_success();
+    assert_eq!(bucket(&case, "users").seq, 1);
+    assert_failed(&case.boltfs(&["sequence", "db", "users", "2"]), 1, "Give 3");
+}
+
+// Proves V16, U8.
+#[test]
+fn text_in_place_of_a_binary_number_is_refused_by_strict() {
+    let case = application();
+    for edit in ["printf 8 >meta/schema", "echo 8 >meta/schema"] {
+        assert!(refused_by_strict(&case, edit).contains("boltfs value --int 8"));
+    }
+    assert!(refused_by_strict(&case, "printf {} >users/21").contains("0x0000000000000015"));
+    for (arguments, wanted) in [
+        ("--int 10", 10u64.to_be_bytes()),
+        ("--int -2 --little-endian", (-2i64).to_le_bytes()),
+        ("--float 0.1", 0.1f64.to_be_bytes()),
+    ] {
+        case.sh(&format!(
+            "boltfs --strict db mnt; boltfs value {arguments} >mnt/meta/schema; boltfs umount mnt"
+        ))
+        .expect_success();
+        let stored = &bucket(&case, "meta").nodes[&b"schema"[..]];
+        assert!(*stored == Node::Value(wanted.to_vec()), "{arguments}");
+    }
+    let too_long = case.boltfs(&["value", "--int", "256", "--bytes", "1"]);
+    assert_failed(&too_long, 1, "from -128 to 255");
+}
+
+// Proves N7.
+#[test]
+fn tools_make_temporary_files_and_backups_beside_a_binary_key() {
+    for edit in [
+        "sed -i s/old/new/ $f; boltfs diff mnt >patch || true; boltfs discard mnt
+         patch -d mnt -p1 <patch",
+        "jq '.name = \"new\"' $f >$f.tmp && mv $f.tmp $f",
+        "sed -i.bak s/old/new/ $f; grep old mnt/users/*.bak
+         grep 'bak.*leftover' mnt/.boltfs/pending; rm $f.bak",
+    ] {
+        let case = application();
+        let mut wanted = bucket(&case, "users");
+        let new = Node::Value(br#"{"name":"new"}"#.to_vec());
+        wanted.nodes.insert(1u64.to_be_bytes().to_vec(), new);
+        case.sh(&format!(
+            "f=mnt/users/{ONE}; boltfs --strict db mnt; {edit}; boltfs umount mnt"
+        ))
+        .expect_success();
+        assert!(bucket(&case, "users") == wanted, "{edit}");
+    }
+}
+
+// Proves N7.
+#[test]
+fn a_committed_backup_keeps_its_name() {
+    application()
+        .sh(&format!(
+            "boltfs db mnt; sed -i.bak s/old/new/ mnt/users/{ONE}; boltfs umount mnt
+             boltfs ls db users | grep -x users/{ONE}.bak
+             boltfs mv db users/{ONE}.bak users/{ONE}; boltfs cat db users/{ONE} | grep old"
+        ))
+        .expect_success();
+}
+
+// Proves C9.
+#[test]
+fn floats_and_binary_keys_are_decoded() {
+    let case = application();
+    let key = "the key can be a number: 1700000000 (2023-11-14T22:13:20Z)\n";
+    for read in [
+        "boltfs cat --decoded db 'samples/*'",
+        "boltfs db mnt; cat mnt/.boltfs/decoded/samples/*; boltfs umount mnt",
+        "boltfs db mnt; f=$(echo mnt/samples/*); boltfs value --float 21.5 >$f
+         cat mnt/.boltfs/decoded/samples/*; boltfs umount mnt",
+    ] {
+        let text = case.sh(read).expect_success().text();
+        assert!(text.starts_with("can be a float64, the highest byte first: 21.5\n"));
+        assert!(text.ends_with(key), "{text}");
+    }
+    let json = case.sh(&format!(
+        "boltfs cat --decoded db users/{ONE} | jq -r .name; boltfs key --decoded {ONE} a"
+    ));
+    let wanted = format!("old\n{ONE}\ta number: 1\na\n");
+    assert!(json.to_string().contains("the key can be a number: 1\n"));
+    assert_eq!(json.expect_success().text(), wanted);
+}
+
+#[test]
+fn a_missing_path_is_answered_with_its_encoded_name() {
+    let case = application();
+    for (line, name) in [
+        ("cat db users/1", "users/0x0000000000000001"),
+        ("cat --decoded db users/1", ": users/0x0000000000000001"),
+        ("ls db users/0000000000000002", "users/0x0000000000000002"),
+        ("rm db meta/core/audit", "meta/core%2Faudit"),
+        ("put db meta/core/audit /dev/null", "meta/core%2Faudit"),
+        ("put db meta/75% /dev/null", "meta/75%25"),
+        ("mv db meta/50% meta/half", "meta/50%25"),
+    ] {
+        let words: Vec<_> = line.split(' ').collect();
+        assert_failed(&case.boltfs(&words), 1, name);
+    }
+    let restore = case.boltfs(&["restore", "db", "new"]);
+    assert_failed(&restore, 2, "boltfs etcd restore db new");
+    assert_failed(&case.boltfs(&["import", "files"]), 2, "boltfs apply files");
+}
