@@ -1,7 +1,6 @@
 //! A file that comes into being whole, or not at all: without a name while it is written, where
 //! the file system can do that, and under a hidden one otherwise.
 
-use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek};
 use std::ops::Range;
@@ -14,6 +13,7 @@ use rustix::io::Errno;
 
 use crate::host::attribute::{self, ACCESS_LIST};
 use crate::host::process::path_of_descriptor;
+use crate::view::side_file;
 
 /// A file on its way to its place.
 pub struct NewFile {
@@ -436,9 +436,7 @@ fn directory(place: &Path) -> &Path {
 
 fn hidden_name(place: &Path) -> io::Result<PathBuf> {
     let name = place.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut hidden = OsString::from(".");
-    hidden.push(name);
-    hidden.push(".boltfs-new");
+    let hidden = side_file::name(".", name, ".boltfs-new");
     Ok(place.with_file_name(hidden))
 }
 

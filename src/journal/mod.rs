@@ -35,7 +35,7 @@ mod writer;
 
 pub use content_reader::{ContentReader, Piece, ReadError};
 pub use movable::Mover;
-pub use name::{SUFFIX, path_of};
+pub use name::{SUFFIX, database_of, path_of};
 pub use reader::{Reader, without_header};
 pub use record::{MARKED, MAX_BUMP, Op, Origin, Place, ROOT, is_begun, mark};
 pub use search::Search;

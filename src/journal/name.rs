@@ -1,13 +1,34 @@
 //! What the journal of a database is called.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+
+use crate::view::side_file;
 
 /// The end of its name.
 pub const SUFFIX: &str = ".boltfs-journal";
 
-/// The journal of the database at `database`: beside it.
+/// The journal of the database at `database`: beside it. A name that leaves no room for
+/// [`SUFFIX`] is shortened.
 pub fn path_of(database: &Path) -> PathBuf {
-    let mut path = database.as_os_str().to_owned();
-    path.push(SUFFIX);
-    path.into()
+    side_file::path(database, SUFFIX)
+}
+
+/// Returns the path of the database that the journal at `path` is named after; `None` if `path` is
+/// not the name of a journal. That database need not exist.
+pub fn database_of(path: &Path) -> Option<PathBuf> {
+    let name = path
+        .file_name()?
+        .as_bytes()
+        .strip_suffix(SUFFIX.as_bytes())?;
+    let database = path.with_file_name(OsStr::from_bytes(name));
+    if side_file::is_shortened(name) {
+        let entries = path.parent()?.read_dir().into_iter().flatten().flatten();
+        let mut beside = entries.map(|entry| entry.path());
+        if let Some(long) = beside.find(|file| path_of(file) == path) {
+            return Some(long);
+        }
+    }
+    (path_of(&database) == path).then_some(database)
 }

@@ -7,6 +7,7 @@ use os_display::Quotable;
 use crate::overlay::FileSet;
 use crate::store::opened::Store;
 use crate::store::staged_commit::EditsInCopy;
+use crate::view::side_file;
 
 /// A new file with the edits that could not be committed.
 pub struct Rescued {
@@ -22,8 +23,8 @@ impl Store {
     /// `None` if that failed, too. Only for the end of a mount.
     pub fn rescue(&self) -> Option<Rescued> {
         let target = self.target();
-        let mut name = target.file_name()?.to_owned();
-        name.push(format!(".rescued-{}", std::process::id()));
+        let suffix = format!(".rescued-{}", std::process::id());
+        let name = side_file::name("", target.file_name()?, &suffix);
         let written = self.written.lock();
         // The others may be on another disk, if the database's disk is full or fails.
         let directories = [

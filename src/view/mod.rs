@@ -9,6 +9,7 @@
 //!   behind](leftover), [rounded numbers](number), [rewritten escapes](escapes) and [broken
 //!   JSON](broken), and checks [binary numbers](binary_number) and [IDs](ids).
 //! - [`visible`]: text that is safe for a terminal.
+//! - [`side_file`]: the name of a file beside the database.
 //! - [`info`]: what a mount says about itself.
 
 pub mod binary_number;
@@ -23,6 +24,7 @@ pub mod name;
 pub mod number;
 pub mod plural;
 pub mod remark;
+pub mod side_file;
 pub mod text;
 pub mod visible;
 

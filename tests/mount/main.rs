@@ -18,6 +18,7 @@ mod kernel_cache;
 mod lifecycle;
 mod lock_holder;
 mod numeric_keys;
+mod odd_paths;
 mod options;
 mod ordinary_user;
 mod papers;

@@ -50,8 +50,8 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     let (database, shown) = (origin.database().maybe_quote(), directory.maybe_quote());
     if as_json {
         let state = json!({
-            "directory": directory,
-            "database": origin.database(),
+            "directory": directory.to_string_lossy(),
+            "database": origin.database().to_string_lossy(),
             "txid": origin.txid(),
             "buckets": origin.buckets,
             "changes": changes,

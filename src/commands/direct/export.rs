@@ -33,6 +33,7 @@ use crate::store::opened::Store;
 use crate::store::told::Told;
 use crate::vfs::{self, Vfs};
 use crate::view::plural;
+use crate::view::side_file;
 use crate::view::visible::line;
 
 /// Ending of the name that a directory has until it is complete.
@@ -110,10 +111,7 @@ pub(super) fn export_to(
     }
     let store = source.open_to_look()?;
     let wanted = wanted(&store, buckets)?;
-    // Without a slash at its end.
-    let mut partial = directory.components().collect::<PathBuf>().into_os_string();
-    partial.push(PARTIAL);
-    let partial = PathBuf::from(partial);
+    let partial = side_file::path(directory, PARTIAL);
     // Before this, a signal ends us as it would anybody.
     let interrupt = Interrupt::listen().map_err(|e| cannot(directory, &e))?;
     let _locked = directory_to_fill(&partial).map_err(|e| cannot(directory, &e))?;

@@ -4,8 +4,10 @@
 //! Format 1 has no `format`, no `base` and no `written`: there the last state of the copy counts,
 //! and the meta alone says which state of the database was exported.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -166,14 +168,15 @@ impl Origin {
     }
 
     fn to_json(&self) -> Value {
+        let key_files = self.look.key_files.iter().map(|file| path_to_json(file));
         json!({
             "format": FORMAT,
-            "database": self.database.to_string_lossy(),
+            "database": path_to_json(&self.database),
             "txid": self.txid,
             "meta": format!("{:016x}", self.checksum),
             "raw": self.look.raw,
             "etcd": self.look.keys_alone,
-            "encryption-config": self.look.key_files,
+            "encryption-config": Vec::from_iter(key_files),
             "buckets": self.buckets,
             "behind": self.is_behind,
             "base": self.base,
@@ -183,7 +186,7 @@ impl Origin {
 
     fn from_json(value: &Value) -> Option<Origin> {
         Some(Origin {
-            database: value["database"].as_str()?.into(),
+            database: path_from_json(&value["database"])?,
             txid: value["txid"].as_u64()?,
             checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
             look: Look {
@@ -215,5 +218,21 @@ fn whole(files: &[PathBuf]) -> Vec<PathBuf> {
 /// The paths in a list; none if there is no list, as in what earlier versions wrote.
 fn paths(list: &Value) -> Vec<PathBuf> {
     let paths = list.as_array().into_iter().flatten();
-    paths.filter_map(Value::as_str).map(PathBuf::from).collect()
+    paths.filter_map(path_from_json).collect()
+}
+
+/// Encodes a path as a string, or as an array of bytes if it is not UTF-8.
+fn path_to_json(path: &Path) -> Value {
+    match path.to_str() {
+        Some(text) => text.into(),
+        None => path.as_os_str().as_bytes().into(),
+    }
+}
+
+fn path_from_json(value: &Value) -> Option<PathBuf> {
+    let Some(bytes) = value.as_array() else {
+        return value.as_str().map(PathBuf::from);
+    };
+    let bytes = bytes.iter().map(|byte| u8::try_from(byte.as_u64()?).ok());
+    Some(OsString::from_vec(bytes.collect::<Option<_>>()?).into())
 }

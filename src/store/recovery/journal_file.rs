@@ -5,7 +5,6 @@
 //! names (hard links), or may have been renamed since. So its directory is searched, and for one in
 //! another directory there is a [note] at the database.
 
-use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -16,10 +15,11 @@ use os_display::Quotable;
 use crate::bolt::{DbFile, Disk};
 use crate::host::lock;
 use crate::host::newfile::{NewFile, Over, PutError};
-use crate::journal::{SUFFIX, path_of};
+use crate::journal::database_of;
 use crate::store::recovery::note::{self, Noted};
 use crate::store::recovery::state;
 use crate::vfs::{JournalPlace, Replaced};
+use crate::view::side_file;
 
 /// The file that a mount writes its journal to.
 pub struct JournalFile {
@@ -180,12 +180,11 @@ pub fn keep_damaged(path: &Path, journal: &File) -> io::Result<PathBuf> {
     /// Far more copies than anybody keeps.
     const MAX_COPIES: u32 = 1000;
     for number in 1..=MAX_COPIES {
-        let mut name = OsString::from(path);
-        name.push(match number {
+        let suffix = match number {
             1 => ".damaged".to_owned(),
             n => format!(".damaged-{n}"),
-        });
-        let name = PathBuf::from(name);
+        };
+        let name = side_file::path(path, &suffix);
         if name.symlink_metadata().is_ok() {
             continue;
         }
@@ -274,14 +273,6 @@ pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBu
         })
 }
 
-/// Returns the path of the database that the journal at `path` is named after; `None` if `path` is
-/// not the name of a journal.
-fn database_of(path: &Path) -> Option<PathBuf> {
-    let name = path.file_name()?.to_str()?.strip_suffix(SUFFIX)?;
-    let database = path.with_file_name(name);
-    (path_of(&database) == path).then_some(database)
-}
-
 /// Returns true if the journal fits `database` and no mount writes to it.
 fn is_left_for(journal: &Path, database: &Path) -> bool {
     state::fits(journal, database) && !is_in_use(journal)
@@ -304,6 +295,7 @@ pub fn is_in_use(journal: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::journal::path_of;
 
     #[test]
     fn a_journal_beside_another_name_is_found() {

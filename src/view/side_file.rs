@@ -1,0 +1,58 @@
+//! Names of files that boltfs creates beside another file: journals, temporary files and copies.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+
+use super::name::MAX_NAME;
+use crate::bolt::meta::fnv1a;
+
+/// Returns `name` between `prefix` and `suffix`. If that exceeds the limit on file names, the end
+/// of `name` is replaced by `~` and a hash of the whole name.
+pub fn name(prefix: &str, name: &OsStr, suffix: &str) -> OsString {
+    let name = name.as_encoded_bytes();
+    let room = MAX_NAME.saturating_sub(prefix.len() + suffix.len());
+    let mut bytes = prefix.as_bytes().to_vec();
+    if name.len() <= room {
+        bytes.extend_from_slice(name);
+    } else {
+        let hash = format!("~{:016x}", fnv1a(name));
+        let longest = room.saturating_sub(hash.len());
+        // Some file systems refuse a name that is cut inside of a UTF-8 character.
+        let starts_character = |at: &usize| name.get(*at).is_some_and(|byte| byte & 0xc0 != 0x80);
+        let cut = (0..=longest).rev().take(4).find(starts_character);
+        bytes.extend(name.iter().take(cut.unwrap_or(longest)));
+        bytes.extend_from_slice(hash.as_bytes());
+    }
+    bytes.extend_from_slice(suffix.as_bytes());
+    OsString::from_vec(bytes)
+}
+
+/// Returns true if `stem`, a [`name`] without its suffix, ends as a shortened name does.
+pub fn is_shortened(stem: &[u8]) -> bool {
+    let end = stem.last_chunk::<17>();
+    matches!(end, Some([b'~', hash @ ..]) if hash.iter().all(u8::is_ascii_hexdigit))
+}
+
+/// Returns the path beside `file` whose [`name`] ends in `suffix`.
+pub fn path(file: &Path, suffix: &str) -> PathBuf {
+    match file.file_name() {
+        Some(own) => file.with_file_name(name("", own, suffix)),
+        None => file.join(suffix),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_shortened_only_if_it_does_not_fit() {
+        let of = |stem: &str| name(".", stem.as_ref(), ".new").into_string().unwrap();
+        let fits = "a".repeat(250);
+        assert_eq!(of(&fits), format!(".{fits}.new"));
+        let [one, two] = ["1", "2"].map(|end| of(&format!("{}{end}", "é".repeat(125))));
+        assert_ne!(one, two);
+        assert!(one.len() <= MAX_NAME && one.ends_with(".new"), "{one}");
+    }
+}

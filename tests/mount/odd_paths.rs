@@ -1,0 +1,149 @@
+//! Every command with file names that are not UTF-8, and with names of 250 bytes. Every command
+//! with a terminal or a closed pipe as its output.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::common::case::Case;
+
+/// A script for each command, and for the mount. It runs in a directory with an odd name, where
+/// `$db` is the sample, `$mnt` is an empty directory, `$keys` is an encryption configuration, and
+/// `$new` and `$other` do not exist. `mounted` mounts with one edit, which `edited` looks for.
+#[rustfmt::skip]
+const SCRIPTS: &[(&str, &str)] = &[
+    ("", "mounted; crash; boltfs --recover $db $mnt; boltfs umount $mnt; edited $db"),
+    ("", "mounted; crash; mv $db $new; boltfs --recover $new $mnt; boltfs umount $mnt
+          edited $new"),
+    ("", "mounted; crash; ln $db $new; boltfs --recover $new $mnt; boltfs umount $mnt; edited $db"),
+    ("", "mounted --backup $new --output $other; boltfs umount $mnt; edited $other"),
+    ("", "boltfs --create $new -- sh -c 'mkdir \"$BOLTFS_MOUNT\"/b'; boltfs ls $new b"),
+    ("", "boltfs -r --snapshot $db $mnt; ls $mnt/members; boltfs umount $mnt"),
+    ("", "boltfs -o salvage $db $mnt; ls $mnt/members; boltfs umount $mnt"),
+    ("ls", "boltfs ls -R --json $db | jq ."),
+    ("cat", "boltfs cat --encryption-config $keys $db 'members/*'"),
+    ("diff", "cp $db $new; boltfs diff $db $new; mounted; boltfs diff $mnt || [ $? = 1 ]"),
+    ("stats", "boltfs stats $db; boltfs stats --json $db | jq ."),
+    ("status", "mounted; boltfs status $mnt; boltfs status --json $mnt | jq -e '.[0].journal'"),
+    ("status", "boltfs export $db $new; boltfs status $new; boltfs status --json $new | jq ."),
+    ("journal", "mounted; crash; boltfs journal *.boltfs-journal"),
+    ("put", "printf 1 >$new; boltfs put --backup $other $db cluster/note $new; edited $db"),
+    ("mv", "printf 1 | boltfs put $db cluster/old; boltfs mv --output $new $db cluster/{old,note}
+            edited $new"),
+    ("rm", "printf 1 | boltfs put $db cluster/note; boltfs rm $db cluster/note"),
+    ("sequence", "boltfs sequence $db cluster 7"),
+    ("export", "boltfs export --etcd --encryption-config $keys $db $new; boltfs apply $new"),
+    ("apply", "boltfs export $db $new; printf 1 >$new/cluster/note; boltfs apply $new; edited $db"),
+    ("apply", "boltfs export $db $new; mv $db $other; boltfs apply --database $other $new
+               printf 1 >$new/cluster/note; boltfs apply $new; edited $other"),
+    ("commit", "mounted; boltfs commit $mnt; boltfs umount --discard $mnt; edited $db"),
+    ("discard", "mounted; boltfs discard $mnt; [ ! -e $mnt/cluster/note ]"),
+    ("umount", "mounted; boltfs umount $mnt; edited $db"),
+    ("check", "boltfs check $db"),
+    ("repair", "boltfs repair --backup $new $db"),
+    ("salvage", "boltfs salvage $db $new --report $other; jq . <$other; boltfs check $new"),
+    ("snapshot", "boltfs snapshot $db $new; boltfs check $new"),
+    ("compact", "boltfs compact $db $new; boltfs compact --in-place $db"),
+    ("wipe", "boltfs wipe $db"),
+    ("redact", "boltfs redact $db $new; boltfs check $new"),
+    ("etcd status", "boltfs etcd status $db; boltfs etcd status --json $db | jq ."),
+    ("etcd get", "boltfs etcd get $db cm/app -n shop"),
+    ("etcd log", "boltfs etcd log $db"),
+    ("etcd compact", "boltfs etcd compact $db --output $new; boltfs check $new"),
+    ("etcd restore", "for run in 1 2; do boltfs etcd restore $db $new --name control-plane-1; done
+                      printf 1 | boltfs put $new cluster/note; edited $new"),
+    ("etcd du", "boltfs etcd du $db; boltfs etcd du --json $db | jq ."),
+    ("etcd decode", "boltfs etcd get $db -o raw cm/app -n shop >$new; boltfs etcd decode $new"),
+    ("etcd encode", "boltfs etcd get $db cm/app -n shop >$new; boltfs etcd encode $new >$other"),
+    ("name", "boltfs name $db"),
+    ("key", "boltfs key a%2Fb"),
+    ("value", "boltfs value --int 1"),
+    ("generate", "boltfs generate man"),
+];
+
+/// Returns the commands that `boltfs --help` lists.
+fn commands() -> BTreeSet<String> {
+    let help = Case::new().boltfs(&["--help"]).expect_success().text();
+    let (_, groups) = help.split_once("\nLook:\n").expect("commands in groups");
+    let (groups, _) = groups.split_once("\nUsage:").expect("options follow");
+    let lines = groups.lines().filter_map(|line| line.strip_prefix("  "));
+    let words = lines.filter_map(|line| line.split("  ").next());
+    words.map(str::to_owned).collect()
+}
+
+/// Runs all scripts with file names that are `stem`, a word for bash, and one more letter.
+fn run_all(stem: &str) {
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
+    let mut failures = Vec::new();
+    for (_, script) in SCRIPTS {
+        let output = Case::with(|_| ()).sh(&format!(
+            "s={stem}; mkdir $s; cd $s
+             db=${{s}}d mnt=${{s}}m new=${{s}}n other=${{s}}o keys=${{s}}k
+             cp '{examples}/cluster.db' $db; cp '{examples}/encryption.yaml' $keys; mkdir $mnt
+             trap 'boltfs umount --discard $mnt 2>/dev/null || true' EXIT
+             mounted() {{ boltfs \"$@\" $db $mnt; printf 1 >$mnt/cluster/note; }}
+             crash() {{
+                 kill -9 $(jq .pid <$mnt/.boltfs/info); flock $db true; fusermount3 -u $mnt
+             }}
+             edited() {{ [ \"$(boltfs cat $1 cluster/note)\" = 1 ]; }}
+             {{ {script}; }} >/dev/null"
+        ));
+        if !output.is_success() {
+            failures.push(format!("{script}: {output}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn every_command_has_a_script() {
+    let named = SCRIPTS.iter().filter(|(command, _)| !command.is_empty());
+    let named: BTreeSet<_> = named.map(|(command, _)| command.to_string()).collect();
+    assert_eq!(named, commands());
+}
+
+#[test]
+fn every_command_takes_paths_that_are_not_utf8() {
+    run_all("$'caf\\xe9'");
+}
+
+#[test]
+fn every_command_takes_names_of_250_bytes() {
+    run_all(&"n".repeat(249));
+}
+
+// Proves S6.
+#[test]
+fn no_escape_sequence_of_the_data_reaches_a_terminal() {
+    let case = Case::new();
+    fs::write(case.join("value"), "\x1b[2Jy").unwrap();
+    case.sh("boltfs put db b/0x1b5b324a value").expect_success();
+    for line in [
+        "etcd decode value",
+        "key 0x1b5b324a",
+        "key %1B[2Jtexts",
+        "value --int 458961482 --bytes 4",
+        "cat db b/0x1b5b324a",
+    ] {
+        let output = case.sh(&format!("script -qec 'boltfs {line}' /dev/null </dev/null"));
+        assert_eq!(output.code(), Some(1), "{output}");
+        assert!(!output.text().contains("\x1b[2J"), "{line}");
+        let piped = case.sh(&format!("boltfs {line}")).expect_success();
+        assert!(piped.text().contains("\x1b[2J"), "{line}");
+    }
+}
+
+#[test]
+fn a_closed_pipe_is_no_error() {
+    for what in ["man", "semantics", "completions bash", "helpers"] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let case = Case::new();
+        let mut command = case.command("boltfs");
+        command.arg("generate").args(what.split(' ')).stdout(writer);
+        let output = command.output().unwrap();
+        assert!(
+            output.status.success() && output.stderr.is_empty(),
+            "{output:?}"
+        );
+    }
+}
