@@ -7,9 +7,12 @@ use os_display::Quotable;
 use crate::bolt::Snapshot;
 use crate::etcd::index::Index;
 use crate::etcd::meta::Cluster;
-use crate::etcd::wal::continuity::goes_on;
+use crate::etcd::wal::continuity::{self, Continuity};
+use crate::etcd::wal::members::raft::membership;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::replay::{Replayed, Until, replay};
+use crate::etcd::wal::replay::{
+    Ambiguity, Assumptions, Patch, ReplayError, Replayed, Until, replay_assuming,
+};
 use crate::host::failure::{Failure, Result};
 
 /// How far a WAL is replayed.
@@ -21,19 +24,45 @@ pub struct ReplayOptions {
     pub include_uncommitted: bool,
     /// `consistent_index` of the database next to the WAL. Applied entries are committed.
     pub applied_beside_wal: Option<u64>,
+    /// The revision of that database. A replay up to its `consistent_index` must reach it.
+    pub revision_beside_wal: Option<i64>,
 }
 
-/// Where replay over `base` stops. A member of a larger cluster can hold entries that never reached
-/// a quorum; [`Replayed::uncommitted`] counts the requests among them.
+/// Returns where replay over `base` stops. A member of a larger cluster can hold entries that never
+/// reached a quorum; [`Replayed::uncommitted`] counts the requests among them.
 pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -> Until {
     let cluster = Cluster::read(base);
-    // etcd does not sync the WAL for a new commit index alone, so the database can be ahead of it.
-    let applied = cluster.consistent_index.max(options.applied_beside_wal);
-    let committed = log.state.commit.max(applied.unwrap_or(0));
-    let is_alone = cluster.members.iter().filter(|m| !m.is_learner).count() < 2;
+    let applied = cluster.consistent_index.unwrap_or(0);
+    let committed = committed_index(log, options).max(applied);
+    // A member records the commit index with the first entry after a membership change took effect.
+    // So the quorum at the commit index is the one under which all later entries were appended.
+    let is_committed = || membership(&cluster, log, committed).is_only_voter(log.metadata.member);
+    let limit = match log.superseded_after(applied) {
+        Some(last_valid) => Some(last_valid),
+        None if options.include_uncommitted || is_committed() => None,
+        None => Some(committed),
+    };
     Until {
-        entry: (!is_alone && !options.include_uncommitted).then_some(committed),
+        entry: limit,
         revision: options.revision,
+    }
+}
+
+/// etcd does not flush the WAL for a new commit index alone, so the database can be ahead of it.
+fn committed_index(log: &Wal<'_>, options: ReplayOptions) -> u64 {
+    let applied = options.applied_beside_wal.unwrap_or(0);
+    log.state.commit.max(applied)
+}
+
+/// Warns of the entries that replay has left out although etcd may have applied them.
+pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
+    match ambiguities {
+        [] => {}
+        [only] => log::warn!("{only}. The entry was left out"),
+        [first, rest @ ..] => log::warn!(
+            "{first}. The entry was left out, as were {} more with an uncertain outcome",
+            rest.len()
+        ),
     }
 }
 
@@ -48,43 +77,106 @@ pub fn replay_over_snapshot<'a>(
     log: &Wal<'a>,
     options: ReplayOptions,
 ) -> Result<Replayed<'a>> {
-    let revision = options.revision;
-    let from = index.revision();
-    if let Some(asked) = revision.filter(|&asked| asked < from) {
+    let (shown, from) = (path.maybe_quote(), index.revision());
+    if let Some(asked) = options.revision.filter(|&asked| asked < from) {
         return Err(Failure::new(
-            format!(
-                "{} is at revision {from} already, after {asked}",
-                path.maybe_quote()
-            ),
+            format!("{shown} is at revision {from} already, after {asked}"),
             "Give an older snapshot, or a later revision.",
         ));
     }
-    let applied = Cluster::read(base).consistent_index.unwrap_or(0);
-    if !goes_on(base, index, log, applied) {
-        return Err(Failure::new(
-            format!(
-                "the log is not that of the cluster that {} is from, or the cluster was restored \
-                 or edited since",
-                path.maybe_quote()
-            ),
-            "Give the directory that it was in then, perhaps a member.old-…, or leave out --log.",
-        ));
-    }
-    let until = committed_limit(base, log, options);
-    let replayed = replay(base, index, log, until).map_err(|e| {
+    let continuity = continuity::check(base, index, log).map_err(|mismatch| {
         Failure::new(
-            format!("the log does not go on from {}: {e}", path.maybe_quote()),
-            "Leave out --log to restore the snapshot alone.",
+            format!("the WAL does not continue {shown}: {mismatch}"),
+            "If the cluster was restored or edited since, give the directory that the snapshot was \
+             taken from, perhaps a member.old-…. Or leave out --log.",
         )
     })?;
-    match revision {
-        Some(asked) if replayed.revisions.1 < asked => Err(Failure::new(
-            format!(
-                "the log ends at revision {}, before {asked}",
-                replayed.revisions.1
-            ),
+    let verified = verify(path, base, index, log, options)?;
+    let until = committed_limit(base, log, options);
+    let replayed = replay_assuming(base, index, log, until, verified.unwrap_or_default());
+    let mut replayed = replayed.map_err(|e| not_replayed(path, &e))?;
+    let to = replayed.revisions.1;
+    if let Some(asked) = options.revision.filter(|&asked| to < asked) {
+        return Err(Failure::new(
+            format!("the log ends at revision {to}, before {asked}"),
             "Leave out --revision to go to its end.",
-        )),
-        _ => Ok(replayed),
+        ));
     }
+    if verified.is_some() {
+        let checked = options.applied_beside_wal.unwrap_or(0);
+        replayed.ambiguities.retain(|one| one.entry > checked);
+    } else if continuity == Continuity::SharesMembers && from > 1 {
+        log::warn!(
+            "boltfs cannot prove that the WAL continues {shown}. The member IDs agree, but a \
+             restore by etcdutl reuses them, and the WAL has no write from before the snapshot"
+        );
+    }
+    warn_of_ambiguities(&replayed.ambiguities);
+    let (last, committed) = (replayed.entries.1, committed_index(log, options));
+    if options.revision.is_none() && last < committed {
+        log::warn!(
+            "the cluster had committed entry {committed}, but this WAL ends at entry {last}: later \
+             writes are missing. Another member's WAL may have them"
+        );
+    }
+    Ok(replayed)
+}
+
+/// Replays up to the `consistent_index` of the database next to the WAL, and compares revisions.
+/// Returns the assumptions under which they agree, or `None` if they cannot be compared.
+fn verify<'a>(
+    path: &Path,
+    base: &'a Snapshot,
+    index: &'a Index,
+    log: &Wal<'a>,
+    options: ReplayOptions,
+) -> Result<Option<Assumptions>> {
+    let (Some(entry), Some(wanted)) = (options.applied_beside_wal, options.revision_beside_wal)
+    else {
+        return Ok(None);
+    };
+    let valid = committed_limit(base, log, options).entry;
+    let until = Until {
+        entry: Some(valid.map_or(entry, |valid| valid.min(entry))),
+        revision: None,
+    };
+    let mut reached = None;
+    for drops_reads in [false, true] {
+        for patch in [None, Some(Patch::Latest), Some(Patch::First)] {
+            let assumptions = Assumptions { patch, drops_reads };
+            match replay_assuming(base, index, log, until, assumptions) {
+                Ok(replayed) if replayed.entries.1 != entry => return Ok(None),
+                Ok(replayed) if replayed.revisions.1 == wanted => return Ok(Some(assumptions)),
+                Ok(replayed) => reached = reached.or(Some(replayed.revisions.1)),
+                Err(ReplayError::Ambiguous(_)) => {}
+                // The replay itself reports the error, unless it stops earlier.
+                Err(_) => return Ok(None),
+            }
+        }
+    }
+    Err(Failure::new(
+        format!(
+            "the WAL does not continue {}: together they reach revision {} at entry {entry}, where \
+             the database next to the WAL has revision {wanted}",
+            path.maybe_quote(),
+            reached.unwrap_or_default()
+        ),
+        "Give the directory that the snapshot was taken from, perhaps a member.old-…. If that \
+         database is damaged or was edited, move it away to skip this check.",
+    ))
+}
+
+fn not_replayed(path: &Path, e: &ReplayError) -> Failure {
+    let next = match e {
+        ReplayError::Ambiguous(Ambiguity { revision, .. }) => format!(
+            "Stop before that entry with --revision {revision}, or give a directory whose database \
+             has applied the entry: its revision tells the outcome."
+        ),
+        _ => "Leave out --log to restore the snapshot alone.".to_owned(),
+    };
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("the WAL cannot be replayed over {shown}: {e}"),
+        next,
+    )
 }

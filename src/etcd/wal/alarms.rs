@@ -36,10 +36,30 @@ impl Alarms {
         }
     }
 
-    /// Whether etcd refuses this request now. With NOSPACE these are those that set keys, whatever
-    /// the comparisons choose, and new leases; keys can still be deleted.
+    pub fn is_any_active(&self) -> bool {
+        !self.on.is_empty()
+    }
+
+    fn is_active(&self, wanted: AlarmKind) -> bool {
+        self.on.iter().any(|&(_, kind)| kind == wanted.number())
+    }
+
+    /// Returns true if NOSPACE is active and the request holds a put at any depth. Only some
+    /// releases look into nested transactions.
+    pub fn refuse_nested(&self, request: &Request<'_>) -> bool {
+        let mut has_put = false;
+        if let Request::Transaction(transaction) = request
+            && self.is_active(AlarmKind::NoSpace)
+        {
+            transaction.visit(&mut |operation| has_put |= matches!(operation, Operation::Put(_)));
+        }
+        has_put
+    }
+
+    /// Returns true if every release of etcd refuses the request now. NOSPACE refuses lease grants
+    /// and puts, whichever branch the comparisons choose; keys can still be deleted.
     pub fn refuse(&self, request: &Request<'_>) -> bool {
-        let is_on = |wanted: AlarmKind| self.on.iter().any(|&(_, kind)| kind == wanted.number());
+        let is_on = |kind| self.is_active(kind);
         let is_change = matches!(
             request,
             Request::Put(_)

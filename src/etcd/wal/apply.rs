@@ -1,81 +1,40 @@
-//! What an entry of the log does to etcd's keys.
+//! Applies one WAL entry, as etcd's state machine does.
 //!
 //! The rules, as etcd 3.4 to 3.7 have them:
 //!
 //! 1. A request that changes a key takes the next revision. Its changes are numbered from 0.
-//! 2. All comparisons of a transaction, nested ones too, see the keys before it.
-//! 3. A request is refused as a whole, and then changes nothing: for a lease that is not there, and
-//!    for a key that keeps its value or lease and is not there.
-//! 4. The end of a lease deletes its keys in their order, in one revision.
-//! 5. A compaction is noted. etcd makes it when it starts.
+//! 2. All comparisons of a transaction, nested ones too, see the keys before the transaction.
+//! 3. A request is refused as a whole, and then changes nothing: for an alarm, a missing
+//!    permission, a missing lease, a missing key whose value or lease is to be kept, and a read of
+//!    a compacted or future revision.
+//! 4. Revoking a lease deletes its keys in their order, in one revision.
+//! 5. A compaction is only scheduled. etcd performs it when it starts.
+
+mod admission;
+pub mod auth;
+pub mod error;
+mod leases;
+pub mod permissions;
+pub mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::mem;
 
+use self::auth::Auth;
+pub use self::error::ReplayError;
+use self::leases::LEASE;
+use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
 use super::buckets::Buckets;
-use super::entry::{Content, Entry};
 use super::keys::Keys;
-use super::members;
+use super::members::Membership;
 use super::read::Wal;
-use super::request::{
-    Comparison, Operation, Put, Request, RequestError, Side, Span, Transaction, Unknown,
-};
+use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use super::touched::Touched;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::META_BUCKET;
-use crate::etcd::index::{Index, IndexError};
+use crate::etcd::index::Index;
 use crate::etcd::meta::{Alarm, Cluster, SCHEDULED};
 use crate::etcd::record::{KeyValue, RecordKey, Revision};
-use crate::etcd::wire::put_number;
-
-const LEASE: &[u8] = b"lease";
-/// etcd lets no lease live shorter, in seconds, unless its election timeout is changed.
-const LEAST_TTL: i64 = 2;
-/// Nor longer.
-const MOST_TTL: i64 = 9_000_000_000;
-
-/// Why a log cannot be applied.
-#[derive(Debug)]
-pub enum ReplayError {
-    /// The keys of the database cannot be found out.
-    Index(IndexError),
-    /// Bucket `key` has damaged places.
-    Damaged(u64),
-    /// Entries between the database and the log are missing.
-    Gap {
-        /// The last entry that the database holds.
-        ends: u64,
-        /// The first one of the log.
-        begins: u64,
-    },
-    /// An entry cannot be read.
-    Entry(u64, RequestError),
-    /// An entry does what is not understood here.
-    Unknown(u64, &'static str),
-    /// The revisions would exceed what a number can hold.
-    Exhausted,
-}
-
-impl fmt::Display for ReplayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ReplayError::Index(e) => e.fmt(f),
-            ReplayError::Damaged(count) => write!(f, "bucket `key` has {count} damaged places"),
-            ReplayError::Gap { ends, begins } => write!(
-                f,
-                "the database ends at entry {ends} of the log, and the log begins at {begins}"
-            ),
-            ReplayError::Entry(index, e) => {
-                write!(f, "entry {index} of the log cannot be read: {e}")
-            }
-            ReplayError::Unknown(index, what) => write!(f, "entry {index} of the log {what}"),
-            ReplayError::Exhausted => f.write_str("there are no revisions left above the last one"),
-        }
-    }
-}
-
-impl std::error::Error for ReplayError {}
 
 /// The keys that were ever attached to a lease, for those that end.
 pub(super) type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
@@ -86,8 +45,13 @@ pub(super) struct State<'a> {
     pub keys: Keys<'a>,
     pub buckets: Buckets,
     pub alarms: Alarms,
-    /// Clients must log in.
-    pub auth: bool,
+    pub members: Membership,
+    pub auth: Auth,
+    /// The minor version of the cluster.
+    pub minor: Option<u32>,
+    pub assumptions: Assumptions,
+    /// The entries that were left out although etcd may have applied them.
+    pub ambiguities: Vec<Ambiguity>,
     /// What was written, in the order of revisions.
     pub records: Vec<(RecordKey, KeyValue<'a>)>,
     pub revision: i64,
@@ -106,10 +70,14 @@ impl<'a> State<'a> {
             keys: Keys::new(base, index),
             buckets: Buckets::default(),
             alarms: Alarms::new(&cluster.alarms),
-            auth: cluster.auth,
+            members: Membership::of_database(cluster),
+            auth: Auth::read(base),
+            minor: minor_version_of(cluster),
+            assumptions: Assumptions::default(),
+            ambiguities: Vec::new(),
             records: Vec::new(),
             revision: index.revision(),
-            compacted: cluster.compaction.lowest_shown().unwrap_or(0),
+            compacted: cluster.compaction.lowest_shown().unwrap_or(-1),
             attached: BTreeMap::new(),
             refused: 0,
         }
@@ -128,7 +96,11 @@ impl<'a> State<'a> {
             keys,
             buckets: Buckets::default(),
             alarms: Alarms::new(alarms),
-            auth: false,
+            members: Membership::default(),
+            auth: Auth::default(),
+            minor: None,
+            assumptions: Assumptions::default(),
+            ambiguities: Vec::new(),
             records: Vec::new(),
             revision,
             compacted: 0,
@@ -143,18 +115,10 @@ impl<'a> State<'a> {
         self.buckets.set(LEASE, &lease.to_be_bytes(), value);
     }
 
-    /// Notes the keys of the leases that end in the log after the entry with the index `applied`.
+    /// Collects the keys of the leases that matter to the entries after the entry `applied`.
     pub fn find_attached(&mut self, log: &Wal<'a>, applied: u64) {
-        let ended = log.after(applied).filter_map(|entry| {
-            let Content::Request(data) = entry.content else {
-                return None;
-            };
-            match Request::read(data) {
-                Ok(Request::Revoke(lease)) => Some((lease, BTreeSet::new())),
-                _ => None,
-            }
-        });
-        self.attached = ended.collect();
+        let leases = Touched::by(log, applied).leases.into_iter();
+        self.attached = leases.map(|lease| (lease, BTreeSet::new())).collect();
         if !self.attached.is_empty() {
             for kv in self.keys.stored().filter(|kv| kv.lease != 0) {
                 if let Some(keys) = self.attached.get_mut(&kv.lease) {
@@ -164,87 +128,81 @@ impl<'a> State<'a> {
         }
     }
 
-    /// Does what an entry says.
-    ///
-    /// # Errors
-    /// That is not known.
-    pub fn apply(&mut self, entry: &Entry<'a>) -> Result<(), ReplayError> {
-        match entry.content {
-            Content::Request(data) => {
-                let request = Request::read(data);
-                let request = request.map_err(|wrong| ReplayError::Entry(entry.index, wrong))?;
-                self.perform(entry.index, request)
-            }
-            Content::Members(data) => {
-                members::change(data, self.base, &mut self.buckets).ok_or(ReplayError::Unknown(
-                    entry.index,
-                    "changes the members in a way that is not known here",
-                ))
-            }
-        }
+    /// Returns true if [`perform`](Self::perform) would change anything.
+    pub fn would_apply(&self, request: &Request<'a>) -> bool {
+        let operations = match request {
+            _ if self.alarms.refuse(request) => return false,
+            Request::Put(put) => vec![Operation::Put(*put)],
+            Request::Delete(span) => vec![Operation::Delete(*span)],
+            Request::Transaction(transaction) => self.chosen(transaction),
+            _ => return true,
+        };
+        let writes = |operation: &Operation<'a>| match operation {
+            Operation::Put(_) => true,
+            Operation::Delete(span) => self.keys.range(*span).next().is_some(),
+            Operation::Read(_) | Operation::Transaction(_) => false,
+        };
+        self.allows_all(&operations) && operations.iter().any(writes)
     }
 
-    /// Does what is asked for by the entry with this index.
+    /// Executes the request of the entry `index`, without checking permissions. Changes of the
+    /// auth store are left to [`apply`](Self::apply).
     ///
     /// # Errors
-    /// That is not known.
+    /// The request is not supported.
     pub fn perform(&mut self, index: u64, request: Request<'a>) -> Result<(), ReplayError> {
-        let unknown = |what| Err(ReplayError::Unknown(index, what));
-        if self.auth && is_judged(&request) {
-            return unknown(
-                "can only be judged by etcd itself: clients must log in, and it depends on their \
-                 rights",
-            );
-        }
         if self.alarms.refuse(&request) {
             self.refused += 1;
             return Ok(());
         }
         let is_done = match request {
-            Request::Nothing => true,
+            Request::Nothing | Request::Auth(_) => true,
+            Request::ClusterVersion(version)
+            | Request::V2 {
+                path: b"/0/version",
+                value: version,
+            } => {
+                self.minor = minor_version(version);
+                let version = Some(version.to_vec());
+                self.buckets.set(b"cluster", b"clusterVersion", version);
+                true
+            }
             Request::V2 { path, value } => {
-                members::v2store(path, value, self.base, &mut self.buckets);
+                self.members.publish_v2(path, value);
                 true
             }
             Request::Member(data) => {
-                members::named(data, self.base, &mut self.buckets);
-                true
-            }
-            Request::ClusterVersion(version) => {
-                members::set_version(version, &mut self.buckets);
+                self.members.publish(data);
                 true
             }
             Request::Put(put) => self.change(&[Operation::Put(put)])?,
             Request::Delete(span) => self.change(&[Operation::Delete(span)])?,
-            Request::Transaction(transaction) => {
-                let mut chosen = Vec::new();
-                self.choose(&transaction, true, &mut chosen);
-                self.change(&chosen)?
-            }
+            Request::Transaction(transaction) => self.change(&self.chosen(&transaction))?,
             Request::Compact(revision) => self.compact(revision),
-            Request::Grant { id, ttl } => self.grant(id, ttl),
+            Request::Grant { id, ttl } => leases::grant(id, ttl, self.base, &mut self.buckets),
+            Request::Checkpoint(checkpoints) => {
+                for (id, remaining) in checkpoints {
+                    leases::checkpoint(id, remaining, self.base, &mut self.buckets);
+                }
+                true
+            }
             Request::Revoke(lease) => self.revoke(lease)?,
             Request::Alarm { on, member, kind } => {
                 self.alarms.set(on, member, kind, &mut self.buckets);
                 true
             }
-            Request::Other(Unknown::Auth) => return unknown("changes users or their rights"),
-            Request::Other(Unknown::Field(_)) => {
-                return unknown("holds a request that is not known here");
+            Request::Other(_) => {
+                let what = "holds a request that boltfs does not know";
+                return Err(ReplayError::Unknown(index, what));
             }
         };
         self.refused += u64::from(!is_done);
         Ok(())
     }
 
-    /// Collects the operations that the comparisons choose. etcd leaves out what a transaction
-    /// itself only reads; it does not look that far into nested ones.
-    fn choose(
-        &self,
-        transaction: &Transaction<'a>,
-        is_outer: bool,
-        chosen: &mut Vec<Operation<'a>>,
-    ) {
+    /// Returns the operations that the comparisons choose, with nested transactions flattened.
+    pub fn chosen(&self, transaction: &Transaction<'a>) -> Vec<Operation<'a>> {
+        let mut chosen = Vec::new();
         let holds = transaction.comparisons.iter().all(|one| self.holds(one));
         let operations = match holds {
             true => &transaction.success,
@@ -252,11 +210,11 @@ impl<'a> State<'a> {
         };
         for operation in operations {
             match operation {
-                Operation::Transaction(nested) => self.choose(nested, false, chosen),
-                Operation::Read(_) if is_outer => {}
+                Operation::Transaction(nested) => chosen.extend(self.chosen(nested)),
                 other => chosen.push(other.clone()),
             }
         }
+        chosen
     }
 
     fn holds(&self, comparison: &Comparison<'_>) -> bool {
@@ -270,7 +228,7 @@ impl<'a> State<'a> {
 
     /// Does all of this in one revision. Returns false if it is refused.
     fn change(&mut self, operations: &[Operation<'a>]) -> Result<bool, ReplayError> {
-        if !(0..operations.len()).all(|number| self.allows(operations, number)) {
+        if !self.allows_all(operations) {
             return Ok(false);
         }
         let main = self.revision.checked_add(1).ok_or(ReplayError::Exhausted)?;
@@ -288,6 +246,14 @@ impl<'a> State<'a> {
         Ok(true)
     }
 
+    fn allows_all(&self, operations: &[Operation<'a>]) -> bool {
+        (0..operations.len()).all(|number| self.allows(operations, number))
+    }
+
+    pub fn can_read(&self, revision: i64) -> bool {
+        revision == 0 || (self.compacted..=self.revision).contains(&revision)
+    }
+
     fn allows(&self, operations: &[Operation<'a>], number: usize) -> bool {
         match operations.get(number) {
             Some(Operation::Put(put)) => {
@@ -295,9 +261,7 @@ impl<'a> State<'a> {
                 (put.lease == 0 || self.has_lease(put.lease))
                     && (!keeps || self.is_live_before(put.key, operations, number))
             }
-            Some(&Operation::Read(revision)) => {
-                revision == 0 || (self.compacted..=self.revision).contains(&revision)
-            }
+            Some(&Operation::Read(revision)) => self.can_read(revision),
             _ => true,
         }
     }
@@ -371,45 +335,27 @@ impl<'a> State<'a> {
     }
 
     fn has_lease(&self, lease: i64) -> bool {
-        let key = lease.to_be_bytes();
-        self.buckets.get(self.base, LEASE, &key).is_some()
+        leases::exists(lease, self.base, &self.buckets)
     }
 
-    fn grant(&mut self, id: i64, ttl: i64) -> bool {
-        if id == 0 || ttl > MOST_TTL || self.has_lease(id) {
-            return false;
-        }
-        let mut lease = Vec::new();
-        put_number(&mut lease, 1, id.cast_unsigned());
-        put_number(&mut lease, 2, ttl.max(LEAST_TTL).cast_unsigned());
-        self.buckets.set(LEASE, &id.to_be_bytes(), Some(lease));
-        true
+    /// Iterates over the keys that are attached to a lease, in their order.
+    pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = Span<'a>> + '_ {
+        let keys = self.attached.get(&lease).into_iter().flatten();
+        let keys = keys.filter(move |key| self.keys.get(key).is_some_and(|kv| kv.lease == lease));
+        keys.map(|key| Span { key, end: &[] })
     }
 
     fn revoke(&mut self, lease: i64) -> Result<bool, ReplayError> {
         if !self.has_lease(lease) {
             return Ok(false);
         }
-        // The same lease may be made again.
-        let attached = self.attached.get_mut(&lease).map(mem::take);
-        let attached = attached.unwrap_or_default();
-        let is_attached = |key: &&[u8]| self.keys.get(key).is_some_and(|kv| kv.lease == lease);
-        let attached = attached.into_iter().filter(is_attached);
-        let deletions = attached.map(|key| Operation::Delete(Span { key, end: &[] }));
-        let deletions: Vec<_> = deletions.collect();
+        let deletions: Vec<_> = self.lease_keys(lease).map(Operation::Delete).collect();
         self.change(&deletions)?;
+        // A client can grant the same ID again.
+        self.attached.entry(lease).and_modify(BTreeSet::clear);
         self.buckets.set(LEASE, &lease.to_be_bytes(), None);
         Ok(true)
     }
-}
-
-/// Whether it depends on the rights of who asks.
-fn is_judged(request: &Request<'_>) -> bool {
-    use Request::{Compact, Delete, Grant, Put, Revoke, Transaction};
-    matches!(
-        request,
-        Put(_) | Delete(_) | Transaction(_) | Compact(_) | Grant { .. } | Revoke(_)
-    )
 }
 
 pub(super) fn compares(kv: &KeyValue<'_>, comparison: &Comparison<'_>) -> bool {

@@ -1,45 +1,353 @@
-//! Whether a log goes on where a database ends. The numbers of entries begin anew in a cluster that
-//! is restored, so they alone do not tell.
+//! Decides whether a WAL continues a snapshot.
+//!
+//! Entry indexes restart in every restored cluster, and a database does not store its cluster ID,
+//! which derives from the first members' IDs. The checks are, in order:
+//!
+//! 1. The WAL reaches the snapshot's `consistent_index`.
+//! 2. The WAL's members at that index are the snapshot's members.
+//! 3. The entry at that index has the snapshot's term.
+//! 4. The entries up to that index can have produced the snapshot. `etcdutl snapshot restore`
+//!    reuses the IDs and restarts the terms, so the first three checks can pass for two histories.
 
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, HashSet};
+use std::fmt;
+
+use super::apply::auth::Auth;
+use super::apply::compares;
+use super::apply::permissions::{Caller, Scope, required};
+use super::apply::rules::minor_version_of;
 use super::entry::Content;
+use super::members::added_member;
+use super::members::raft;
 use super::read::Wal;
-use super::request::{Operation, Request, Transaction};
+use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
 use crate::bolt::Snapshot;
 use crate::etcd::index::Index;
+use crate::etcd::meta::Cluster;
 use crate::etcd::record::KeyValue;
 
-/// Returns false if the log is of another history than the database, which ends at the entry with
-/// the index `applied`: what was put last of all that is live must be in one of the entries up to
-/// there.
-pub fn goes_on(base: &Snapshot, index: &Index, log: &Wal<'_>, applied: u64) -> bool {
-    let Some((first, last)) = log.range().filter(|&(first, _)| first <= applied) else {
-        return true; // It begins later.
-    };
-    let Some(newest) = index.iter(base).max_by_key(|kv| kv.mod_revision) else {
+/// The number of most recently modified keys that are looked for in the WAL.
+const RECENT_KEYS: usize = 10_000;
+/// The number of range deletions after which the comparison stops. Each later key is tested against
+/// all of them.
+const MAX_RANGES: usize = 64;
+
+/// How well a WAL that is not refuted fits a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Continuity {
+    /// The WAL holds the snapshot's last write.
+    SharesWrites,
+    /// Members and term agree, but the WAL holds no write from before the snapshot.
+    SharesMembers,
+}
+
+/// The proof that a WAL belongs to another history than a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mismatch {
+    /// The WAL ends before the snapshot's `consistent_index`.
+    EndsEarlier {
+        /// The last entry of the WAL.
+        last: u64,
+        /// The last entry of the snapshot.
+        applied: u64,
+    },
+    /// The WAL, of the cluster with this ID, has other members.
+    Members(u64),
+    /// The snapshot's last entry has another term in the WAL.
+    Term {
+        /// The term in the snapshot.
+        snapshot: u64,
+        /// The term in the WAL.
+        wal: u64,
+    },
+    /// The snapshot covers this entry, but does not reflect its write.
+    Write(u64),
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mismatch::EndsEarlier { last, applied } => write!(
+                f,
+                "the WAL ends at entry {last}, and the snapshot is at entry {applied} already"
+            ),
+            Mismatch::Members(cluster) => write!(
+                f,
+                "the WAL belongs to cluster {cluster:x}, which has other member IDs"
+            ),
+            Mismatch::Term { snapshot, wal } => write!(
+                f,
+                "the snapshot's last entry has raft term {snapshot}, but term {wal} in the WAL"
+            ),
+            Mismatch::Write(entry) => write!(
+                f,
+                "the snapshot is newer than WAL entry {entry}, but does not match its write"
+            ),
+        }
+    }
+}
+
+/// Checks that `log` continues `base`. `index` is the latest index of `base`. A gap between the two
+/// is left to the replay, which reports it.
+///
+/// # Errors
+/// The WAL belongs to another history.
+pub fn check(base: &Snapshot, index: &Index, log: &Wal<'_>) -> Result<Continuity, Mismatch> {
+    let cluster = Cluster::read(base);
+    let applied = cluster.consistent_index.unwrap_or(0);
+    let (first, last) = log.range().unwrap_or((0, 0));
+    if first > applied.saturating_add(1) {
+        return Ok(Continuity::SharesMembers);
+    }
+    if !has_same_members(&cluster, log, applied) {
+        return Err(Mismatch::Members(log.metadata.cluster));
+    }
+    if last < applied {
+        return Err(Mismatch::EndsEarlier { last, applied });
+    }
+    // etcd 3.4 does not update a term that it finds in the database.
+    let has_term = minor_version_of(&cluster).is_some_and(|minor| minor >= 5);
+    if let (Some(snapshot), Some(wal)) = (cluster.term, log.term(applied))
+        && has_term
+        && snapshot != wal
+    {
+        return Err(Mismatch::Term { snapshot, wal });
+    }
+    Walk::new(base, index, &cluster, log).run(log, (first, applied))
+}
+
+fn has_same_members(cluster: &Cluster, log: &Wal<'_>, applied: u64) -> bool {
+    // The database of etcd 3.4 can lack members that have not started, and it can hold membership
+    // changes after its `consistent_index`. So one common member suffices.
+    let is_known = |id| cluster.members.iter().any(|member| member.id == id);
+    if cluster.members.is_empty() || is_known(log.metadata.member) {
         return true;
-    };
-    let mut entries = (first..=applied.min(last)).rev();
-    entries.any(|index| {
-        let Some(Content::Request(data)) = log.entry(index).map(|entry| entry.content) else {
-            return false;
+    }
+    match raft::from_wal(log, applied, minor_version_of(cluster)) {
+        Some(members) => members.iter().any(|member| is_known(member.id)),
+        // The member has joined after the snapshot.
+        None => log.after(applied).any(|entry| {
+            matches!(entry.content, Content::Members(data)
+                if added_member(data) == Some(log.metadata.member))
+        }),
+    }
+}
+
+/// A walk from the snapshot's last entry backwards. In the snapshot's own history:
+///
+/// - A put that certainly succeeded left the live value, unless a later entry touches the key.
+/// - If n entries certainly wrote, the walk has seen a put of each key of the last n revisions.
+struct Walk<'a> {
+    base: &'a Snapshot,
+    index: &'a Index,
+    auth: Auth,
+    /// An alarm or earlier permissions can have refused any write from here on.
+    can_refuse_all: bool,
+    /// An entry seen so far revokes a lease.
+    has_revocation: bool,
+    /// The keys and ranges that the entries seen so far may have changed.
+    put: HashSet<&'a [u8]>,
+    deleted: HashSet<&'a [u8]>,
+    ranges: Vec<Span<'a>>,
+    /// The revision before the entries seen so far is at most this.
+    revision: i64,
+    /// The most recently modified live keys, the newest last.
+    recent: Vec<(i64, &'a [u8])>,
+}
+
+impl<'a> Walk<'a> {
+    fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster, log: &Wal<'a>) -> Walk<'a> {
+        let mut recent = BinaryHeap::new();
+        for kv in index.iter(base) {
+            recent.push(Reverse((kv.mod_revision, kv.key)));
+            if recent.len() > RECENT_KEYS {
+                recent.pop();
+            }
+        }
+        let recent = recent.into_sorted_vec().into_iter().rev();
+        // etcd 3.4 disarms an alarm without advancing `consistent_index`.
+        let mut later = log.after(cluster.consistent_index.unwrap_or(0));
+        let is_disarmed = later.any(|entry| {
+            matches!(entry.content, Content::Request(data)
+                if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
+        });
+        let is_old = minor_version_of(cluster).is_none_or(|minor| minor < 5);
+        Walk {
+            base,
+            index,
+            auth: Auth::read(base),
+            can_refuse_all: !cluster.alarms.is_empty() || is_old && is_disarmed,
+            has_revocation: false,
+            put: HashSet::new(),
+            deleted: HashSet::new(),
+            ranges: Vec::new(),
+            revision: index.revision(),
+            recent: recent.map(|Reverse(key)| key).collect(),
+        }
+    }
+
+    fn run(mut self, log: &Wal<'a>, (first, applied): (u64, u64)) -> Result<Continuity, Mismatch> {
+        let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
+        let (mut has_newest, mut update) = (false, None);
+        for entry in (first..=applied).rev().filter_map(|index| log.entry(index)) {
+            let Content::Request(data) = entry.content else {
+                continue;
+            };
+            let Some(transaction) = self.transaction(data) else {
+                continue;
+            };
+            let (mut puts, mut deletes) = (Vec::new(), false);
+            transaction.visit(&mut |operation| match operation {
+                Operation::Put(put) => puts.push(*put),
+                other => deletes |= matches!(other, Operation::Delete(_)),
+            });
+            has_newest |= newest.is_some_and(|kv| puts.iter().any(|put| leaves(put, &kv)));
+            if self.ranges.len() > MAX_RANGES {
+                if has_newest {
+                    break;
+                }
+                continue;
+            }
+            let has_written = self.has_written(data, &transaction);
+            if !self.can_refuse_all && !puts.is_empty() && self.is_update(&transaction) {
+                update = update.or(Some(entry.index));
+            }
+            if has_written && !deletes && !self.has_left_a_value(&puts) {
+                return Err(Mismatch::Write(entry.index));
+            }
+            self.note_changes(&transaction);
+            if has_written && !self.step_back() {
+                return Err(Mismatch::Write(entry.index));
+            }
+        }
+        match (has_newest, update) {
+            (true, _) => Ok(Continuity::SharesWrites),
+            // Clients retry a failed update. If the newest key is older than the WAL, no update of
+            // a live key has ever succeeded.
+            (false, Some(entry)) => Err(Mismatch::Write(entry)),
+            (false, None) => Ok(Continuity::SharesMembers),
+        }
+    }
+
+    /// Returns a request that can change keys, in the form of a transaction.
+    fn transaction(&mut self, data: &'a [u8]) -> Option<Transaction<'a>> {
+        let only = |operation| Transaction {
+            success: vec![operation],
+            ..Transaction::default()
         };
         match Request::read(data) {
-            Ok(Request::Put(put)) => is_put(&Operation::Put(put), &newest),
-            Ok(Request::Transaction(transaction)) => puts(&transaction, &newest),
-            _ => false,
+            Ok(Request::Put(put)) => Some(only(Operation::Put(put))),
+            Ok(Request::Delete(span)) => Some(only(Operation::Delete(span))),
+            Ok(Request::Transaction(transaction)) => Some(transaction),
+            Ok(Request::Alarm { .. } | Request::Auth(_) | Request::Other(_)) | Err(_) => {
+                self.can_refuse_all = true;
+                None
+            }
+            Ok(Request::Revoke(_)) => {
+                self.has_revocation = true;
+                None
+            }
+            Ok(_) => None,
         }
-    })
-}
-
-fn puts(transaction: &Transaction<'_>, kv: &KeyValue<'_>) -> bool {
-    let mut all = transaction.success.iter().chain(&transaction.failure);
-    all.any(|operation| is_put(operation, kv))
-}
-
-fn is_put(operation: &Operation<'_>, kv: &KeyValue<'_>) -> bool {
-    match operation {
-        Operation::Put(put) => put.key == kv.key && (put.keeps_value || put.value == kv.value),
-        Operation::Transaction(nested) => puts(nested, kv),
-        Operation::Read(_) | Operation::Delete(_) => false,
     }
+
+    fn live(&self, key: &[u8]) -> Option<KeyValue<'a>> {
+        let position = self.index.find(self.base, key).ok()?;
+        self.index.get(self.base, position)
+    }
+
+    fn is_touched(&self, key: &[u8]) -> bool {
+        self.put.contains(key)
+            || self.deleted.contains(key)
+            || self.ranges.iter().any(|range| range.contains(key))
+    }
+
+    /// Returns true if an entry certainly created a revision. Had it written nothing, its
+    /// comparisons would have seen the live keys; so it wrote if those select an unconditional put.
+    fn has_written(&self, data: &[u8], transaction: &Transaction<'a>) -> bool {
+        let holds = |comparison: &Comparison<'_>| {
+            let Span { key, end } = comparison.keys;
+            if !end.is_empty() || self.is_touched(key) {
+                return None;
+            }
+            match (self.live(key), comparison.with) {
+                (Some(kv), _) => Some(compares(&kv, comparison)),
+                // A revoked lease can have deleted the key since.
+                (None, _) if self.has_revocation => None,
+                (None, Side::Value(_)) => Some(false),
+                (None, _) => Some(compares(&KeyValue::default(), comparison)),
+            }
+        };
+        let outcomes: Option<Vec<_>> = transaction.comparisons.iter().map(holds).collect();
+        let branch = match outcomes {
+            Some(outcomes) if outcomes.contains(&false) => &transaction.failure,
+            Some(_) => &transaction.success,
+            None => return false,
+        };
+        let cannot_fail = |operation: &Operation<'_>| match operation {
+            Operation::Put(put) => put.lease == 0 && !put.keeps_value && !put.keeps_lease,
+            Operation::Read(revision) => *revision == 0,
+            Operation::Delete(_) => true,
+            Operation::Transaction(_) => false,
+        };
+        let is_put = |operation: &Operation<'_>| matches!(operation, Operation::Put(_));
+        !self.can_refuse_all
+            && branch.iter().all(cannot_fail)
+            && branch.iter().any(is_put)
+            && self.is_permitted(data)
+    }
+
+    fn is_permitted(&self, data: &[u8]) -> bool {
+        let scope = Scope {
+            whole_transaction: true,
+            reads: true,
+        };
+        let permits = |access| self.auth.permits(&Caller::read(data), access);
+        !self.auth.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
+    }
+
+    /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.
+    fn is_update(&self, transaction: &Transaction<'a>) -> bool {
+        matches!(transaction.comparisons[..], [Comparison { keys, result: 0, with }]
+            if matches!(with, Side::Modified(1..)) && self.live(keys.key).is_some())
+    }
+
+    /// Returns true if the snapshot is compatible with the success of one of these puts.
+    fn has_left_a_value(&self, puts: &[Put<'a>]) -> bool {
+        puts.iter().any(|put| {
+            let may_have_expired = put.lease != 0 || put.keeps_lease;
+            let is_live = self.live(put.key).is_some_and(|kv| leaves(put, &kv));
+            may_have_expired || is_live || self.is_touched(put.key)
+        })
+    }
+
+    fn note_changes(&mut self, transaction: &Transaction<'a>) {
+        transaction.visit(&mut |operation| match operation {
+            Operation::Put(put) => drop(self.put.insert(put.key)),
+            Operation::Delete(Span { key, end: [] }) => drop(self.deleted.insert(key)),
+            Operation::Delete(span) if !self.ranges.contains(span) => self.ranges.push(*span),
+            _ => {}
+        });
+    }
+
+    /// Accounts for one revision. Returns false if the snapshot has a key of that revision which no
+    /// entry seen so far puts.
+    fn step_back(&mut self) -> bool {
+        self.revision = self.revision.saturating_sub(1);
+        while let Some((_, key)) = self
+            .recent
+            .pop_if(|(modified, _)| *modified > self.revision)
+        {
+            if !self.put.contains(key) {
+                return false;
+            }
+        }
+        self.revision >= 1
+    }
+}
+
+/// Returns true if `put` can have produced `kv`.
+fn leaves(put: &Put<'_>, kv: &KeyValue<'_>) -> bool {
+    put.key == kv.key && (put.keeps_value || put.value == kv.value)
 }

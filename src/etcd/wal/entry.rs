@@ -79,10 +79,9 @@ impl<'a> Entry<'a> {
         })
     }
 
-    /// The index up to which a snapshot goes.
-    pub(super) fn read_snapshot(data: &[u8]) -> Result<u64, WireError> {
-        let [index] = numbers(data)?;
-        Ok(index)
+    /// Reads a snapshot record: the index and term of the last entry that the snapshot covers.
+    pub(super) fn read_snapshot(data: &[u8]) -> Result<[u64; 2], WireError> {
+        numbers(data)
     }
 }
 

@@ -1,17 +1,25 @@
-//! The members of a cluster: their numbers, how the database holds them, and what entries of the
-//! log change of them.
+//! The members of a cluster: their IDs, their form in the database, and the WAL entries that change
+//! them.
+
+pub mod raft;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
 use super::buckets::Buckets;
-use crate::bolt::Snapshot;
-use crate::etcd::meta::Member;
-use crate::etcd::wire::Fields;
+use super::request::Message;
+use crate::etcd::meta::{Cluster, Member};
 
 pub(super) const MEMBERS: &[u8] = b"members";
 pub(super) const REMOVED: &[u8] = b"members_removed";
-const CLUSTER: &[u8] = b"cluster";
+
+/// The types of a ConfChange {2 type, 3 member ID, 4 the member in JSON}.
+const ADD: u64 = 0;
+const REMOVE: u64 = 1;
+const UPDATE: u64 = 2;
+const ADD_LEARNER: u64 = 3;
 
 /// The number of a member with these addresses for other members. `token` is that of its cluster.
 pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
@@ -69,129 +77,188 @@ pub(super) fn member_key(id: u64) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }
 
-fn find(id: u64, base: &Snapshot, buckets: &Buckets) -> Option<Member> {
-    Member::from_json(id, buckets.get(base, MEMBERS, &member_key(id))?)
+/// Returns the ID of the member that a ConfChange adds.
+pub(super) fn added_member(change: &[u8]) -> Option<u64> {
+    let change = Message(change);
+    matches!(change.number(2), ADD | ADD_LEARNER).then(|| change.number(3))
 }
 
-fn save(member: &Member, buckets: &mut Buckets) {
-    let value = member_json(member).into_bytes();
-    buckets.set(MEMBERS, &member_key(member.id), Some(value));
+/// The outcome of a ConfChange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Applied,
+    Refused,
+    /// Refused with etcd's default of one learner, which is configurable since 3.6.
+    RefusedByDefault,
+    Unreadable,
 }
 
-/// Applies a change of the members: ConfChange {2 kind, 3 number, 4 the member in JSON}. etcd
-/// refuses what does not fit the members that there are. `None` if it cannot be read.
-pub(super) fn change(data: &[u8], base: &Snapshot, buckets: &mut Buckets) -> Option<()> {
-    let (mut kind, mut id, mut context) = (0, 0, &[][..]);
-    for field in Fields::new(data) {
-        let field = field.ok()?;
-        match field.number {
-            2 => kind = field.number().ok()?,
-            3 => id = field.number().ok()?,
-            4 => context = field.bytes().ok()?,
-            _ => {}
+/// The members of a cluster at one entry of the WAL.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Membership {
+    members: BTreeMap<u64, Member>,
+    removed: BTreeSet<u64>,
+    /// Learners that exist only if `--max-learners` allowed them.
+    extra_learners: BTreeMap<u64, Member>,
+}
+
+impl Membership {
+    /// Returns the content of the buckets `members` and `members_removed`.
+    pub(super) fn of_database(cluster: &Cluster) -> Membership {
+        let members = cluster.members.iter();
+        Membership {
+            members: members.map(|member| (member.id, member.clone())).collect(),
+            removed: cluster.removed.iter().copied().collect(),
+            ..Membership::default()
         }
     }
-    let there = find(id, base, buckets);
-    let was_removed = buckets.get(base, REMOVED, &member_key(id)).is_some();
-    let given = || Member::from_json(id, context);
-    let is_promotion = || {
-        let context: Option<Value> = serde_json::from_slice(context).ok();
-        context.is_some_and(|context| context["isPromote"] == true)
-    };
-    match (kind, there) {
-        (0..=3, _) if was_removed => {}
-        (0 | 3, Some(member)) if is_promotion() => {
-            let is_learner = false;
-            save(
-                &Member {
-                    is_learner,
-                    ..member
-                },
-                buckets,
-            );
-        }
-        (0 | 3, None) => save(&given()?, buckets),
-        (1, Some(_)) => {
-            buckets.set(MEMBERS, &member_key(id), None);
-            buckets.set(REMOVED, &member_key(id), Some(b"removed".to_vec()));
-        }
-        (2, Some(member)) => {
-            let Member {
-                peer_urls,
-                is_learner,
-                ..
-            } = given()?;
-            let member = Member {
-                peer_urls,
-                is_learner,
-                ..member
-            };
-            save(&member, buckets);
-        }
-        (0..=3, _) => {}
-        _ => return None,
-    }
-    Some(())
-}
 
-/// A member tells its name and addresses, as etcd 3.6 writes it: {1 number, 2 {1 name, 2 addresses
-/// for clients}}.
-pub(super) fn named(data: &[u8], base: &Snapshot, buckets: &mut Buckets) {
-    let (mut id, mut name, mut client_urls) = (0, String::new(), Vec::new());
-    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-    for field in Fields::new(data).flatten() {
-        match (field.number, field.number(), field.bytes()) {
-            (1, Ok(number), _) => id = number,
-            (2, _, Ok(attributes)) => {
-                for field in Fields::new(attributes).flatten() {
-                    match (field.number, field.bytes()) {
-                        (1, Ok(bytes)) => name = text(bytes),
-                        (2, Ok(bytes)) => client_urls.push(text(bytes)),
-                        _ => {}
-                    }
-                }
-            }
-            _ => {}
+    /// Reads the members from the v2 store in a `.snap` file, and the index of that snapshot. The
+    /// file is {1 CRC, 2 {1 the store in JSON, 2 {2 index}}}. `None` if it is damaged.
+    pub(super) fn from_snap_file(file: &[u8]) -> Option<(Membership, u64)> {
+        let snapshot = Message(Message(file).bytes(2));
+        if Message(file).number(1) != u64::from(crc32c::crc32c(snapshot.0)) {
+            return None;
         }
+        let store: Value = serde_json::from_slice(snapshot.bytes(1)).ok()?;
+        let children = |name: &str| {
+            let directory = &store["Root"]["Children"]["0"]["Children"][name];
+            let children = directory["Children"].as_object().into_iter().flatten();
+            children.map(|(hex, node)| (u64::from_str_radix(hex, 16).ok(), node))
+        };
+        let mut membership = Membership::default();
+        for (id, node) in children("members") {
+            let json = node["Children"]["raftAttributes"]["Value"].as_str()?;
+            let member = Member::from_json(id?, json.as_bytes())?;
+            membership.members.insert(member.id, member);
+        }
+        membership.removed = children("removed_members")
+            .filter_map(|(id, _)| id)
+            .collect();
+        Some((membership, Message(snapshot.bytes(2)).number(2)))
     }
-    set_names(id, name, client_urls, base, buckets);
-}
 
-fn set_names(
-    id: u64,
-    name: String,
-    client_urls: Vec<String>,
-    base: &Snapshot,
-    buckets: &mut Buckets,
-) {
-    if let Some(member) = find(id, base, buckets) {
-        let member = Member {
+    /// Iterates over the members, in the order of their IDs.
+    pub fn iter(&self) -> impl Iterator<Item = &Member> {
+        self.members.values()
+    }
+
+    /// Returns true if the member with this ID forms a quorum on its own.
+    pub fn is_only_voter(&self, id: u64) -> bool {
+        let voters = self.iter().filter(|member| !member.is_learner);
+        voters.map(|member| member.id).eq([id])
+    }
+
+    /// Takes the names and client URLs of the members that `other` has, too.
+    pub(super) fn copy_attributes(&mut self, other: &Membership) {
+        for Member {
+            id,
             name,
             client_urls,
-            ..member
+            ..
+        } in other.iter().cloned()
+        {
+            self.set_attributes(id, name, client_urls);
+        }
+    }
+
+    /// Applies a ConfChange, if it passes the validation of etcd 3.`minor`.
+    pub(super) fn change(&mut self, data: &[u8], minor: Option<u32>) -> Change {
+        let change = Message(data);
+        let (kind, id, context) = (change.number(2), change.number(3), change.bytes(4));
+        if kind > ADD_LEARNER || id == 0 {
+            return Change::Unreadable;
+        }
+        self.confirm_learner(id);
+        if self.removed.contains(&id) {
+            return Change::Refused;
+        }
+        if kind == REMOVE {
+            if self.members.remove(&id).is_none() {
+                return Change::Refused;
+            }
+            self.removed.insert(id);
+            return Change::Applied;
+        }
+        let Some(given) = Member::from_json(id, context) else {
+            return Change::Unreadable;
         };
-        save(&member, buckets);
+        let is_promotion =
+            serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
+        let is_taken = |url| given.peer_urls.contains(url);
+        let has_conflict = self
+            .iter()
+            .any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
+        let has_learner = self.iter().any(|member| member.is_learner);
+        match (kind, self.members.get_mut(&id)) {
+            (UPDATE, Some(member)) if !has_conflict => {
+                member.peer_urls = given.peer_urls;
+                member.is_learner = given.is_learner;
+            }
+            (UPDATE, _) => return Change::Refused,
+            (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
+            (_, None) if !is_promotion && !has_conflict => {
+                if given.is_learner && has_learner {
+                    if minor.is_some_and(|minor| minor < 6) {
+                        return Change::Refused;
+                    }
+                    self.extra_learners.insert(id, given);
+                    return Change::RefusedByDefault;
+                }
+                self.members.insert(id, given);
+            }
+            _ => return Change::Refused,
+        }
+        Change::Applied
     }
-}
 
-/// The same and the version of the cluster, as etcd 3.4 and 3.5 write them to their old store.
-pub(super) fn v2store(path: &[u8], value: &[u8], base: &Snapshot, buckets: &mut Buckets) {
-    if path == b"/0/version" {
-        return set_version(value, buckets);
+    /// Accepts an extra learner that a later entry refers to.
+    fn confirm_learner(&mut self, id: u64) {
+        self.members.extend(self.extra_learners.remove_entry(&id));
     }
-    let member = path
-        .strip_prefix(b"/0/members/")
-        .and_then(|rest| rest.strip_suffix(b"/attributes"));
-    let id = member
-        .and_then(|hex| std::str::from_utf8(hex).ok())
-        .and_then(|hex| u64::from_str_radix(hex, 16).ok());
-    if let Some(id) = id
-        && let Some(given) = Member::from_json(id, value)
-    {
-        set_names(id, given.name, given.client_urls, base, buckets);
-    }
-}
 
-pub(super) fn set_version(version: &[u8], buckets: &mut Buckets) {
-    buckets.set(CLUSTER, b"clusterVersion", Some(version.to_vec()));
+    /// Applies the request with which etcd 3.6 publishes a member's attributes: {1 ID, 2 {1 name,
+    /// 2 client URLs}}.
+    pub(super) fn publish(&mut self, data: &[u8]) {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let attributes = Message(Message(data).bytes(2));
+        let (name, client_urls) = (text(attributes.bytes(1)), attributes.repeated(2).map(text));
+        self.set_attributes(Message(data).number(1), name, client_urls.collect());
+    }
+
+    /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.
+    pub(super) fn publish_v2(&mut self, path: &[u8], value: &[u8]) {
+        let id = path
+            .strip_prefix(b"/0/members/")
+            .and_then(|rest| rest.strip_suffix(b"/attributes"))
+            .and_then(|hex| std::str::from_utf8(hex).ok())
+            .and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        if let Some(given) = id.and_then(|id| Member::from_json(id, value)) {
+            self.set_attributes(given.id, given.name, given.client_urls);
+        }
+    }
+
+    fn set_attributes(&mut self, id: u64, name: String, client_urls: Vec<String>) {
+        self.confirm_learner(id);
+        if let Some(member) = self.members.get_mut(&id) {
+            member.name = name;
+            member.client_urls = client_urls;
+        }
+    }
+
+    /// Writes the differences from `stored` to the buckets. Returns true if there are any.
+    pub(super) fn save(&self, stored: &Membership, buckets: &mut Buckets) -> bool {
+        let changed = self.iter().filter(|m| stored.members.get(&m.id) != Some(m));
+        let changed = changed.map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
+        let gone = stored.iter().filter(|m| !self.members.contains_key(&m.id));
+        let gone = gone.map(|member| (MEMBERS, member.id, None));
+        let removed = self.removed.difference(&stored.removed);
+        let removed = removed.map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
+        let mut is_changed = false;
+        for (bucket, id, value) in changed.chain(gone).chain(removed) {
+            buckets.set(bucket, &member_key(id), value);
+            is_changed = true;
+        }
+        is_changed
+    }
 }

@@ -28,10 +28,25 @@ pub struct Wal<'a> {
     /// Places that cannot be read, in the order of the files. What follows one in the same file is
     /// not read.
     pub damage: Vec<Damage>,
+    /// The content of the member's newest `.snap` file, if the caller has set it.
+    pub snap_file: Option<&'a [u8]>,
+    /// The snapshot records, in the order of the files.
+    snapshots: Vec<SnapshotRecord>,
     /// The index of the first entry.
     first: u64,
+    /// The commit index of the HardState before the current one.
+    previous_commit: u64,
     /// Where the entries are, without a gap.
     places: Vec<Place>,
+}
+
+/// The record of a raft snapshot that the member has taken, or has received from the leader.
+#[derive(Debug, Clone, Copy)]
+struct SnapshotRecord {
+    index: u64,
+    term: u64,
+    /// The highest commit index below `index` that the WAL has recorded before.
+    commit_before: u64,
 }
 
 /// Where an entry lies: the number of the file, and of the unit in it.
@@ -124,8 +139,22 @@ impl<'a> Wal<'a> {
     fn take(&mut self, record: &Record<'a>, number: usize, at: usize) -> Result<(), WireError> {
         match record.kind {
             Kind::Metadata => self.metadata = Metadata::read(record.data)?,
-            Kind::State => self.state = HardState::read(record.data)?,
-            Kind::Snapshot => self.snapshot = self.snapshot.max(Entry::read_snapshot(record.data)?),
+            Kind::State => {
+                let state = HardState::read(record.data)?;
+                self.previous_commit = std::mem::replace(&mut self.state, state).commit;
+            }
+            Kind::Snapshot => {
+                let [index, term] = Entry::read_snapshot(record.data)?;
+                self.snapshot = self.snapshot.max(index);
+                // Releases differ in whether the HardState or the snapshot record comes first.
+                let commits = [self.state.commit, self.previous_commit];
+                let commit_before = commits.into_iter().find(|&commit| commit < index);
+                self.snapshots.push(SnapshotRecord {
+                    index,
+                    term,
+                    commit_before: commit_before.unwrap_or(index),
+                });
+            }
             Kind::Entry => {
                 let place = Place {
                     segment: u32::try_from(number).unwrap_or(u32::MAX),
@@ -165,6 +194,25 @@ impl<'a> Wal<'a> {
         let file = self.segments.get(place.segment as usize)?.bytes;
         let record = frame::read(file, place.unit as usize * UNIT)?.ok()?;
         Entry::read(record.data).ok()
+    }
+
+    /// Returns the term of the entry with this index, which a snapshot record can also tell.
+    pub fn term(&self, index: u64) -> Option<u64> {
+        let recorded = self.snapshots.iter().rfind(|record| record.index == index);
+        let term = recorded.map(|record| record.term);
+        term.or_else(|| self.entry(index).map(|entry| entry.term))
+    }
+
+    /// Returns the last entry after `applied` that is valid, if a snapshot from the leader has
+    /// superseded the later ones. The commit index then covers entries that were never committed.
+    pub fn superseded_after(&self, applied: u64) -> Option<u64> {
+        let mut records = self.snapshots.iter();
+        let received = records.find(|record| {
+            let term = self.entry(record.index).map(|entry| entry.term);
+            let is_relevant = record.index > applied && record.index >= self.first;
+            is_relevant && record.index <= self.state.commit && term != Some(record.term)
+        });
+        received.map(|record| record.commit_before)
     }
 
     /// The entries after the one with this index, in order.

@@ -2,10 +2,13 @@
 
 use std::borrow::Cow;
 
-pub use super::apply::ReplayError;
 use super::apply::State;
+pub use super::apply::error::ReplayError;
+pub use super::apply::rules::{Ambiguity, Assumptions, Cause, Patch};
 use super::buckets::Buckets;
 use super::entry::{Content, Entry};
+use super::members::Membership;
+use super::members::raft::membership;
 use super::read::Wal;
 use super::request::Request;
 use super::touched::Touched;
@@ -30,6 +33,8 @@ pub struct Replayed<'a> {
     /// Entries after [`Until::entry`], skipped because they are not known to be committed. Entries
     /// that change nothing, such as the empty one of a new leader, are not counted.
     pub uncommitted: u64,
+    /// The entries that were left out although etcd may have applied them.
+    pub ambiguities: Vec<Ambiguity>,
 }
 
 impl Replayed<'_> {
@@ -73,16 +78,30 @@ pub fn index(base: &Snapshot, log: &Wal<'_>) -> Result<Index, IndexError> {
     Index::latest_of(base, &mut |kv| touched.has(kv))
 }
 
-/// Applies what `log` has after the last entry that `base` holds. `index` is the latest one of
-/// `base`, or what [`index`](fn@index) returns.
+/// Applies the entries of `log` after the last one that `base` holds. `index` is the latest index
+/// of `base`, or the result of [`index`](fn@index).
 ///
 /// # Errors
-/// Why that cannot be done rightly.
+/// The result would not be etcd's.
 pub fn replay<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     log: &Wal<'a>,
     until: Until,
+) -> Result<Replayed<'a>, ReplayError> {
+    replay_assuming(base, index, log, until, Assumptions::default())
+}
+
+/// As [`replay`], for an etcd whose behavior is known.
+///
+/// # Errors
+/// As for [`replay`].
+pub fn replay_assuming<'a>(
+    base: &'a Snapshot,
+    index: &'a Index,
+    log: &Wal<'a>,
+    until: Until,
+    assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
     if index.damaged() > 0 {
         return Err(ReplayError::Damaged(index.damaged()));
@@ -90,6 +109,8 @@ pub fn replay<'a>(
     let cluster = Cluster::read(base);
     let ends = cluster.consistent_index.unwrap_or(0);
     let mut state = State::new(base, index, &cluster);
+    state.assumptions = assumptions;
+    state.members = membership(&cluster, log, ends);
     let mut last = (ends, cluster.term.unwrap_or(0));
     if let Some((begins, _)) = log.range().filter(|&(_, last)| last > ends) {
         if begins > ends.saturating_add(1) {
@@ -106,6 +127,14 @@ pub fn replay<'a>(
             last = (entry.index, entry.term);
         }
     }
+    let mut blocking = state.ambiguities.iter();
+    if let Some(&first) = blocking.find(|ambiguity| ambiguity.cause.blocks_later_writes())
+        && state.revision > first.revision
+    {
+        return Err(ReplayError::Ambiguous(first));
+    }
+    let stored = Membership::of_database(&cluster);
+    state.members.save(&stored, &mut state.buckets);
     note_applied(&mut state, ends, last);
     let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
     let skipped = log.after(last.0).take_while(|_| !is_at_revision);
@@ -118,6 +147,7 @@ pub fn replay<'a>(
         entries: (ends, last.0),
         refused: state.refused,
         uncommitted,
+        ambiguities: state.ambiguities,
     })
 }
 

@@ -51,17 +51,55 @@ pub enum Request<'a> {
     /// A member tells its name and addresses: a message with the fields 1 number, 2 {1 name, 2
     /// addresses for clients}.
     Member(&'a [u8]),
-    /// It changes users, roles or passwords, or it is of a kind that is not known here.
-    Other(Unknown),
+    /// It records the remaining TTL of leases: pairs of lease ID and seconds.
+    Checkpoint(Vec<(i64, i64)>),
+    /// It changes users or roles, or enables or disables authentication.
+    Auth(AuthChange<'a>),
+    /// A request of a later etcd, with its field number.
+    Other(u32),
 }
 
-/// A request that is not understood here.
+/// A change of the auth store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unknown {
-    /// It changes who may do what.
-    Auth,
-    /// The field of a later etcd.
-    Field(u32),
+pub struct AuthChange<'a> {
+    /// The field number in InternalRaftRequest, which names the kind of change.
+    pub field: u32,
+    /// The arguments.
+    pub message: &'a [u8],
+}
+
+/// A protobuf message with access by field number. A missing field has its default value.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Message<'a>(pub &'a [u8]);
+
+impl<'a> Message<'a> {
+    pub fn repeated(self, number: u32) -> impl Iterator<Item = &'a [u8]> {
+        let fields = Fields::new(self.0).flatten();
+        let fields = fields.filter(move |field| field.number == number);
+        fields.filter_map(|field| field.bytes().ok())
+    }
+
+    pub fn bytes(self, number: u32) -> &'a [u8] {
+        self.repeated(number).last().unwrap_or_default()
+    }
+
+    pub fn number(self, number: u32) -> u64 {
+        let fields = Fields::new(self.0).flatten();
+        let last = fields.filter(|field| field.number == number).last();
+        last.and_then(|field| field.number().ok()).unwrap_or(0)
+    }
+
+    /// Returns the key range in these two fields.
+    pub fn span(self, key: u32, end: u32) -> Span<'a> {
+        let (key, end) = (self.bytes(key), self.bytes(end));
+        Span { key, end }
+    }
+
+    /// Returns the message, or the reason why a field cannot be parsed.
+    fn checked(data: &'a [u8]) -> Result<Message<'a>, WireError> {
+        Fields::new(data).try_for_each(|field| field.map(drop))?;
+        Ok(Message(data))
+    }
 }
 
 /// Sets a key.
@@ -108,6 +146,18 @@ pub struct Transaction<'a> {
     pub success: Vec<Operation<'a>>,
     /// What is done else.
     pub failure: Vec<Operation<'a>>,
+}
+
+impl<'a> Transaction<'a> {
+    /// Calls `visitor` for each read, put and delete of both branches, including nested ones.
+    pub(super) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
+        for operation in self.success.iter().chain(&self.failure) {
+            match operation {
+                Operation::Transaction(nested) => nested.visit(visitor),
+                other => visitor(other),
+            }
+        }
+    }
 }
 
 /// A part of a transaction.
@@ -255,9 +305,18 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             },
             _ => Request::Nothing,
         },
-        // Reads, time left of leases, log-ins, questions about users; downgrades.
-        3 | 11 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
-        1000..=1204 => Request::Other(Unknown::Auth),
+        11 => {
+            let checkpoints = Message::checked(field.bytes()?)?.repeated(1).map(Message);
+            let pair =
+                |one: Message<'_>| (one.number(1).cast_signed(), one.number(2).cast_signed());
+            Request::Checkpoint(checkpoints.map(pair).collect())
+        }
+        // Reads, log-ins, queries of users and roles; downgrades.
+        3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
+        1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
+            field: field.number,
+            message: Message::checked(field.bytes()?)?.0,
+        }),
         1300 => {
             let version = Fields::new(field.bytes()?).next().transpose()?;
             let version = version.filter(|field| field.number == 1);
@@ -267,7 +326,7 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
             })
         }
         1301 => Request::Member(field.bytes()?),
-        other => Request::Other(Unknown::Field(other)),
+        other => Request::Other(other),
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::apply::permissions::Caller;
 use super::entry::Content;
 use super::read::Wal;
 use super::request::{Operation, Request, Span, Transaction};
@@ -14,8 +15,10 @@ pub(super) struct Touched<'a> {
     /// First keys, and those after the last ones: `None` is the end of all. Once all are known they
     /// are in order, and none overlaps another.
     spans: Vec<(&'a [u8], Option<&'a [u8]>)>,
-    /// Leases that end, and the keys that were seen with one of them.
-    leases: HashSet<i64>,
+    /// The leases whose keys matter: those that are revoked, and those that a user attaches a key
+    /// to, which needs permission for their other keys.
+    pub leases: HashSet<i64>,
+    /// The keys that were seen with one of these leases.
     leased: HashSet<Vec<u8>>,
 }
 
@@ -29,6 +32,9 @@ impl<'a> Touched<'a> {
                 && let Ok(request) = Request::read(data)
             {
                 touched.add(&request);
+                if !Caller::read(data).user.is_empty() {
+                    touched.add_leases(&request);
+                }
             }
         }
         touched.join_spans();
@@ -41,6 +47,18 @@ impl<'a> Touched<'a> {
             Request::Delete(span) => self.add_span(*span),
             Request::Transaction(transaction) => self.add_transaction(transaction),
             Request::Revoke(lease) => drop(self.leases.insert(*lease)),
+            _ => {}
+        }
+    }
+
+    fn add_leases(&mut self, request: &Request<'a>) {
+        let mut add = |operation: &Operation<'a>| match operation {
+            Operation::Put(put) if put.lease != 0 => drop(self.leases.insert(put.lease)),
+            _ => {}
+        };
+        match request {
+            Request::Put(put) => add(&Operation::Put(*put)),
+            Request::Transaction(transaction) => transaction.visit(&mut add),
             _ => {}
         }
     }

@@ -1,0 +1,147 @@
+//! The checks that an entry passes before it runs: permissions, and the refusals that differ
+//! between etcd's releases and members.
+
+use super::permissions::{Access, Caller, Scope, required};
+use super::rules::{Ambiguity, Cause, Patch, Release};
+use super::{ReplayError, State};
+use crate::etcd::wal::entry::{Content, Entry};
+use crate::etcd::wal::members::Change;
+use crate::etcd::wal::request::{Operation, Request, Span, Transaction};
+
+impl<'a> State<'a> {
+    /// Applies an entry, unless etcd refuses it.
+    ///
+    /// # Errors
+    /// The entry cannot be parsed or is not supported.
+    pub fn apply(&mut self, entry: &Entry<'a>) -> Result<(), ReplayError> {
+        let data = match entry.content {
+            Content::Request(data) => data,
+            Content::Members(data) => return self.change_members(entry.index, data),
+        };
+        let request = Request::read(data);
+        let mut request = request.map_err(|wrong| ReplayError::Entry(entry.index, wrong))?;
+        if self.assumptions.drops_reads {
+            drop_reads(&mut request);
+        }
+        if !self.admits(entry.index, data, &request) {
+            self.refused += 1;
+            return Ok(());
+        }
+        if let Request::Auth(change) = request {
+            let id = Caller::read(data).request_id;
+            self.refused += u64::from(!self.auth.change(change, id, &mut self.buckets));
+            return Ok(());
+        }
+        self.perform(entry.index, request)
+    }
+
+    fn change_members(&mut self, index: u64, data: &[u8]) -> Result<(), ReplayError> {
+        match self.members.change(data, self.minor) {
+            Change::Applied => {}
+            Change::Refused => self.refused += 1,
+            Change::RefusedByDefault => self.note_ambiguity(index, Cause::SecondLearner),
+            Change::Unreadable => {
+                let what = "is a membership change that boltfs does not know";
+                return Err(ReplayError::Unknown(index, what));
+            }
+        }
+        Ok(())
+    }
+
+    fn note_ambiguity(&mut self, entry: u64, cause: Cause) {
+        self.ambiguities.push(Ambiguity {
+            entry,
+            revision: self.revision,
+            cause,
+        });
+    }
+
+    /// Returns true if the request passes the checks that differ between releases and members.
+    /// Notes an ambiguity if it passes only some of them.
+    fn admits(&mut self, index: u64, data: &[u8], request: &Request<'a>) -> bool {
+        let reads = !self.assumptions.drops_reads;
+        let [first, latest] = [Patch::First, Patch::Latest].map(|patch| {
+            let patch = self.assumptions.patch.unwrap_or(patch);
+            self.objection(data, request, patch, reads)
+        });
+        let cause = match (first, latest) {
+            (None, None) if !self.reads_unavailable_revision(request) => return true,
+            (Some(cause), None) | (None, Some(cause)) if self.would_apply(request) => Some(cause),
+            _ if self.minor.is_some_and(|minor| minor >= 7) => None,
+            _ => {
+                let mut writes = request.clone();
+                let is_applied_elsewhere = drop_reads(&mut writes)
+                    && self
+                        .objection(data, &writes, Patch::Latest, false)
+                        .is_none()
+                    && self.would_apply(&writes);
+                is_applied_elsewhere.then_some(Cause::RefusedRead)
+            }
+        };
+        if let Some(cause) = cause {
+            self.note_ambiguity(index, cause);
+        }
+        false
+    }
+
+    /// Returns the reason for which a patch release refuses the request before it runs.
+    fn objection(
+        &self,
+        data: &[u8],
+        request: &Request<'a>,
+        patch: Patch,
+        reads: bool,
+    ) -> Option<Cause> {
+        let minor = self.minor;
+        let release = Release { minor, patch };
+        if release.counts_nested_puts() && self.alarms.refuse_nested(request) {
+            return Some(Cause::NestedPutWithoutSpace);
+        }
+        let is_unchecked = !self.auth.is_enabled
+            || matches!(request, Request::Nothing | Request::V2 { .. })
+            || self.alarms.is_any_active() && !release.checks_permissions_under_alarm();
+        if is_unchecked {
+            return None;
+        }
+        let caller = Caller::read(data);
+        let permits = |access| match access {
+            Access::LeaseKeys(lease) => {
+                let may_write = |span| self.auth.permits(&caller, Access::Write(span));
+                release.trusts_root_with_leases() && self.auth.is_admin(caller.user)
+                    // The root role permits every key or none, so one key decides.
+                    || self.auth.is_admin(caller.user) && may_write(Span::default())
+                    || self.lease_keys(lease).all(may_write)
+            }
+            access => self.auth.permits(&caller, access),
+        };
+        let scope = Scope {
+            whole_transaction: release.checks_whole_transaction(),
+            reads,
+        };
+        let is_permitted = required(data, scope).is_ok_and(|all| all.into_iter().all(permits));
+        (!is_permitted).then_some(Cause::Permission)
+    }
+
+    fn reads_unavailable_revision(&self, request: &Request<'a>) -> bool {
+        let Request::Transaction(transaction) = request else {
+            return false;
+        };
+        let is_unavailable = |operation: &Operation<'_>| matches!(operation, Operation::Read(revision) if !self.can_read(*revision));
+        let mut all = transaction.success.iter().chain(&transaction.failure);
+        all.any(is_unavailable) && self.chosen(transaction).iter().any(is_unavailable)
+    }
+}
+
+/// Removes the top-level reads of a transaction. Returns true if it had any.
+fn drop_reads(request: &mut Request<'_>) -> bool {
+    let Request::Transaction(Transaction {
+        success, failure, ..
+    }) = request
+    else {
+        return false;
+    };
+    let before = success.len() + failure.len();
+    success.retain(|operation| !matches!(operation, Operation::Read(_)));
+    failure.retain(|operation| !matches!(operation, Operation::Read(_)));
+    success.len() + failure.len() < before
+}

@@ -1,0 +1,43 @@
+//! Bucket `lease` during a replay. A value is Lease {1 ID, 2 TTL, 3 remaining TTL}.
+
+use crate::bolt::Snapshot;
+use crate::etcd::wal::buckets::Buckets;
+use crate::etcd::wire::{Fields, put_number};
+
+pub const LEASE: &[u8] = b"lease";
+/// etcd's shortest TTL in seconds, with the default election timeout.
+const MIN_TTL: i64 = 2;
+/// etcd's longest TTL in seconds.
+const MAX_TTL: i64 = 9_000_000_000;
+
+pub fn exists(id: i64, base: &Snapshot, buckets: &Buckets) -> bool {
+    buckets.get(base, LEASE, &id.to_be_bytes()).is_some()
+}
+
+/// Creates a lease. Returns false if etcd refuses it.
+pub fn grant(id: i64, ttl: i64, base: &Snapshot, buckets: &mut Buckets) -> bool {
+    if id == 0 || ttl > MAX_TTL || exists(id, base, buckets) {
+        return false;
+    }
+    let mut lease = Vec::new();
+    put_number(&mut lease, 1, id.cast_unsigned());
+    put_number(&mut lease, 2, ttl.max(MIN_TTL).cast_unsigned());
+    buckets.set(LEASE, &id.to_be_bytes(), Some(lease));
+    true
+}
+
+/// Stores the remaining TTL of a lease, if the lease exists. A renewal resets it to 0.
+///
+/// Without `--experimental-enable-lease-checkpoint-persist`, etcd 3.4 and 3.5 keep a checkpoint in
+/// the WAL alone. The result of a replay gets a new WAL, so the checkpoint is always stored.
+pub fn checkpoint(id: i64, remaining: i64, base: &Snapshot, buckets: &mut Buckets) {
+    let Some(stored) = buckets.get(base, LEASE, &id.to_be_bytes()) else {
+        return;
+    };
+    let kept = Fields::new(stored).flatten().filter(|f| f.number != 3);
+    let mut lease: Vec<u8> = kept.flat_map(|field| field.raw).copied().collect();
+    if remaining != 0 {
+        put_number(&mut lease, 3, remaining.cast_unsigned());
+    }
+    buckets.set(LEASE, &id.to_be_bytes(), Some(lease));
+}

@@ -1,0 +1,132 @@
+//! The permissions that a request needs when authentication is enabled, and the user who sent it.
+//!
+//! A transaction needs the permissions of both branches. Compactions, lease grants, checkpoints and
+//! alarms need none when they are applied.
+
+use crate::etcd::wal::request::{Message, Span};
+use crate::etcd::wire::{Fields, WireError};
+
+/// The sender of a request: RequestHeader {1 ID, 2 user name, 3 auth revision}.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Caller<'a> {
+    pub request_id: u64,
+    /// Empty if the client was not authenticated.
+    pub user: &'a [u8],
+    /// The auth revision of the client's token.
+    pub auth_revision: u64,
+}
+
+impl<'a> Caller<'a> {
+    /// Reads the header of the request in an entry's data.
+    pub fn read(data: &'a [u8]) -> Caller<'a> {
+        let header = Message(Message(data).bytes(100));
+        Caller {
+            request_id: header.number(1),
+            user: header.bytes(2),
+            auth_revision: header.number(3),
+        }
+    }
+}
+
+/// A permission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access<'a> {
+    Read(Span<'a>),
+    Write(Span<'a>),
+    /// Write access to each key that is attached to this lease.
+    LeaseKeys(i64),
+    /// The root role.
+    Admin,
+}
+
+/// Which parts of a transaction etcd checks.
+#[derive(Debug, Clone, Copy)]
+pub struct Scope {
+    /// Nested transactions, and the lease and `prev_kv` of a put.
+    pub whole_transaction: bool,
+    /// The reads at the top level.
+    pub reads: bool,
+}
+
+/// Lists the permissions that the request in `data` needs. [`Request::read`] must have accepted
+/// `data`: that bounds the nesting.
+///
+/// [`Request::read`]: crate::etcd::wal::request::Request::read
+pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError> {
+    let mut needs = Vec::new();
+    let mut fields = Fields::new(data).flatten();
+    let Some(field) = fields.find(|field| !matches!(field.number, 1 | 100)) else {
+        return Ok(needs);
+    };
+    match field.number {
+        4 => put(Message(field.bytes()?), true, &mut needs),
+        5 => delete(Message(field.bytes()?), &mut needs),
+        6 => transaction(field.bytes()?, scope, &mut needs)?,
+        9 => {
+            let lease = Message(field.bytes()?).number(1);
+            needs.push(Access::LeaseKeys(lease.cast_signed()));
+        }
+        1000..=1204 => needs.push(Access::Admin),
+        _ => {}
+    }
+    Ok(needs)
+}
+
+/// PutRequest {1 key, 3 lease, 4 prev_kv}.
+fn put<'a>(put: Message<'a>, checks_options: bool, needs: &mut Vec<Access<'a>>) {
+    let (key, end) = (put.bytes(1), &[][..]);
+    needs.push(Access::Write(Span { key, end }));
+    if checks_options && put.number(3) != 0 {
+        needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
+    }
+    if checks_options && put.number(4) != 0 {
+        needs.push(Access::Read(Span { key, end }));
+    }
+}
+
+/// DeleteRangeRequest {1 key, 2 range end, 3 prev_kv}.
+fn delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
+    needs.push(Access::Write(delete.span(1, 2)));
+    if delete.number(3) != 0 {
+        needs.push(Access::Read(delete.span(1, 2)));
+    }
+}
+
+/// TxnRequest {1 comparisons, 2 success, 3 failure}.
+fn transaction<'a>(
+    data: &'a [u8],
+    scope: Scope,
+    needs: &mut Vec<Access<'a>>,
+) -> Result<(), WireError> {
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => needs.push(Access::Read(Message(field.bytes()?).span(3, 64))),
+            2 | 3 => operation(field.bytes()?, scope, needs)?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// RequestOp {1 range, 2 put, 3 delete, 4 transaction}.
+fn operation<'a>(
+    data: &'a [u8],
+    scope: Scope,
+    needs: &mut Vec<Access<'a>>,
+) -> Result<(), WireError> {
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 if scope.reads => needs.push(Access::Read(Message(field.bytes()?).span(1, 2))),
+            2 => put(Message(field.bytes()?), scope.whole_transaction, needs),
+            3 => delete(Message(field.bytes()?), needs),
+            4 if scope.whole_transaction => {
+                let reads = true;
+                transaction(field.bytes()?, Scope { reads, ..scope }, needs)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
