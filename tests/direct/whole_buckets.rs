@@ -37,6 +37,17 @@ fn damage_in_a_bucket_is_not_passed_over() {
     assert_failed(&case.boltfs(&["diff", "db", "db"]), 2, "boltfs check");
 }
 
+#[test]
+fn cat_prints_values_and_messages_in_order() {
+    let keys = |a, b| bucket([("1", value(a)), ("2", value(b))]);
+    let case = with_content(&tree([("a", keys("w", "x")), ("b", keys("y", "z"))]));
+    let output = case.sh("not boltfs cat db '*/*' a/none '*/2' 2>&1");
+    let text = output.expect_success().text();
+    let is_in_order = text.starts_with("wxyzboltfs: ") && text.ends_with("\nxz");
+    assert!(is_in_order, "{text}");
+    assert_failed(&case.sh("boltfs cat db a/1 > /dev/full"), 1, "No space");
+}
+
 // Proves U7.
 #[test]
 fn diff_names_exactly_the_keys_that_differ() {

@@ -59,6 +59,15 @@ fn rm_does_no_work_for_each_key_of_a_bucket() {
 }
 
 #[test]
+fn cat_keeps_no_list_of_the_matching_keys() {
+    let [few, many] = [FEW, MANY].map(|count| {
+        let case = filled(count, &value(""));
+        cost(0, &[&"cat", &case.db(), &"b/*"])
+    });
+    assert!(many.peak_bytes < few.peak_bytes + MANY, "{few:?} {many:?}");
+}
+
+#[test]
 fn diff_does_no_work_for_each_equal_key() {
     let [few, many] = [FEW, MANY].map(|count| {
         let case = filled(count, &value("v"));

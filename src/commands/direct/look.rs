@@ -1,7 +1,8 @@
 //! `boltfs ls` and `boltfs cat`.
 
 use std::borrow::Cow;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
@@ -12,7 +13,7 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::args::SourceArgs;
-use super::path::{Entry, each_inside, find, root};
+use super::path::{Entry, each_inside, find, find_each, root};
 use super::refused;
 use crate::commands::size::size;
 use crate::decoded::key_line;
@@ -220,12 +221,15 @@ pub(super) fn each_piece(
     loop {
         let read = |piece: &[u8]| each(piece).map(|()| piece.len());
         match vfs.read(entry.attr.ino, offset, PIECE, read)? {
-            Ok(0) => return Ok(Ok(())),
+            Ok(len) if len < PIECE => return Ok(Ok(())),
             Ok(len) => offset += len as u64,
             Err(e) => return Ok(Err(e)),
         }
     }
 }
+
+/// Bytes that `cat` collects before it writes: the capacity of a pipe.
+const OUTPUT_BUFFER: usize = 64 << 10;
 
 /// Where a mount has the values that are decoded.
 const DECODED: &str = ".boltfs/decoded";
@@ -255,86 +259,124 @@ impl CatArgs {
     /// The database cannot be opened, or not all can be printed.
     pub fn run(self) -> Result<u8> {
         let store = self.source.source().open_to_look()?;
-        let mut out = io::stdout().lock();
+        let mut cat = Cat {
+            store: &store,
+            vfs: &store.vfs(),
+            decoded: self.decoded,
+            is_terminal: io::stdout().is_terminal(),
+            out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
+            written: Ok(()),
+        };
         let mut status = 0;
         for path in &self.paths {
             let mut path = path.clone();
             if self.decoded {
                 path = Path::new(DECODED).join(path).into();
             }
-            let printed = find(&store, &path).and_then(|found| {
-                found.iter().try_for_each(|entry| {
-                    if self.decoded {
-                        say_key(&store.vfs(), entry);
-                    }
-                    cat(&store, entry, &mut out)
-                })
-            });
-            if let Err(failure) = printed {
-                say(&failure);
+            if let Err(failure) = cat.all(&path) {
+                cat.say(&failure);
                 status = 1;
             }
         }
-        printed(out.flush())?;
+        printed(cat.written.and_then(|()| cat.out.flush()))?;
         Ok(status)
     }
 }
 
-/// Says on standard error what a binary key can be, unless the decoded value does: text and JSON
-/// are printed unchanged.
-fn say_key(vfs: &Vfs, entry: &Entry) {
-    let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
-        return;
-    };
-    if let Some(line) = key_line(&key)
-        && let Ok(Some(text)) = content(vfs, entry)
-        && !text.ends_with(line.as_bytes())
-    {
-        let name = String::from_utf8_lossy(&entry.name);
-        say(&format!("{name}: {}", line.trim_end()));
+/// Prints values on standard output.
+struct Cat<'a> {
+    store: &'a Store,
+    vfs: &'a Vfs,
+    decoded: bool,
+    is_terminal: bool,
+    out: BufWriter<io::StdoutLock<'a>>,
+    /// The first error of a write. Nothing more is printed after it.
+    written: io::Result<()>,
+}
+
+impl Cat<'_> {
+    /// Prints the values of the keys that `path` matches, up to the first that fails.
+    fn all(&mut self, path: &OsStr) -> Result<()> {
+        let mut printed = Ok(());
+        find_each(self.store, path, &mut |entry| {
+            printed = self.value(&entry);
+            printed.is_ok() && self.written.is_ok()
+        })?;
+        printed
+    }
+
+    /// Prints a message after the values that precede it.
+    fn say(&mut self, message: &impl Display) {
+        if self.written.is_ok() {
+            self.written = self.out.flush();
+        }
+        say(message);
+    }
+
+    fn value(&mut self, entry: &Entry) -> Result<()> {
+        let store = self.store;
+        let database = store.path().maybe_quote();
+        let unreadable = |e| refused(store, &entry.shown(), &e);
+        if entry.is_bucket() {
+            let path = entry.shown();
+            let path = path.maybe_quote();
+            return Err(Failure::new(
+                format!("{path} is a bucket"),
+                format!("List it: boltfs ls {database} {path}"),
+            ));
+        }
+        if self.decoded
+            && let Some(note) = note_on_key(self.vfs, entry)
+        {
+            self.say(&note);
+        }
+        let path = entry.path.maybe_quote();
+        if let Some(closed) = closed(self.vfs, entry) {
+            let next = closed.advice.clone().unwrap_or_default();
+            let failure = Failure::new(format!("{path} is {closed}"), next);
+            if self.is_terminal {
+                return Err(failure);
+            }
+            self.say(&failure);
+        }
+        let starts_with_text = || {
+            let is_text = |piece: &[u8]| is_text(whole_characters(piece));
+            self.vfs.read(entry.attr.ino, 0, PIECE, is_text)
+        };
+        if self.is_terminal && !starts_with_text().map_err(unreadable)? {
+            return Err(Failure::new(
+                format!("{path} is no text"),
+                format!(
+                    "See what it can be: boltfs cat --decoded {database} {path}; or its bytes: \
+                     boltfs cat {database} {path} | xxd"
+                ),
+            ));
+        }
+        if self.written.is_ok() {
+            let written = each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
+            self.written = written.map_err(unreadable)?;
+        }
+        Ok(())
     }
 }
 
-/// Why the value is shown as it is stored, if it is encrypted.
+/// Returns what a binary key can be, unless the decoded value says so: text and JSON are printed
+/// unchanged.
+fn note_on_key(vfs: &Vfs, entry: &Entry) -> Option<String> {
+    let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
+        return None;
+    };
+    let (line, text) = (key_line(&key)?, content(vfs, entry).ok()??);
+    let name = String::from_utf8_lossy(&entry.name);
+    (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
+}
+
+/// Returns why the value is shown as it is stored, if it is encrypted.
 fn closed(vfs: &Vfs, entry: &Entry) -> Option<Closed> {
     let look = &vfs.options().look;
-    let closed = |piece: &[u8]| look.secrets.as_ref()?.closed(piece);
-    let first = vfs.read(entry.attr.ino, 0, PIECE, closed).ok()?;
-    first.filter(|_| !look.raw)
-}
-
-fn cat(store: &Store, entry: &Entry, out: &mut io::StdoutLock<'_>) -> Result<()> {
-    let path = entry.shown();
-    let (path, database) = (path.maybe_quote(), store.path().maybe_quote());
-    if entry.is_bucket() {
-        return Err(Failure::new(
-            format!("{path} is a bucket"),
-            format!("List it: boltfs ls {database} {path}"),
-        ));
-    }
-    let vfs = store.vfs();
-    let is_terminal = out.is_terminal();
-    if let Some(closed) = closed(&vfs, entry) {
-        let next = closed.advice.clone().unwrap_or_default();
-        let failure = Failure::new(format!("{path} is {closed}"), next);
-        if is_terminal {
-            return Err(failure);
-        }
-        say(&failure);
-    }
-    let is_shown = |piece: &[u8]| !is_terminal || is_text(whole_characters(piece));
-    let first = vfs.read(entry.attr.ino, 0, PIECE, is_shown);
-    if !first.map_err(|e| refused(store, &entry.shown(), &e))? {
-        return Err(Failure::new(
-            format!("{path} is no text"),
-            format!(
-                "See what it can be: boltfs cat --decoded {database} {path}; or its bytes: boltfs \
-                 cat {database} {path} | xxd"
-            ),
-        ));
-    }
-    let written = each_piece(&vfs, entry, &mut |piece| out.write_all(piece));
-    printed(written.map_err(|e| refused(store, &entry.shown(), &e))?)
+    let secrets = look.secrets.as_ref().filter(|_| !look.raw)?;
+    let closed = |piece: &[u8]| secrets.closed(piece);
+    vfs.read(entry.attr.ino, 0, PIECE, closed).ok()?
 }
 
 /// `piece` without a character that goes on in the next one.

@@ -57,7 +57,7 @@ impl Entry {
         let name = String::from_utf8_lossy(name);
         match self.path.as_str() {
             "" => name.into_owned(),
-            path => format!("{path}/{name}"),
+            path => [path, "/", &name].concat(),
         }
     }
 
@@ -148,16 +148,60 @@ pub(super) fn find(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
 /// # Errors
 /// A bucket on the way is damaged.
 pub(super) fn matches(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
-    let vfs = store.vfs();
-    let mut found = vec![root(store)?];
-    for name in names(&meant(store, given)) {
-        let mut inside = Vec::new();
-        for above in found.iter().filter(|above| above.is_bucket()) {
-            step(&vfs, above, name, &mut inside).map_err(|e| refused(store, &above.shown(), &e))?;
-        }
-        found = inside;
-    }
+    let mut found = Vec::new();
+    each_match(store, given, &mut |entry| {
+        found.push(entry);
+        true
+    })?;
     Ok(found)
+}
+
+/// Calls `each` with the entries that `given` means, until it returns `false`. Unlike [`find`], this
+/// does not keep the matches of the last name in memory.
+///
+/// # Errors
+/// As [`find`].
+pub(super) fn find_each(
+    store: &Store,
+    given: &OsStr,
+    each: &mut dyn FnMut(Entry) -> bool,
+) -> Result<()> {
+    let mut has_match = false;
+    each_match(store, given, &mut |entry| {
+        has_match = true;
+        each(entry)
+    })?;
+    match has_match {
+        true => Ok(()),
+        false => Err(missing(store, given)),
+    }
+}
+
+fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool) -> Result<()> {
+    let (vfs, path) = (store.vfs(), meant(store, given));
+    let names = names(&path);
+    let mut buckets = vec![root(store)?];
+    if names.is_empty() {
+        buckets.pop().map(&mut *each);
+    }
+    let mut go_on = true;
+    for (depth, name) in names.iter().enumerate() {
+        for above in std::mem::take(&mut buckets) {
+            let stepped = step(&vfs, &above, name, &mut |entry| {
+                if depth + 1 == names.len() {
+                    go_on = each(entry);
+                } else if entry.is_bucket() {
+                    buckets.push(entry);
+                }
+                go_on
+            });
+            stepped.map_err(|e| refused(store, &above.shown(), &e))?;
+            if !go_on {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Finds the one entry that `given` names.
@@ -179,19 +223,23 @@ pub(super) fn find_one(store: &Store, given: &OsStr) -> Result<Entry> {
     }
 }
 
-/// Adds the entries of `above` that `name` means.
-fn step(vfs: &Vfs, above: &Entry, name: &[u8], found: &mut Vec<Entry>) -> vfs::Result<()> {
+/// Calls `each` with the entries of `above` that `name` means, until it returns `false`.
+fn step(
+    vfs: &Vfs,
+    above: &Entry,
+    name: &[u8],
+    each: &mut dyn FnMut(Entry) -> bool,
+) -> vfs::Result<()> {
     match vfs.lookup(above.attr.ino, name) {
-        Ok(attr) => found.push(above.inside(name, attr)),
+        Ok(attr) => drop(each(above.inside(name, attr))),
         Err(Error::NotFound | Error::NameTooLong) => {
             let Some(pattern) = pattern(name) else {
                 return Ok(());
             };
             each_inside(vfs, above, &mut |entry| {
-                if pattern.matches(&String::from_utf8_lossy(&entry.name)) {
-                    found.push(entry);
-                }
-                true
+                let is_match =
+                    name == b"*" || pattern.matches(&String::from_utf8_lossy(&entry.name));
+                !is_match || each(entry)
             })?;
         }
         Err(e) => return Err(e),
