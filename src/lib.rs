@@ -46,6 +46,10 @@ pub mod keyspace;
 #[cfg(mounts)]
 mod mount;
 #[cfg(feature = "cli")]
+mod open;
+#[cfg(feature = "cli")]
+mod ops;
+#[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod overlay;
 #[cfg(feature = "cli")]

@@ -57,7 +57,7 @@ pub fn compact_some<'a>(
 }
 
 /// The edits that make the content of `bucket` in an empty one.
-fn content(bucket: Bucket<'_>) -> Edits<'_> {
+pub(crate) fn content(bucket: Bucket<'_>) -> Edits<'_> {
     Box::new(bucket.iter().map(move |element| {
         let element = element?;
         Ok((Cow::Borrowed(element.key), edit(bucket, &element, content)?))
@@ -84,7 +84,8 @@ fn part<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
     }))
 }
 
-fn edit<'a>(
+/// The edit that makes `element` of `bucket`. `content` returns the edits of a sub-bucket.
+pub(crate) fn edit<'a>(
     bucket: Bucket<'a>,
     element: &Element<'a>,
     content: impl Fn(Bucket<'a>) -> Edits<'a>,

@@ -63,6 +63,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
             force: false,
             merge: false,
             database: None,
+            wal: cli.look.wal.options(),
             wait,
         },
     })

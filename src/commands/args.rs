@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::keyspace::wal::WalOptions;
+use crate::open;
 use crate::overlay::Look;
 use crate::store::goal::Goal;
 
@@ -20,6 +22,9 @@ pub struct LookArgs {
 
     #[command(flatten)]
     pub keys: KeyFileArgs,
+
+    #[command(flatten)]
+    pub wal: WalArgs,
 }
 
 impl LookArgs {
@@ -27,6 +32,11 @@ impl LookArgs {
     pub fn apply_to(&self, look: &mut Look) {
         look.raw |= self.raw;
         look.key_files.extend(self.keys.key_files.iter().cloned());
+        let dir = self.wal.wal_dir.clone().or(look.wal.dir.take());
+        look.wal = WalOptions {
+            dir,
+            ..self.wal.options()
+        };
     }
 
     /// What these options say alone.
@@ -52,6 +62,42 @@ pub struct KeyFileArgs {
         hide_short_help = true
     )]
     pub key_files: Vec<PathBuf>,
+}
+
+// The WAL of an etcd data directory.
+#[derive(Debug, Args)]
+pub struct WalArgs {
+    /// etcd's WAL directory, if etcd runs with --wal-dir
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
+    wal_dir: Option<PathBuf>,
+
+    /// Also replay WAL entries that raft is not known to have committed
+    #[arg(long, hide_short_help = true)]
+    include_uncommitted: bool,
+
+    /// Use etcd's database file alone, without the writes that only its WAL has
+    #[arg(long, conflicts_with = "include_uncommitted", hide_short_help = true)]
+    ignore_wal: bool,
+}
+
+impl WalArgs {
+    /// Returns the choices that these arguments make.
+    pub fn options(&self) -> WalOptions {
+        WalOptions {
+            dir: self.wal_dir.clone(),
+            include_uncommitted: self.include_uncommitted,
+            ignore: self.ignore_wal,
+        }
+    }
+
+    /// Returns the options to open the current state of a database, waiting as `lock` says.
+    pub fn opening(&self, lock: &Lock) -> open::Options {
+        open::Options {
+            wait: lock.wait,
+            wal: self.options(),
+            ..open::Options::default()
+        }
+    }
 }
 
 // What every command has that opens a database.

@@ -10,16 +10,16 @@ use super::etcd::check::EtcdReport;
 use super::repair::command;
 use crate::bolt::check::{Kind, OtherMeta, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
-use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot};
-use crate::commands::args::{KeyFileArgs, Lock};
+use crate::bolt::{OpenOptions, Snapshot};
+use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
-use crate::host::lock;
 use crate::host::progress::Progress;
 use crate::host::terminal::print;
-use crate::store::advice::{COPY_AGAIN, look, unusable};
+use crate::open;
+use crate::store::advice::{COPY_AGAIN, look};
 use crate::store::recovery::warn_of_edits;
-use crate::store::{database, trailer};
+use crate::store::trailer;
 use crate::view::plural::count;
 
 /// No errors were found; warnings do not count.
@@ -33,7 +33,7 @@ const ERRORS: u8 = 1;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs check db")]
 pub struct CheckArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -43,6 +43,9 @@ pub struct CheckArgs {
 
     #[command(flatten)]
     opening: KeyFileArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
 
     #[command(flatten)]
     lock: Lock,
@@ -55,19 +58,15 @@ impl CheckArgs {
     /// # Errors
     /// Why the file cannot be checked.
     pub fn run(self) -> Result<u8> {
-        let (path, meta, wait) = (&*self.database, self.meta, self.lock.wait);
+        let path = &*self.database;
         let keys = read_keys(&self.opening.key_files)?;
-        let file = database::open_file(&database::find(path, false)?, false)?;
-        lock::take(&file, wait)?;
-        let map = map(&file)?;
-        let options = OpenOptions {
-            meta,
+        let mut options = self.wal.opening(&self.lock);
+        options.state = OpenOptions {
+            meta: self.meta,
             allow_truncated: true,
         };
-        let snapshot = match Snapshot::open(map.clone(), options) {
-            Ok(snapshot) => snapshot,
-            Err(e) => return Err(unusable(path, &map, meta, &e)),
-        };
+        let opened = open::to_check(path, &options)?;
+        let (file, snapshot) = (opened.file, opened.snapshot);
         warn_of_edits(file.path());
         let report = trailer::check(&snapshot, &Progress::shown(path));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
@@ -85,13 +84,6 @@ impl CheckArgs {
             _ => ERRORS,
         })
     }
-}
-
-fn map(file: &DbFile) -> Result<Map> {
-    file.map().map_err(|e| {
-        let what = format!("cannot map {}: {e}", file.path().maybe_quote());
-        Failure::new(what, "Copy it to a local disk and try there.")
-    })
 }
 
 fn text(path: &Path, snapshot: &Snapshot, report: &Report, etcd: &EtcdReport) -> String {

@@ -8,9 +8,9 @@ use os_display::Quotable;
 use super::size::size;
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
-use crate::bolt::{CommitError, DbFile, Disk, Error, OpenOptions, Snapshot};
-use crate::commands::args::Lock;
-use crate::commands::etcd::compact::old_records;
+use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
+use crate::commands::args::{Lock, WalArgs};
+use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
@@ -18,6 +18,7 @@ use crate::host::message::Message;
 use crate::host::newfile;
 use crate::host::progress::{Doing, Progress};
 use crate::host::signals;
+use crate::open::{self, Access, Wal};
 use crate::store::goal::{self, NewFileOption};
 use crate::store::not_committed::room_for;
 use crate::store::proof::Proved;
@@ -34,7 +35,7 @@ use crate::store::{copy, database, output};
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs compact db smaller.db")]
 pub struct CompactArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -56,6 +57,9 @@ pub struct CompactArgs {
     fill: u8,
 
     #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
     lock: Lock,
 }
 
@@ -71,9 +75,13 @@ impl CompactArgs {
         let output = output
             .map(|output| goal::resolve_new(output, NewFileOption::Output, &path, None))
             .transpose()?;
-        let target = output.as_deref().unwrap_or(&path);
-        let options = OpenOptions::default();
-        let (file, base) = database::open(&path, output.is_none(), options, self.lock.wait)?;
+        let options = self.wal.opening(&self.lock);
+        let opened = match output {
+            Some(_) => open::open(&path, Access::Copy, Wal::Replay, &options)?,
+            None => open::open(&path, Access::Rewrite, Wal::Leave, &options)?,
+        };
+        let (file, base) = (opened.file.clone(), opened.snapshot.clone());
+        let target = output.as_deref().unwrap_or(file.path());
         refuse_beside_journal(target)?;
         warn_of_edits(&path);
         let _claim = output.as_deref().map(output::claim).transpose()?;
@@ -97,13 +105,13 @@ impl CompactArgs {
             target,
             fill: self.fill,
         };
-        let old = old_records(&path, &base);
+        let old = remaining_values(&path, &base, output.is_none().then_some(&options.wal));
         let names = match output.is_none() && trailer::is_there(&base) {
             true => copy::note_other_names(file.file(), &path),
             false => None,
         };
         let (len, mut notes) = job.write(output.is_none(), &progress)?;
-        notes.extend(names.into_iter().chain(old));
+        notes.extend(opened.note_on_copy().into_iter().chain(names).chain(old));
         say(&job.told(output.is_some(), len, notes));
         Ok(SUCCESS)
     }

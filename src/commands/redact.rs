@@ -11,10 +11,8 @@ use os_display::Quotable;
 
 use super::exit::SUCCESS;
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{
-    self, Bucket, BucketEdit, CommitError, Edit, Edits, Element, Error, OpenOptions, Source,
-};
-use crate::commands::args::{KeyFileArgs, Lock};
+use crate::bolt::{self, Bucket, BucketEdit, CommitError, Edit, Edits, Element, Error, Source};
+use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::etcd::api::Api;
 use crate::etcd::buckets::KEY_BUCKET;
@@ -29,6 +27,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::progress::{Doing, Progress};
 use crate::host::signals;
+use crate::open::{self, Access, Wal};
 use crate::store::goal::{NewFileOption, resolve_new};
 use crate::store::proof::{Proved, any};
 use crate::store::recovery::warn_of_edits;
@@ -54,7 +53,7 @@ const USERS: &[u8] = b"authUsers";
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs redact db to-send.db")]
 pub struct RedactArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -75,6 +74,9 @@ pub struct RedactArgs {
     opening: KeyFileArgs,
 
     #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
     lock: Lock,
 }
 
@@ -88,8 +90,9 @@ impl RedactArgs {
         let keys = read_keys(&self.opening.key_files)?;
         let path = database::find(&self.database, false)?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
-        let options = OpenOptions::default();
-        let (file, base) = database::open(&path, false, options, self.lock.wait)?;
+        let options = self.wal.opening(&self.lock);
+        let opened = open::open(&path, Access::Copy, Wal::Replay, &options)?;
+        let (file, base) = (opened.file, opened.snapshot);
         warn_of_edits(&path);
         let _claim = output::claim(&target)?;
         let shown = path.maybe_quote();

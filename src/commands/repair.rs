@@ -9,12 +9,14 @@ use os_display::Quotable;
 use crate::bolt::Committed;
 use crate::bolt::check::{Kind, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
-use crate::commands::args::Lock;
+use crate::commands::args::{Lock, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::message::Message;
+use crate::keyspace::wal::WalOptions;
+use crate::open;
 use crate::store::advice::look;
 use crate::store::survey::unlisted_pages;
 use crate::store::transaction::{Request, Transaction};
@@ -35,7 +37,7 @@ pub fn command(path: &Path, meta: Option<u8>) -> String {
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs repair db --backup db.before")]
 pub struct RepairArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -56,6 +58,9 @@ pub struct RepairArgs {
     dry_run: bool,
 
     #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
     lock: Lock,
 }
 
@@ -73,12 +78,12 @@ impl RepairArgs {
             dry_run: self.dry_run,
             wait: self.lock.wait,
         };
-        run_repair(&request).map(|()| SUCCESS)
+        run_repair(&request, self.wal.options()).map(|()| SUCCESS)
     }
 }
 
-fn run_repair(request: &Request) -> Result<()> {
-    let transaction = Transaction::open(request)?;
+fn run_repair(request: &Request, wal: WalOptions) -> Result<()> {
+    let transaction = open::transaction(request, wal)?;
     let Some(plan) = Plan::of(&transaction.base, &transaction.report) else {
         return Err(refused(transaction.path(), &transaction.report));
     };

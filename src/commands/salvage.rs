@@ -12,16 +12,17 @@ use super::size::size;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Missing, Options, Start, Stray};
 use crate::bolt::{DbFile, Disk, Meta};
-use crate::commands::args::Lock;
+use crate::commands::args::{Lock, WalArgs};
 use crate::host::failure::{Failure, Result};
 use crate::host::newfile::{NewFile, Over, PutError};
 use crate::host::progress::Progress;
 use crate::host::signals;
 use crate::host::terminal::print;
+use crate::open;
 use crate::store::goal::{self, NewFileOption};
 use crate::store::not_committed::room_for;
 use crate::store::recovery::warn_of_edits;
-use crate::store::salvaged::{Lost, Salvaged, salvage};
+use crate::store::salvaged::{Lost, Salvaged};
 use crate::store::trailer::Trailer;
 use crate::store::{copy, database, output};
 use crate::view::name;
@@ -43,7 +44,7 @@ const SHOWN: usize = 100;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
 pub struct SalvageArgs {
-    /// The damaged database file
+    /// The corrupted database file, or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -66,6 +67,9 @@ pub struct SalvageArgs {
     /// Of etcd's keys put back what probably belongs there, too, not only what certainly does
     #[arg(long)]
     likely: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
 
     #[command(flatten)]
     lock: Lock,
@@ -97,7 +101,8 @@ impl SalvageArgs {
             root: self.root,
             likely: self.likely,
         };
-        let salvaged = salvage(&path, &target, state, self.lock.wait, &progress)?;
+        let options = self.wal.opening(&self.lock);
+        let salvaged = open::salvage((&path, &target), state, &options, &progress)?;
         let Salvaged {
             source,
             new: (new, copy),

@@ -9,14 +9,15 @@ use os_display::Quotable;
 
 use super::size::size;
 use crate::bolt::Disk;
-use crate::commands::args::seconds;
+use crate::commands::args::{WalArgs, seconds};
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::Result;
 use crate::host::logging::say;
 use crate::host::progress::Progress;
 use crate::host::signals;
+use crate::open;
 use crate::store::goal::{self, NewFileOption};
-use crate::store::in_use::{self, Taken};
+use crate::store::in_use::Taken;
 use crate::store::live::Copied;
 use crate::store::recovery::warn_of_edits;
 use crate::store::trailer::{Trailer, WRONG_HASH};
@@ -31,7 +32,7 @@ use crate::store::{copy, database, output};
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -46,6 +47,9 @@ pub struct SnapshotArgs {
     /// Stop the program that has DB open until it is copied
     #[arg(long)]
     freeze: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
 }
 
 impl SnapshotArgs {
@@ -59,12 +63,14 @@ impl SnapshotArgs {
         let target = goal::resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let _claim = output::claim(&target)?;
         warn_of_edits(&path);
+        let wal = self.wal.options();
+        let (taken, note) = open::snapshot((&path, &target), self.wait, self.freeze, &wal)?;
         let Taken {
             source,
             copied,
             how,
             trailer,
-        } = in_use::take(&path, &target, self.wait, self.freeze)?;
+        } = taken;
         let Copied {
             new: (new, copy),
             meta,
@@ -86,6 +92,9 @@ impl SnapshotArgs {
             path.maybe_quote(),
             size(copy.size().unwrap_or(0)),
         ));
+        if let Some(note) = note {
+            say(&format!("note: {note}"));
+        }
         if trailer == Trailer::Wrong {
             say(&format!("note: {WRONG_HASH}, and is left out"));
         }

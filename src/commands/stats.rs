@@ -9,14 +9,15 @@ use serde_json::{Value, json};
 use super::rows::aligned;
 use super::size::size;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
-use crate::bolt::{Bucket, OpenOptions, Snapshot};
-use crate::commands::args::Lock;
+use crate::bolt::{Bucket, Snapshot};
+use crate::commands::args::{Lock, WalArgs};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::is_etcd;
 use crate::etcd::record::{Record, Revision};
 use crate::host::failure::{Failure, Result};
 use crate::host::progress::{Doing, Progress};
 use crate::host::terminal::print;
+use crate::open::{self, Access, Wal};
 use crate::store::recovery::warn_of_edits;
 use crate::store::{database, trailer};
 use crate::view::name::{self, Decoded};
@@ -38,7 +39,7 @@ const SHOWN: usize = 40;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs stats db members")]
 pub struct StatsArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -51,6 +52,9 @@ pub struct StatsArgs {
     json: bool,
 
     #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
     lock: Lock,
 }
 
@@ -61,11 +65,10 @@ impl StatsArgs {
     /// Why there is nothing to tell.
     pub fn run(self) -> Result<u8> {
         let path = database::find(&self.database, false)?;
-        let options = OpenOptions {
-            meta: None,
-            allow_truncated: true,
-        };
-        let (_locked, snapshot) = database::open(&path, false, options, self.lock.wait)?;
+        let mut options = self.wal.opening(&self.lock);
+        options.state.allow_truncated = true;
+        let opened = open::open(&path, Access::Read, Wal::Leave, &options)?;
+        let snapshot = opened.snapshot;
         warn_of_edits(&path);
         let (names, bucket) = match &self.bucket {
             Some(bucket) => find(&path, &snapshot, bucket)?,

@@ -10,17 +10,19 @@ use super::size::size;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::bolt::{Disk, Error};
-use crate::commands::args::Lock;
-use crate::commands::etcd::compact::old_records;
+use crate::commands::args::{Lock, WalArgs};
+use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::message::Message;
 use crate::host::newfile;
 use crate::host::progress::Doing;
+use crate::keyspace::wal::WalOptions;
+use crate::open;
 use crate::store::not_committed::room_for;
 use crate::store::trailer;
-use crate::store::transaction::{Request, Transaction};
+use crate::store::transaction::Request;
 use crate::view::plural::count;
 
 /// Overwrite what was deleted: free pages get zeros
@@ -31,7 +33,7 @@ use crate::view::plural::count;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs wipe db --backup db.before")]
 pub struct WipeArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
@@ -42,6 +44,9 @@ pub struct WipeArgs {
     /// Only tell how much would be overwritten
     #[arg(long)]
     dry_run: bool,
+
+    #[command(flatten)]
+    wal: WalArgs,
 
     #[command(flatten)]
     lock: Lock,
@@ -62,12 +67,12 @@ impl WipeArgs {
             dry_run: self.dry_run,
             wait: self.lock.wait,
         };
-        run_wipe(&request).map(|()| SUCCESS)
+        run_wipe(&request, &self.wal.options()).map(|()| SUCCESS)
     }
 }
 
-fn run_wipe(request: &Request) -> Result<()> {
-    let transaction = Transaction::open(request)?;
+fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
+    let transaction = open::transaction(request, wal.clone())?;
     let (base, report) = (&transaction.base, &transaction.report);
     let path = transaction.path();
     if report.findings.count(Severity::Error) > 0 {
@@ -95,7 +100,7 @@ fn run_wipe(request: &Request) -> Result<()> {
                 path.maybe_quote()
             ),
         });
-        if let Some(note) = old_records(path, base) {
+        for note in remaining_values(path, base, Some(wal)) {
             say(&format!("note: {note}"));
         }
         return slack(path, &unused);
@@ -126,7 +131,7 @@ fn run_wipe(request: &Request) -> Result<()> {
         base.meta().txid
     );
     let mut notes = done.notes;
-    notes.extend(old_records(path, base));
+    notes.extend(remaining_values(path, base, Some(wal)));
     say(&Message { text, notes });
     slack(path, &unused)
 }

@@ -1,45 +1,67 @@
-//! A database with what its file lacks.
+//! Adds transactions to a database: in a copy-on-write layer over its file, or in a private copy.
 
 use std::path::Path;
 
 use os_display::Quotable;
 
 use crate::bolt::{
-    Changes, CommitError, CommitOptions, DbFile, Disk, Edits, Error, OpenOptions, Snapshot, commit,
+    Changes, CommitError, CommitOptions, DbFile, Disk, Edits, Error, Meta, OpenOptions, Snapshot,
+    commit,
 };
 use crate::host::failure::Failure;
 use crate::store::copy;
 
-/// The same database with the edits that `added` comes to. They are not written to its file.
+/// Returns the database with the `edits` of `added` in a layer. Its file is not written to.
 ///
 /// # Errors
-/// As those of [`commit`], or there is no place for them.
+/// As [`commit`], or there is no room for the layer.
 pub fn with_added<T>(
     file: &DbFile,
     base: &Snapshot,
     added: &T,
     edits: for<'e> fn(&'e T, &'e Snapshot) -> Edits<'e>,
-) -> std::result::Result<(DbFile, Snapshot), CommitError> {
+) -> Result<(DbFile, Snapshot), CommitError> {
     let layer = copy::layer(file, base)?;
-    let changes = Changes {
-        edits: edits(added, base),
-        moved: Default::default(),
-    };
-    commit(&layer, base, None, changes, &CommitOptions::default())?;
+    commit_to(&layer, base, edits(added, base))?;
     let file = layer.finish();
-    let map = file.map().map_err(|e| Error::io("map what was added", e))?;
-    let snapshot = Snapshot::open(map, OpenOptions::default())?;
+    let snapshot = state_of(&file)?;
     Ok((file, snapshot))
 }
 
-/// Says why what the log of the database at `path` has more cannot be applied.
+/// Commits `edits` to `disk`, which has no name yet and is thrown away on failure.
+///
+/// # Errors
+/// As [`commit`].
+pub fn commit_to<'a>(
+    disk: &'a dyn Disk,
+    base: &'a Snapshot,
+    edits: Edits<'a>,
+) -> Result<Meta, CommitError> {
+    let changes = Changes {
+        edits,
+        moved: Default::default(),
+    };
+    let done = commit(disk, base, None, changes, &CommitOptions::default());
+    Ok(done.map_err(copy::abandoned)?.meta)
+}
+
+/// Reads the current state of a layer or a copy.
+///
+/// # Errors
+/// It cannot be mapped or read.
+pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
+    let map = file
+        .map()
+        .map_err(|e| Error::io("map the new database", e))?;
+    Ok(Snapshot::open(map, OpenOptions::default())?)
+}
+
+/// Says why the WAL of the database at `path` cannot be replayed.
 pub fn not_applied(path: &Path, e: &dyn std::fmt::Display) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
-        format!("etcd's log has writes that {shown} lacks, and they cannot be applied: {e}"),
-        format!(
-            "If etcd still starts, start it and stop it again: it applies them itself. Or work on \
-             the database without them: cp {shown} COPY"
-        ),
+        format!("etcd's WAL has writes that {shown} lacks, and they cannot be applied: {e}"),
+        "If etcd still starts, start it and stop it again: it applies them itself. To go on \
+         without them: --ignore-wal",
     )
 }

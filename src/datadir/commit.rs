@@ -1,56 +1,69 @@
-//! A commit to a database in etcd's data directory. Its log would still know what was changed. So
-//! the commit makes a whole new `member`, for a cluster of one, and exchanges it for the old one.
+//! A commit to a data directory. etcd would replay the old WAL over an edited database, and other
+//! members would overwrite it. So the commit builds a new `member`, for a new one-member cluster,
+//! and exchanges it for the old one.
 
 use std::fs;
+use std::io;
 
+use super::member::NewMember;
+use super::state::BUMP;
+use super::target::DataDirTarget;
 use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
-use crate::datadir::member::NewMember;
-use crate::datadir::place::DataDirTarget;
-use crate::etcd::wal::force_new_cluster::ForceNewCluster;
+use crate::host::failure::Failure;
 use crate::store::copy;
 use crate::store::opened::{Around, Store, Written};
-use crate::vfs::Committing;
+use crate::vfs::{Committing, Moment, Vfs};
 
 impl Around for DataDirTarget {
-    /// Writes a new `member` with what is staged, and puts it in its place.
+    fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure> {
+        self.refusal(vfs, moment)
+    }
+
     fn write(
         &self,
         store: &Store,
         written: &Written,
         committing: &Committing<'_>,
-    ) -> std::result::Result<(Committed, DbFile), CommitError> {
-        let source = written.file_or(store.base());
+    ) -> Result<(Committed, DbFile), CommitError> {
         let vfs = store.vfs();
-        let mounted = vfs.snapshot().file_len();
-        let member = self.directory.member();
-        let new = NewMember::start(member, source, mounted, &store.progress)?;
+        if self.needs_bump() {
+            let failed = |e| Error::io("raise the revision", io::Error::other(format!("{e}")));
+            vfs.recover_bump(BUMP).map_err(failed)?;
+        }
+        let (source, mounted) = (written.file_or(store.base()), vfs.snapshot().file_len());
+        let new = NewMember::start(&self.layout, source, mounted, &store.progress)?;
         let database = new.database().clone();
-        let mut old = None;
+        let mut replaced = None;
         let prior = written.prior.as_ref();
         let done = store.write_proved(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
-                let lost = || Error::io("find the member", std::io::ErrorKind::NotFound.into());
-                let adopted = ForceNewCluster::new(base, self.own).ok_or_else(lost)?;
-                let (edits, cluster, uncounted) = adopted.merge(base, changes.edits)?;
+                let (edits, cluster, uncounted) = self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;
                 let changes = Changes { edits, moved };
                 let done = writer::commit(disk, base, prior, changes, &options);
                 let mut done = done.map_err(copy::abandoned)?;
                 uncounted.correct(&mut done.stats);
-                old = new.finish(&cluster, &done.meta)?;
+                let kept = new.finish(&cluster, &done.meta, Some(store.placed(written)))?;
+                replaced = Some((kept, cluster));
                 Ok::<_, CommitError>(done)
             })
         })?;
-        let mut kept = self.kept.lock();
-        match (old, kept.is_some()) {
-            // It is what an earlier commit of this mount has made.
-            (Some(old), true) => drop(fs::remove_dir_all(old)),
-            (old, _) => *kept = old,
+        if let Some((mut kept, cluster)) = replaced {
+            let first = self.committed.lock().take();
+            if let Some((first, _)) = first {
+                // An earlier commit of this mount made these; the backup is that of the first.
+                for interim in kept.member.iter().chain(&kept.wal) {
+                    let _ = fs::remove_dir_all(interim);
+                }
+                kept = first;
+            }
+            *self.committed.lock() = Some((kept, cluster));
         }
         let file = database.file().try_clone();
         let file = file.map_err(|e| Error::io("open the new database", e))?;
-        Ok((done, DbFile::from_file(file, &self.directory.database())))
+        let path = self.facts.directory.database();
+        Ok((done, DbFile::from_file(file, &path)))
     }
 
     fn notes(&self) -> Vec<String> {

@@ -1,15 +1,23 @@
-//! A new `member` of etcd's data directory: a database, and the log of a new cluster. It takes the
-//! place of the old one in one step. A process that is killed leaves the old one or the new one.
+//! A new `member` of etcd's data directory: a database, and the WAL of a new cluster.
+//!
+//! It is built under a hidden name and exchanged for the old one in one step, so a process that is
+//! killed leaves the old `member` or the new one. A WAL outside of `member` takes a second
+//! exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new database.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{
+    DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
+};
 use std::path::{Path, PathBuf};
 
 use jiff::ZonedDateTime;
 use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 
+use super::layout::Layout;
+use super::waiters;
+use super::wal_files::GUARD;
 use crate::bolt::{CommitError, DbFile, Error, Meta};
 use crate::etcd::wal::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
 use crate::host::newfile::{self, NewFile, Over, PutError};
@@ -17,134 +25,274 @@ use crate::host::progress::Progress;
 use crate::journal;
 use crate::store::copy;
 
-/// A `member` that is being made, under a hidden name.
+/// A `member` under construction.
 pub struct NewMember {
-    /// Where it will be.
-    place: PathBuf,
-    hidden: Hidden,
-    /// Locked, so that no other process takes it for one that was left.
-    directory: File,
+    member: Staged,
+    /// The new WAL directory, if it lies outside of `member`.
+    wal: Option<Staged>,
+    wal_link: Option<PathBuf>,
     new: NewFile,
     database: DbFile,
-    /// User and group.
-    owner: (u32, u32),
+}
+
+/// Where the replaced directories are kept.
+#[derive(Debug, Clone, Default)]
+pub struct Kept {
+    /// The old `member`.
+    pub member: Option<PathBuf>,
+    /// The old WAL directory, if it lay outside of `member`.
+    pub wal: Option<PathBuf>,
 }
 
 impl NewMember {
-    /// Starts one that is to stand at `place`, with a copy of `source`, at least `min_len` bytes
-    /// long. It gets the owner of what is there, or else of the directory around it.
+    /// Starts a `member` for `layout`, with a copy of `source` that is at least `min_len` bytes
+    /// long.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// A directory or the copy cannot be made.
     pub fn start(
-        place: &Path,
+        layout: &Layout,
         source: &DbFile,
         min_len: u64,
         progress: &Progress,
     ) -> Result<NewMember, CommitError> {
-        let around = place.parent().unwrap_or(Path::new("/"));
-        let begin = || {
-            let model = fs::metadata(place).or_else(|_| fs::metadata(around))?;
-            let hidden = around.join(".member.boltfs-new");
-            let directory = newfile::directory_to_fill(&hidden)?;
-            let hidden = Hidden(hidden);
-            for below in ["snap", "wal"] {
-                DirBuilder::new().mode(0o700).create(hidden.0.join(below))?;
-            }
-            Ok((hidden, directory, (model.uid(), model.gid())))
-        };
-        let (hidden, directory, owner) = begin().map_err(|e| cannot_make(place, e))?;
-        let (new, database) = copy::start(source, &hidden.0.join("snap/db"), min_len, progress)?;
+        let stage = |place: &PathBuf| Staged::start(place).map_err(|e| cannot_make(place, e));
+        let member = stage(&layout.member)?;
+        let wal = layout.separate_wal.as_ref().map(stage).transpose()?;
+        let snap = member.path.join("snap");
+        make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
+        let (new, database) = copy::start(source, &snap.join("db"), min_len, progress)?;
         Ok(NewMember {
-            place: place.to_owned(),
-            hidden,
-            directory,
+            member,
+            wal,
+            wal_link: layout.wal_link.clone(),
             new,
             database,
-            owner,
         })
     }
 
-    /// The database, for edits.
+    /// Returns the new database, for edits.
     pub fn database(&self) -> &DbFile {
         &self.database
     }
 
-    /// Writes the log of `cluster`, and puts all of it in its place. `meta` is the database's.
-    /// Returns where the old one is now, if there was one.
+    /// Writes the WAL of `cluster`, and puts the new directories in place. `meta` is that of the
+    /// new database; `old` is the locked database that is replaced.
     ///
     /// # Errors
-    /// [`CommitError::Unknown`] if it is in its place, and may not be after a power cut. After any
-    /// other error what was there still is.
-    pub fn finish(self, cluster: &NewCluster, meta: &Meta) -> Result<Option<PathBuf>, CommitError> {
-        let place = self.place.clone();
-        let old = self.put(cluster).map_err(|e| cannot_make(&place, e))?;
-        let synced = File::open(place.parent().unwrap_or(Path::new("/")));
-        match synced.and_then(|around| around.sync_all()) {
-            Ok(()) => Ok(old),
-            Err(e) => Err(CommitError::Unknown {
-                why: Error::io("make the new directory durable", e),
-                shows: Some(meta.txid),
-                txid: meta.txid,
-            }),
+    /// [`CommitError::Unknown`] if `member` was exchanged; the message names the old one. After any
+    /// other error the data directory is unchanged.
+    pub fn finish(
+        self,
+        cluster: &NewCluster,
+        meta: &Meta,
+        old: Option<&DbFile>,
+    ) -> Result<Kept, CommitError> {
+        let place = self.member.place.clone();
+        let (mut member, mut wal) = self.fill(cluster).map_err(|e| cannot_make(&place, e))?;
+        let database = place.join("snap/db");
+        if old.is_none() && database.exists() {
+            let e = io::Error::other("etcd has started there in the meantime; stop it");
+            return Err(cannot_make(&place, e));
         }
+        let same = old.map(|old| waiters::turn_away(old, &database, meta));
+        let same = same.transpose()?.flatten();
+        let guarded = wal.as_mut().map(Staged::guard).transpose();
+        let kept = guarded.and_then(|_| member.put()).map_err(|e| {
+            if let Some(wal) = &wal {
+                let _ = fs::remove_file(wal.place.join(GUARD));
+            }
+            cannot_make(&place, e)
+        })?;
+        let unknown = |e| CommitError::Unknown {
+            why: Error::io(finishing(&place, kept.as_deref()), e),
+            shows: Some(meta.txid),
+            txid: meta.txid,
+        };
+        if let Some(kept) = &kept {
+            let _ = fs::remove_file(journal::path_of(&kept.join("snap/db")));
+        }
+        // The new database needs this WAL now, whatever fails.
+        wal.iter_mut().for_each(|wal| wal.is_needed = true);
+        // A process may have opened the old database since the first look.
+        if let (Some(old), Some(kept)) = (same.as_ref().or(old), &kept)
+            && let Err(CommitError::NotCommitted(e)) =
+                waiters::turn_away(old, &kept.join("snap/db"), meta)
+        {
+            log::warn!("{e}");
+        }
+        sync_parent(&place).map_err(unknown)?;
+        let wal = wal.map(|wal| wal.put_wal(kept.as_deref()));
+        let wal = wal.transpose().map_err(unknown)?.flatten();
+        Ok(Kept { member: kept, wal })
     }
 
-    fn put(self, cluster: &NewCluster) -> io::Result<Option<PathBuf>> {
-        let (user, group) = self.owner;
-        let own = |file: &File| match is_owned(file, user, group)? {
-            true => Ok(()),
-            false => fchown(file, Some(user), Some(group)),
+    /// Writes all files durably, with the owners and modes of those that they replace.
+    fn fill(self, cluster: &NewCluster) -> io::Result<(Staged, Option<Staged>)> {
+        let (member, wal) = (&self.member, &self.wal);
+        let (old, old_snap) = (&member.place, member.place.join("snap"));
+        let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
+        let owner = (parent.uid(), parent.gid());
+        let snap = member.path.join("snap");
+        let (old_wal, new_wal) = match wal {
+            Some(wal) => (wal.place.clone(), wal.path.clone()),
+            None => (old.join("wal"), member.path.join("wal")),
         };
-        own(self.new.file())?;
+        match (wal, &self.wal_link) {
+            (None, _) => make_directory(&new_wal)?,
+            (Some(_), Some(link)) => symlink(link, member.path.join("wal"))?,
+            (Some(_), None) => {}
+        }
+        let (name, content) = cluster.snapshot();
+        let file = write(&snap.join(name), &content, 0o666, 0)?;
+        inherit(&file, any_file(&old_snap, "snap").as_deref(), owner)?;
+        let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.log(), 0o600, SEGMENT)?;
+        inherit(&file, any_file(&old_wal, "wal").as_deref(), owner)?;
+        inherit(self.new.file(), Some(&old_snap.join("db")), owner)?;
         self.new.put(Over::Nothing).map_err(|e| match e {
             PutError::Not(e) | PutError::Unknown(e) => e,
         })?;
-        let (snap, wal) = (self.hidden.0.join("snap"), self.hidden.0.join("wal"));
-        let (name, content) = cluster.snapshot();
-        own(&write(&snap.join(name), &content, 0o666, 0)?)?;
-        own(&write(
-            &wal.join(FIRST_SEGMENT),
-            &cluster.log(),
-            0o600,
-            SEGMENT,
-        )?)?;
-        // Edits that are not committed belong to what is there then.
-        let journal = |member: &Path| journal::path_of(&member.join("snap/db"));
-        match fs::hard_link(journal(&self.place), journal(&self.hidden.0)) {
+        // Edits that are not committed yet belong to whichever database is in place.
+        let journal = |snap: &Path| journal::path_of(&snap.join("db"));
+        match fs::hard_link(journal(&old_snap), journal(&snap)) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
             _ => {}
         }
-        for directory in [snap, wal] {
-            let directory = File::open(directory)?;
-            own(&directory)?;
-            directory.sync_all()?;
+        for (new, old) in [
+            (&snap, &old_snap),
+            (&new_wal, &old_wal),
+            (&member.path, old),
+        ] {
+            inherit(&File::open(new)?, Some(old), owner)?;
         }
-        own(&self.directory)?;
-        self.directory.sync_all()?;
-        let old = put_in_place(&self.hidden.0, &self.place)?;
-        if let Some(old) = &old {
-            let _ = fs::remove_file(journal(old));
-        }
-        Ok(old)
+        Ok((self.member, self.wal))
     }
 }
 
-/// A directory that goes with this, unless it has got another name.
-struct Hidden(PathBuf);
+/// A new directory that will replace `place`. It is removed on drop unless it is needed.
+struct Staged {
+    place: PathBuf,
+    path: PathBuf,
+    is_needed: bool,
+    /// Locked, so that no other process removes it as a leftover.
+    _lock: File,
+}
 
-impl Drop for Hidden {
+impl Staged {
+    fn start(place: &Path) -> io::Result<Staged> {
+        let name = place.file_name().unwrap_or_default().to_string_lossy();
+        let path = place.with_file_name(format!(".{name}.boltfs-new"));
+        Ok(Staged {
+            _lock: newfile::directory_to_fill(&path)?,
+            place: place.to_owned(),
+            path,
+            is_needed: false,
+        })
+    }
+
+    /// Gives the directory the name that the old one will have: then one exchange does the rest.
+    fn move_aside(&mut self) -> io::Result<()> {
+        let aside = backup_name(&self.place);
+        renameat_with(CWD, &self.path, CWD, &aside, RenameFlags::NOREPLACE)?;
+        self.path = aside;
+        Ok(())
+    }
+
+    fn exchange(&mut self) -> io::Result<()> {
+        renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::EXCHANGE)?;
+        self.is_needed = true;
+        Ok(())
+    }
+
+    /// Puts the directory in place. Returns the new path of the old one, if there was one.
+    fn put(&mut self) -> io::Result<Option<PathBuf>> {
+        match self.place.symlink_metadata() {
+            Ok(_) => self.move_aside().and_then(|()| self.exchange())?,
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                renameat_with(CWD, &self.path, CWD, &self.place, RenameFlags::NOREPLACE)?;
+                self.is_needed = true;
+                return Ok(None);
+            }
+            Err(e) => return Err(e),
+        }
+        Ok(Some(self.path.clone()))
+    }
+
+    /// Keeps etcd from starting with the old WAL, by a link to this new one.
+    fn guard(&mut self) -> io::Result<()> {
+        if !self.place.exists() {
+            make_directory(&self.place)?;
+        }
+        self.move_aside()?;
+        sync_parent(&self.path)?;
+        let guard = self.place.join(GUARD);
+        // An interrupted run may have left one. It is replaced without a gap.
+        let next = guard.with_extension("tmp");
+        let _ = fs::remove_file(&next);
+        symlink(&self.path, &next)?;
+        fs::rename(&next, &guard)?;
+        sync_parent(&guard)
+    }
+
+    /// Puts the guarded WAL directory in place, and links the old one into `old_member`, so that
+    /// the backup is complete. Returns the new path of the old one, unless it was empty.
+    fn put_wal(mut self, old_member: Option<&Path>) -> io::Result<Option<PathBuf>> {
+        self.exchange()?;
+        sync_parent(&self.place)?;
+        fs::remove_file(self.path.join(GUARD))?;
+        if let Some(link) = old_member.map(|member| member.join("wal")) {
+            // A directory of that name is a stale WAL from before `--wal-dir`; it stays.
+            let _ = fs::remove_file(&link);
+            let _ = symlink(&self.path, &link);
+        }
+        let was_empty = fs::remove_dir(&self.path).is_ok();
+        Ok((!was_empty).then(|| self.path.clone()))
+    }
+}
+
+impl Drop for Staged {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        if !self.is_needed {
+            let _ = fs::remove_dir_all(&self.path);
+        }
     }
 }
 
-fn is_owned(file: &File, user: u32, group: u32) -> io::Result<bool> {
-    let metadata = file.metadata()?;
-    Ok((metadata.uid(), metadata.gid()) == (user, group))
+fn parent_of(path: &Path) -> &Path {
+    path.parent().unwrap_or(Path::new("/"))
 }
 
-/// Writes a new file, `len` bytes long or as long as its content, durably.
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(parent_of(path))?.sync_all()
+}
+
+fn make_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
+}
+
+/// Returns some regular file in `directory` with this extension.
+fn any_file(directory: &Path, extension: &str) -> Option<PathBuf> {
+    let paths = fs::read_dir(directory).ok()?.flatten();
+    let mut paths = paths.map(|entry| entry.path());
+    paths.find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
+}
+
+/// Gives `file` the owner and mode of `model`, or only `owner` if there is no model, and syncs it.
+fn inherit(file: &File, model: Option<&Path>, owner: (u32, u32)) -> io::Result<()> {
+    let model = model.and_then(|model| fs::metadata(model).ok());
+    let (user, group) = model.as_ref().map_or(owner, |m| (m.uid(), m.gid()));
+    let now = file.metadata()?;
+    if (now.uid(), now.gid()) != (user, group) {
+        fchown(file, Some(user), Some(group))?;
+    }
+    if let Some(model) = model {
+        // etcd must be able to write, whatever protected the damaged file.
+        file.set_permissions(Permissions::from_mode(model.mode() & 0o3777 | 0o600))?;
+    }
+    file.sync_all()
+}
+
+/// Writes a new file, `len` bytes long or as long as its content.
 fn write(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(mode).open(path)?;
@@ -156,36 +304,11 @@ fn write(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
         }
     }
     file.write_all(content)?;
-    file.sync_all()?;
     Ok(file)
 }
 
-/// Puts the directory `new` at `place`. What is there is exchanged for it, and its new name
-/// returned.
-fn put_in_place(new: &Path, place: &Path) -> io::Result<Option<PathBuf>> {
-    if let Err(e) = place.symlink_metadata() {
-        return match e.kind() {
-            io::ErrorKind::NotFound => {
-                renameat_with(CWD, new, CWD, place, RenameFlags::NOREPLACE)?;
-                Ok(None)
-            }
-            _ => Err(e),
-        };
-    }
-    // It gets the name of the old one first: then one step is all.
-    let old = free_name(place);
-    renameat_with(CWD, new, CWD, &old, RenameFlags::NOREPLACE)?;
-    match renameat_with(CWD, &old, CWD, place, RenameFlags::EXCHANGE) {
-        Ok(()) => Ok(Some(old)),
-        Err(e) => {
-            fs::rename(&old, new)?;
-            Err(e.into())
-        }
-    }
-}
-
-/// `member.old-2026-12-31T23-59-59`, with a number if there is one already.
-fn free_name(place: &Path) -> PathBuf {
+/// Returns `member.old-2026-12-31T23-59-59`, with a number if that name is taken.
+fn backup_name(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default().to_string_lossy();
     let now = ZonedDateTime::now()
         .strftime("%Y-%m-%dT%H-%M-%S")
@@ -197,6 +320,27 @@ fn free_name(place: &Path) -> PathBuf {
     let mut places = names.map(|name| place.with_file_name(name));
     let free = places.find(|place| place.symlink_metadata().is_err());
     free.unwrap_or_default() // never: there are numbers enough
+}
+
+/// Lists the backups of the directory `place` that commits and restores have left, oldest first.
+pub fn backups_of(place: &Path) -> Vec<PathBuf> {
+    let name = place.file_name().unwrap_or_default().to_string_lossy();
+    let prefix = format!("{name}.old-");
+    let entries = fs::read_dir(parent_of(place))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let backups = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix));
+    let mut backups: Vec<_> = backups.map(|entry| entry.path()).collect();
+    backups.sort_unstable();
+    backups
+}
+
+/// Describes the step after the exchange of `member`, for an error message.
+fn finishing(place: &Path, kept: Option<&Path>) -> String {
+    let kept = kept.map(|kept| format!(", and the old one is {}", kept.maybe_quote()));
+    let (place, kept) = (place.maybe_quote(), kept.unwrap_or_default());
+    format!("make the new directory durable (the new {place} is in place{kept})")
 }
 
 fn cannot_make(place: &Path, e: io::Error) -> CommitError {

@@ -1,19 +1,16 @@
-//! What etcd keeps beside its database, and what follows from it for who reads or edits that: the
-//! data directory with the log, and the files with the keys of encrypted objects.
+//! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
+//! a restore, and the key files of encrypted objects.
 
-mod added;
+pub mod added;
 mod commit;
 pub mod history;
 pub mod key_files;
+pub mod layout;
 pub mod member;
-mod place;
+pub mod notices;
 pub mod replay;
+mod snap_files;
 pub mod state;
+pub mod target;
+mod waiters;
 pub mod wal_files;
-
-pub use place::store;
-
-/// The former names of the types in [`history`].
-pub mod past {
-    pub use super::history::{HistoryRange as Reach, WalHistory as Past};
-}

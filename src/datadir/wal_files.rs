@@ -1,4 +1,4 @@
-//! The files of etcd's log.
+//! The segment files of etcd's WAL.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,102 +6,121 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use os_display::Quotable;
+use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use crate::bolt::Map;
-use crate::etcd::directory::DataDir;
+use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
 
-impl DataDir {
-    /// Opens the files of the log.
-    ///
-    /// # Errors
-    /// They cannot be read.
-    pub fn open_wal(&self) -> Result<WalFiles> {
-        let directory = self.log();
-        WalFiles::open(&directory).map_err(|e| {
-            Failure::new(
-                format!(
-                    "etcd's log in {} cannot be read: {e}",
-                    directory.maybe_quote()
-                ),
-                "Run boltfs as a user who may read it, or look at the disk.",
-            )
-        })
-    }
-}
+/// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
+/// it, and so refuses to start. It guards a WAL while its database is replaced.
+pub const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
 
-/// The files of a log, mapped.
+/// The segments of a WAL, mapped into memory.
 pub struct WalFiles {
-    /// When one of them was last written to.
+    /// Time of the last write to a segment.
     pub changed: Option<SystemTime>,
+    /// A process holds the lock of a segment, as a running etcd does.
+    pub is_in_use: bool,
     directory: PathBuf,
     files: Vec<(String, Map)>,
 }
 
 impl WalFiles {
-    fn open(directory: &Path) -> io::Result<WalFiles> {
-        let (mut files, mut changed) = (Vec::new(), None);
+    /// Maps the segments in `directory`.
+    ///
+    /// # Errors
+    /// The directory or a segment cannot be read.
+    pub fn open(directory: &Path) -> Result<WalFiles> {
+        WalFiles::map(directory).map_err(|e| {
+            let next = match e.kind() {
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => {
+                    "Give the directory with the *.wal files."
+                }
+                _ => "Run boltfs as a user who may read it, or check the disk.",
+            };
+            let directory = directory.maybe_quote();
+            Failure::new(format!("the WAL in {directory} cannot be read: {e}"), next)
+        })
+    }
+
+    fn map(directory: &Path) -> io::Result<WalFiles> {
+        let (mut files, mut changed, mut is_in_use) = (Vec::new(), None, false);
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
-            // The one that etcd prepares for later ends in .tmp.
             let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
-            if name.ends_with(".wal") {
-                let file = File::open(entry.path())?;
+            // The segment that etcd preallocates ends in .tmp.
+            if name.ends_with(".wal") && name != GUARD {
+                let file = match File::open(entry.path()) {
+                    // A running etcd has purged it.
+                    Err(e) if e.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
+                        continue;
+                    }
+                    file => file?,
+                };
                 changed = changed.max(file.metadata()?.modified().ok());
+                let holder = fcntl_getlk(&file, &Flock::from(FlockType::ReadLock));
+                is_in_use |= matches!(holder, Ok(Some(_)));
                 files.push((name, Map::of(&file)?));
             }
         }
         files.sort_by(|(one, _), (other, _)| one.cmp(other));
         Ok(WalFiles {
             changed,
+            is_in_use,
             directory: directory.to_owned(),
             files,
         })
     }
 
-    /// Reads them.
+    /// Returns true if there is no segment.
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
+    /// Reads all records.
     ///
     /// # Errors
-    /// Bytes were lost while they were read.
+    /// As [`verify`](Self::verify).
     pub fn read(&self) -> Result<Wal<'_>> {
         let segments = self
             .files
             .iter()
             .map(|(name, map)| Segment { name, bytes: map });
-        let log = Wal::read(segments.collect());
+        let wal = Wal::read(segments.collect());
         self.verify()?;
-        Ok(log)
+        Ok(wal)
     }
 
-    /// The number of the member that wrote them. Reads no more than the start of each.
-    pub fn own_member(&self) -> u64 {
+    /// Returns the member ID and cluster ID of the writer, from the start of each segment. Both are
+    /// 0 if no segment has them.
+    pub fn metadata(&self) -> Metadata {
         const START: usize = 4096;
-        let start = |(name, map): &'_ (String, Map)| {
-            let bytes: Vec<u8> = map.iter().copied().take(START).collect();
-            (name.clone(), bytes)
-        };
-        let starts: Vec<_> = self.files.iter().map(start).collect();
-        let segments = starts.iter().map(|(name, bytes)| Segment { name, bytes });
-        Wal::read(segments.collect()).metadata.member
+        let segments = self.files.iter().map(|(name, map)| Segment {
+            name,
+            bytes: map.get(..START).unwrap_or(map),
+        });
+        Wal::read(segments.collect()).metadata
     }
 
-    /// Verifies that all that was read from them was there.
+    /// Verifies that every byte read so far came from the files.
     ///
     /// # Errors
-    /// It was not: the disk fails, or a program has cut a file.
+    /// The disk failed, or a program truncated a segment.
     pub fn verify(&self) -> Result<()> {
         let lost = self.files.iter().find(|(_, map)| map.has_lost_since(0));
         match lost {
             None => Ok(()),
             Some((name, _)) => Err(Failure::new(
                 format!(
-                    "{} cannot be read to its end: its disk fails, or a program has cut it",
+                    "{} cannot be read to its end: its disk fails, or a program has truncated it",
                     self.directory.join(name).maybe_quote()
                 ),
-                "Copy the directory to another disk, as much as can be read, and work there.",
+                "If etcd is running, try again. Otherwise copy as much of the directory as can be \
+                 read to another disk, and work there.",
             )),
         }
     }

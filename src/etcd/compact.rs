@@ -6,14 +6,16 @@
 //! etcd sets them.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 
-use super::buckets::{KEY_BUCKET, bucket};
-use super::edit::{EditError, last_revision, root_edits};
+use super::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use super::edit::{EditError, last_revision};
 use super::index::{Index, IndexError};
-use super::meta::{Compaction, FINISHED, SCHEDULED};
+use super::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
 use super::record::{Record, Revision};
-use crate::bolt::{Edit, Edits, Element, Snapshot};
+use crate::bolt::compact::{content, edit};
+use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 
 /// What a compaction does.
 #[derive(Debug, Clone)]
@@ -137,13 +139,54 @@ impl Plan {
             && self.kept_offsets.binary_search(&element.offset).is_err()
     }
 
-    /// As edits of the root bucket, made while the commit runs.
-    pub fn edits<'a>(&'a self, snapshot: &'a Snapshot) -> Edits<'a> {
-        let deleted = self
-            .dropped_elements(snapshot)
-            .map(|element| Ok((Cow::Borrowed(element.key), Edit::Delete)));
-        root_edits(Box::new(deleted), compacted_at(self.revision))
+    /// Returns the whole compacted database, as the edits that make it out of an empty one. With
+    /// `disarm` it has no NOSPACE alarm.
+    pub fn content<'a>(&'a self, snapshot: &'a Snapshot, disarm: bool) -> Edits<'a> {
+        let root = snapshot.root();
+        Box::new(root.iter().map(move |element| {
+            let element = element?;
+            let name = Cow::Borrowed(element.key);
+            if !element.is_bucket() {
+                return Ok((name, Edit::Put(Cow::Borrowed(element.value))));
+            }
+            let bucket = root.sub_bucket(&element)?;
+            let is_no_space =
+                |e: &Element<'_>| alarm(e.key).is_some_and(|a| a.kind == AlarmKind::NoSpace);
+            let edits = match element.key {
+                KEY_BUCKET => without(bucket, |record| self.drops(record)),
+                b"alarm" if disarm => without(bucket, is_no_space),
+                META_BUCKET => {
+                    let all = content(bucket).chain(compacted_at(self.revision));
+                    let mut meta = BTreeMap::new();
+                    for entry in all {
+                        meta.extend([entry?]);
+                    }
+                    Box::new(meta.into_iter().map(Ok))
+                }
+                _ => content(bucket),
+            };
+            let (source, sequence) = (Source::New, Some(bucket.sequence()));
+            Ok((
+                name,
+                Edit::Bucket(BucketEdit {
+                    source,
+                    sequence,
+                    edits,
+                }),
+            ))
+        }))
     }
+}
+
+/// Returns the content of `bucket` without the elements that `is_dropped` selects.
+fn without<'a>(bucket: Bucket<'a>, is_dropped: impl Fn(&Element<'_>) -> bool + 'a) -> Edits<'a> {
+    let kept = bucket
+        .iter()
+        .filter(move |element| !element.as_ref().is_ok_and(&is_dropped));
+    Box::new(kept.map(move |element| {
+        let element = element?;
+        Ok((Cow::Borrowed(element.key), edit(bucket, &element, content)?))
+    }))
 }
 
 /// The edits of bucket `meta` that say that a compaction at `revision` is the last one.

@@ -20,6 +20,7 @@ pub mod mountinfo;
 #[cfg(mounts)]
 pub mod mountpoint;
 pub mod newfile;
+pub mod openers;
 #[cfg(mounts)]
 pub mod ours;
 pub mod patience;

@@ -104,7 +104,7 @@ pub fn serves_fuse(pid: u32) -> bool {
 }
 
 /// Whether it has the file at `path` open. Touches no file.
-fn has_open(pid: u32, path: &Path) -> bool {
+pub(super) fn has_open(pid: u32, path: &Path) -> bool {
     let leads_there = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
     descriptors(pid).into_iter().any(leads_there)
 }

@@ -18,6 +18,7 @@ pub mod objects;
 pub mod secrets;
 pub mod step;
 pub mod tree;
+pub mod wal;
 
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -18,7 +18,7 @@ use crate::view::name::Style;
 /// Our own options, for an error message.
 const OURS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
                     noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
-                    encryption-config=FILE, uid=USER, gid=GROUP, umask=MODE";
+                    encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, umask=MODE";
 
 /// The options of a mount after `-o`. A later one overrides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -157,6 +157,10 @@ impl Options {
             (b"encryption-config", _) => {
                 return Err(wrong("give the cluster's key file: encryption-config=FILE"));
             }
+            (b"wal-dir", Some(dir @ [_, ..])) => {
+                self.look.wal.dir = Some(OsStr::from_bytes(dir).into());
+            }
+            (b"wal-dir", _) => return Err(wrong("give etcd's WAL directory: wal-dir=DIR")),
             (b"backup", _) => return Err(wrong("give the file: backup=FILE")),
             (b"uid", _) => {
                 let uid = text().and_then(user);

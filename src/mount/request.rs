@@ -7,24 +7,21 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::bolt::{DbFile, OpenOptions, Snapshot};
-use crate::datadir::past::Past;
-use crate::datadir::{self, state};
+use crate::bolt::OpenOptions;
 use crate::host::failure::Result;
 use crate::host::mount::{self, Allow, Manner, Plan};
 use crate::host::patience::Patience;
 use crate::host::signals;
 use crate::host::{mountinfo, mountpoint, tree};
 use crate::mount::serve::{Ended, Mode, serve};
+use crate::open::{self, Access, Opened, Wal};
 use crate::overlay::Look;
 use crate::store::damage;
 use crate::store::database::{self, Created};
 use crate::store::goal::Goal;
-use crate::store::in_use;
-use crate::store::live;
 use crate::store::recovery;
 use crate::store::recovery::ask::Decision;
-use crate::store::salvaged::{self, Lost};
+use crate::store::salvaged::Lost;
 
 /// What `boltfs [OPTIONS] DB MOUNTPOINT` asks for.
 #[derive(Debug, Clone)]
@@ -98,15 +95,9 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     } else {
         request.goal.resolve(&source, Some(point.path()))?
     };
-    let writes = goal.writes_database();
-    let Opened {
-        file,
-        snapshot,
-        lost,
-        original,
-        past,
-    } = open(request, created, &source, writes)?;
-    database::warn_of_newer(&source, &snapshot, request.look.read_only);
+    let access = Access::of(&request.look, &goal);
+    let (opened, lost) = open(request, created, &source, access)?;
+    database::warn_of_newer(&source, &opened.snapshot, request.look.read_only);
     let plan = Plan {
         source,
         point,
@@ -117,12 +108,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     };
     let mut look = request.look.clone();
     look.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
-    let mut store = datadir::store(look, goal, plan.point.path(), file, snapshot)?;
-    store.keep_original(original);
-    if let Some(past) = past {
-        store.vfs().keep_past(past);
-    }
-    let store = Arc::new(store);
+    let store = Arc::new(opened.into_store(look, goal, plan.point.path())?);
     match &lost {
         Some(lost) => damage::tell_of_lost(&store, lost),
         None => damage::look_at_once(&store),
@@ -145,60 +131,36 @@ fn take_away_dead(given: &Path) {
     }
 }
 
-/// What is mounted.
-struct Opened {
-    file: DbFile,
-    snapshot: Snapshot,
-    /// What was not saved of a damaged database, if that was salvaged.
-    lost: Option<Lost>,
-    /// The database, if `file` is a copy: commands know a mount's process by it.
-    original: Option<DbFile>,
-    /// What tells of revisions that the database has dropped.
-    past: Option<Arc<Past>>,
-}
-
+/// Opens the state to mount. Returns what could not be salvaged, too, if that was asked for.
 fn open(
     request: &MountRequest,
     created: Option<&Created>,
     source: &Path,
-    writes: bool,
-) -> Result<Opened> {
+    access: Access,
+) -> Result<(Opened, Option<Lost>)> {
+    let options = open::Options {
+        state: OpenOptions {
+            meta: request.meta,
+            // Edits of a file that was cut off could not be committed.
+            allow_truncated: request.look.read_only,
+        },
+        wait: request.wait,
+        wal: request.look.wal.clone(),
+    };
     if request.salvage {
         let _patience = say_if_it_takes_long(source);
-        let (original, file, snapshot, lost) =
-            salvaged::open_copy(source, request.meta, request.wait)?;
-        return Ok(Opened {
-            file,
-            snapshot,
-            lost: Some(lost),
-            original: Some(original),
-            past: None,
-        });
+        let (opened, lost) = open::salvaged(source, &options)?;
+        return Ok((opened, Some(lost)));
     }
-    let options = OpenOptions {
-        meta: request.meta,
-        // Edits of a file that was cut off could not be committed.
-        allow_truncated: request.look.read_only,
-    };
-    let (original, (file, snapshot), past) = match created {
-        Some(created) => (None, created.open(source, options)?, None),
-        None if request.snapshot => {
-            let patience = request.wait.max(live::PATIENCE);
-            let (original, copy, snapshot) = in_use::open_copy(source, patience)?;
-            (Some(original), (copy, snapshot), None)
+    let opened = match created {
+        Some(created) => {
+            let (file, snapshot) = created.open(source, options.state)?;
+            Opened::alone(file, snapshot)
         }
-        None => {
-            let opened = state::open(source, writes, options, request.wait)?;
-            (opened.original, (opened.file, opened.snapshot), opened.past)
-        }
+        None if request.snapshot => open::in_use(source, &options)?,
+        None => open::open(source, access, Wal::Replay, &options)?,
     };
-    Ok(Opened {
-        file,
-        snapshot,
-        lost: None,
-        original,
-        past,
-    })
+    Ok((opened, None))
 }
 
 /// Says why there is no mount yet, until what this returns is dropped.

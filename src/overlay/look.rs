@@ -7,6 +7,7 @@ use super::form::Form;
 use super::ino::Ino;
 use crate::keyspace::objects::Objects;
 use crate::keyspace::secrets::Secrets;
+use crate::keyspace::wal::WalOptions;
 use crate::view::name::Style;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub struct Look {
     pub key_files: Vec<PathBuf>,
     /// What is in them, once they are read.
     pub secrets: Option<Arc<dyn Secrets>>,
+    /// Which writes of a WAL next to the database are included.
+    pub wal: WalOptions,
     /// How keys are shown that are not all text.
     pub names: Style,
     /// Show the tree of keys alone, in the root.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use os_display::Quotable;
 
-use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot, empty_database};
+use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
 use crate::host::lock::{self, Lockable};
 use crate::host::newfile::{NewFile, Over, PutError};
@@ -72,7 +72,12 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
             "Give a database file.",
         ));
     }
-    Ok(path)
+    // `snap` or `db` may be a link to another disk, where the WAL would not be found.
+    let member = std::path::absolute(given)
+        .ok()
+        .filter(|given| given.ends_with("snap/db"));
+    let in_member = member.and_then(|given| programs::database_in(given.parent()?.parent()?));
+    Ok(in_member.unwrap_or(path))
 }
 
 /// Something that is there and has no path: a pipe, a file that was deleted, or one beside a
@@ -115,29 +120,43 @@ pub fn open(
     options: OpenOptions,
     patience: Duration,
 ) -> Result<(DbFile, Snapshot)> {
+    let file = lock(path, write, patience)?;
+    let snapshot = read(&file, options)?;
+    Ok((file, snapshot))
+}
+
+/// Opens the file and takes its lock. Waits at most `patience`.
+///
+/// # Errors
+/// The file cannot be opened or locked.
+pub fn lock(path: &Path, write: bool, patience: Duration) -> Result<DbFile> {
     let started = Instant::now();
-    let file = loop {
+    loop {
         let file = open_file(path, write)?;
         lock::take(&file, patience.saturating_sub(started.elapsed()))?;
         // The program that held the lock may have replaced the file.
         if file.is_in_place().unwrap_or(true) {
-            break file;
+            return Ok(file);
         }
-    };
-    let snapshot = read(&file, options)?;
-    Ok((file, snapshot))
+    }
+}
+
+/// Maps the file into memory.
+///
+/// # Errors
+/// Its file system cannot do that.
+pub fn map(file: &DbFile) -> Result<Map> {
+    file.map().map_err(|e| {
+        let what = format!("cannot map {}: {e}", file.path().maybe_quote());
+        Failure::new(what, "Copy it to a local disk and try there.")
+    })
 }
 
 /// Reads the state that `options` ask for.
 fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
     let path = file.path();
     let shown = path.maybe_quote();
-    let map = file.map().map_err(|e| {
-        Failure::new(
-            format!("cannot map {shown}: {e}"),
-            "Copy it to a local disk and try there.",
-        )
-    })?;
+    let map = map(file)?;
     let snapshot =
         Snapshot::open(map.clone(), options).map_err(|e| unusable(path, &map, options.meta, &e))?;
     if let Some(slot) = snapshot.metas().slots.iter().position(|slot| slot.is_err()) {
@@ -319,7 +338,8 @@ mod tests {
         assert!(find(&directory).ends_with("is a directory. Give a database file."));
         fs::create_dir_all(directory.join("member/snap")).unwrap();
         fs::write(directory.join("member/snap/db"), "").unwrap();
-        assert!(find(&directory).ends_with("member/snap/db?"));
+        assert!(super::find(&directory, true).is_ok_and(|db| db.ends_with("member/snap/db")));
+        assert!(find(&directory.join("member/snap")).ends_with("member/snap/db?"));
         assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
 
         let file = directory.join("file");

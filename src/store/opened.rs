@@ -50,6 +50,9 @@ pub struct Store {
 /// The files that belong to a database which is edited, as in the data directory of a program: a
 /// commit has to change them all.
 pub trait Around: Send + Sync {
+    /// Returns the reason not to commit the edits staged at `moment` without `--force`, if any.
+    fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure>;
+
     /// Commits what is staged, and puts all files in their place. Returns the new database.
     ///
     /// # Errors
@@ -152,7 +155,7 @@ impl Store {
     }
 
     /// The file that must still be at its path.
-    pub(super) fn placed<'a>(&'a self, written: &'a Written) -> &'a DbFile {
+    pub fn placed<'a>(&'a self, written: &'a Written) -> &'a DbFile {
         written.file_or(self.original.as_ref().unwrap_or(&self.base))
     }
 
@@ -234,6 +237,10 @@ impl Store {
     /// whose meta page is damaged.
     pub fn refusal(&self, moment: &Moment, force: bool) -> Option<Failure> {
         if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
+            return Some(refusal);
+        }
+        let around = self.around.as_ref().filter(|_| !force);
+        if let Some(refusal) = around.and_then(|around| around.refusal(&self.vfs, moment)) {
             return Some(refusal);
         }
         let strict = self.vfs.options().look.strict;

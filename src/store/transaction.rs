@@ -67,11 +67,14 @@ pub struct Done {
 }
 
 impl Transaction {
-    /// Opens, locks and checks the database.
+    /// Checks the database, which `open` opens and locks: by its path, for writing or not.
     ///
     /// # Errors
     /// The database cannot be used, or a file that was asked for cannot be made.
-    pub fn open(request: &Request) -> Result<Transaction> {
+    pub fn open(
+        request: &Request,
+        open: impl FnOnce(&Path, bool, OpenOptions) -> Result<(DbFile, Snapshot)>,
+    ) -> Result<Transaction> {
         signals::survive_limits();
         let path = database::find(&request.database, false)?;
         let resolve = |file: &Option<PathBuf>, option| {
@@ -90,7 +93,7 @@ impl Transaction {
             meta: request.meta,
             allow_truncated: false,
         };
-        let (file, base) = database::open(&path, writes, options, request.wait)?;
+        let (file, base) = open(&path, writes, options)?;
         if !request.dry_run {
             refuse_beside_journal(output.as_deref().unwrap_or(&path))?;
         }

@@ -8,10 +8,8 @@ use boltfs::etcd::compact::{CompactError, plan};
 use boltfs::etcd::index::Index;
 
 use super::commands::boltfs;
-use super::store::{
-    change, commit_to, open, save, served, shown, start_restored, unpack, writable,
-};
-use crate::common::etcd::{etcdctl, restore};
+use super::store::{change, open, save, served, shown, start_restored, unpack};
+use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_port, run};
 use crate::common::{Etcd, Rng, TempDir};
@@ -37,7 +35,9 @@ fn compaction_keeps_what_readers_see_and_drops_the_rest() {
         let plan = plan(&snapshot, revision).unwrap();
         assert!(plan.dropped > 0);
         assert_eq!(plan.dropped + plan.kept, before);
-        commit_to(&writable(&compacted), &snapshot, plan.edits(&snapshot));
+        drop(snapshot);
+        let at = plan.revision.to_string();
+        boltfs(&["compact", "--revision", &at], &compacted).expect_success();
 
         let snapshot = open(&compacted);
         let index = Index::latest(&snapshot).unwrap();
@@ -107,7 +107,7 @@ fn a_compaction_that_was_made_is_not_made_again() {
 
 // Proves K5.
 #[test]
-fn an_etcd_without_space_is_cured_by_a_compaction_and_a_removed_alarm() {
+fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
     const QUOTA: &str = "--quota-backend-bytes=4194304";
     let dir = TempDir::new("etcd-no-space");
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", &[QUOTA]);
@@ -124,17 +124,12 @@ fn an_etcd_without_space_is_cured_by_a_compaction_and_a_removed_alarm() {
     assert!(told.contains("NOSPACE"), "{told}");
     let told = boltfs(&["compact"], &file).expect_success();
     assert!(
-        told.stderr.contains("the alarm NOSPACE is still on"),
+        told.stderr.contains("the NOSPACE alarm is cleared"),
         "{told}"
     );
-    run(Command::new(BOLTFS)
-        .arg(&file)
-        .args(["--", "sh", "-c", "rm \"$BOLTFS_MOUNT\"/alarm/*"]))
-    .expect_success();
 
     let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
     restore(&file, &data, "one", &peer);
-    run(etcdctl().args(["defrag", "--data-dir"]).arg(&data)).expect_success();
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
     assert_eq!(served(&etcd, None), (keys, revision));
     for _ in 0..5 {
@@ -156,10 +151,7 @@ fn the_command_compacts_in_place_into_a_copy_or_nowhere() {
     let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
 
     let told = boltfs(&["compact", "--dry-run"], &file).expect_success();
-    assert!(
-        told.stderr.contains("dry run, nothing was written"),
-        "{told}"
-    );
+    assert!(told.stderr.contains("dry run: would compact"), "{told}");
     let told = boltfs(&["compact", "--output", &path("copy.db")], &file).expect_success();
     assert!(
         told.stderr.contains("all live keys are as they were"),

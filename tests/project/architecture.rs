@@ -27,6 +27,8 @@ const ROOMS: &[&[&str]] = &[
     &["control"],
     &["store"],
     &["datadir"],
+    &["open"],
+    &["ops"],
     &["mount", "commands"],
     &["cli"],
 ];

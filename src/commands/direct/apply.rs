@@ -13,9 +13,10 @@ use super::exported::Exported;
 use super::interrupted::complete;
 use super::merge::{Merge, conflict};
 use super::noted::Noted;
-use crate::commands::args::Lock;
+use crate::commands::args::{Lock, WalArgs};
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
+use crate::keyspace::wal::WalOptions;
 use crate::store::database;
 use crate::store::goal::Goal;
 use crate::store::opened::Store;
@@ -44,6 +45,9 @@ pub struct ApplyArgs {
     edit: EditArgs,
 
     #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
     lock: Lock,
 }
 
@@ -60,6 +64,7 @@ impl ApplyArgs {
             merge: self.merge,
             database: self.database,
             wait: self.lock.wait,
+            wal: self.wal.options(),
         };
         run_apply(&self.directory, &request)
     }
@@ -78,6 +83,8 @@ pub struct ApplyRequest {
     pub database: Option<PathBuf>,
     /// How long to wait for the database's lock.
     pub wait: Duration,
+    /// Which writes of a WAL next to the database are included.
+    pub wal: WalOptions,
 }
 
 /// Commits what was changed in an exported `directory` since, in one transaction, and says so.
@@ -92,7 +99,8 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     exported
         .origin
         .move_database(find_database(&exported, request)?);
-    let source = exported.origin.source(request.wait);
+    let mut source = exported.origin.source(request.wait);
+    source.look.wal = request.wal.clone();
     let store = source.open_to_edit(&request.goal)?;
     let exported = complete(exported, &store, writes, request.wait)?;
     let staged = exported.stage()?;

@@ -32,8 +32,8 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::datadir::{self, state};
 use crate::host::failure::{Failure, Result};
+use crate::open::{self, Access, Wal};
 use crate::overlay::Look;
 use crate::programs;
 use crate::store::database;
@@ -95,23 +95,22 @@ impl Source {
     }
 
     fn open(&self, goal: Goal, read_only: bool, wanted: &Wanted<'_>) -> Result<Store> {
-        let options = OpenOptions {
-            meta: None,
-            allow_truncated: read_only,
-        };
-        let writes = goal.writes_database();
-        let opened = state::open(&self.find()?, writes, options, self.wait)?;
-        let snapshot = at(opened.snapshot, wanted());
         let look = Look {
             read_only,
             ..self.look.clone()
         };
-        let mut store = datadir::store(look, goal, Path::new(""), opened.file, snapshot)?;
-        store.keep_original(opened.original);
-        if let Some(past) = opened.past {
-            store.vfs().keep_past(past);
-        }
-        Ok(store)
+        let options = open::Options {
+            state: OpenOptions {
+                meta: None,
+                allow_truncated: read_only,
+            },
+            wait: self.wait,
+            wal: look.wal.clone(),
+        };
+        let access = Access::of(&look, &goal);
+        let mut opened = open::open(&self.find()?, access, Wal::Replay, &options)?;
+        opened.snapshot = at(opened.snapshot, wanted());
+        opened.into_store(look, goal, Path::new(""))
     }
 }
 

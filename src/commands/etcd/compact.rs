@@ -1,47 +1,60 @@
-//! `boltfs etcd compact DB`: drops old revisions, as etcd's own compaction does, while etcd is
-//! down.
+//! `boltfs etcd compact DB`: compacts and defragments the database of an etcd that is down, and
+//! clears the NOSPACE alarm.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use os_display::Quotable;
 
-use super::opened::{DatabaseArgs, no_index, verify_etcd};
+use super::opened::{DatabaseArgs, no_index};
 use crate::bolt::check::Severity;
-use crate::bolt::{Changes, CommitOptions, Disk, Snapshot, commit};
+use crate::bolt::{CommitError, Error, Snapshot};
 use crate::commands::exit::SUCCESS;
-use crate::etcd::compact::{CompactError, Plan, plan};
-use crate::etcd::index::Index;
-use crate::etcd::meta::Cluster;
+use crate::commands::size::size;
+use crate::datadir::notices::deleted_values_remain;
+use crate::etcd::compact::{CompactError, plan};
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::host::failure::{Failure, Result};
 use crate::host::logging::say;
 use crate::host::message::Message;
-use crate::store::transaction::{Request, Transaction};
+use crate::host::progress::Progress;
+use crate::host::{newfile, signals};
+use crate::keyspace::wal::WalOptions;
+use crate::open::{self, Access, Opened, Wal, verify_etcd};
+use crate::ops::defragment::Defragmentation;
+use crate::store::goal::{Goal, NewFileOption};
+use crate::store::not_committed::room_for;
+use crate::store::recovery::warn_of_edits;
+use crate::store::trailer::{self, Trailer, WRONG_HASH};
+use crate::store::transaction::refuse_beside_journal;
+use crate::store::{copy, database, output};
 use crate::view::plural;
 
-/// Drop old revisions while etcd is down: the cure of NOSPACE
+/// Free space after a NOSPACE alarm: compact, defragment, disarm
 ///
-/// All live keys stay as they are, and so does the revision. One transaction. Exit status: 0
-/// compacted, or nothing to do; 1 refused or failed.
+/// Drops old revisions, writes the rest to a new, smaller file, and clears the NOSPACE alarm. Live
+/// keys, the revision, the members and the WAL stay as they are. Needs free room for the result
+/// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd compact db")]
 pub struct CompactArgs {
     #[command(flatten)]
     file: DatabaseArgs,
 
-    /// Keep what was there at this revision and later (default: the latest)
+    /// Keep this revision and later ones (default: the latest)
     #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
 
-    /// Keep a copy from before (never over a file)
+    /// Keep a copy from before (must not exist)
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     backup: Option<PathBuf>,
 
-    /// Compact a copy, not DB (never over a file)
+    /// Write the result to FILE, and leave DB as it is (must not exist)
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     output: Option<PathBuf>,
 
-    /// Only tell what would be done
+    /// Only show what would be done
     #[arg(long)]
     dry_run: bool,
 }
@@ -52,62 +65,206 @@ impl CompactArgs {
     /// # Errors
     /// Why nothing was written, with what to do; or that it is not known whether it was.
     pub fn run(self) -> Result<u8> {
-        let request = Request {
-            database: self.file.database,
-            meta: None,
-            backup: self.backup,
-            output: self.output,
-            dry_run: self.dry_run,
-            wait: self.file.lock.wait,
+        signals::survive_limits();
+        let path = database::find(&self.file.database, false)?;
+        let goal = crate::commands::args::goal(self.output, self.backup, self.dry_run);
+        let goal = goal.resolve(&path, None)?;
+        let (opened, keeps_alarm) = open_to_compact(&path, &goal, &self.file)?;
+        let (file, base) = (&opened.file, &opened.snapshot);
+        let progress = Progress::shown(&path);
+        refuse_damaged(&path, base, &progress)?;
+        verify_etcd(&path, base)?;
+        let plan = plan(base, self.revision).map_err(|e| refused(&e))?;
+        let alarms = Cluster::read(base).alarms;
+        let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+        let job = Defragmentation {
+            file,
+            base,
+            plan: &plan,
+            disarm: has_alarm && !keeps_alarm,
         };
-        let transaction = Transaction::open(&request)?;
-        let (base, path) = (&transaction.base, transaction.path());
-        if transaction.report.findings.count(Severity::Error) > 0 {
-            return Err(Failure::new(
-                format!("{} is damaged", path.maybe_quote()),
-                format!(
-                    "Nothing was written. See where, and what to do: boltfs check {}",
+        let before = file.file().metadata().map_or(0, |metadata| metadata.len());
+        let mut notes = alarm_notes(base, &job);
+        let is_done = plan.is_empty(base) && !job.disarm && goal.output().is_none();
+        let text = if is_done && job.size().is_some_and(|size| size >= base_len(base)) {
+            let (path, revision) = (path.maybe_quote(), plan.revision);
+            format!("nothing to compact: {path} holds nothing older than revision {revision}")
+        } else if goal == Goal::Nowhere {
+            let what = format!("dry run: would compact {}", path.maybe_quote());
+            summary(&what, &job, (before, job.size()))
+        } else {
+            let after = write(&job, &goal, &progress, &mut notes)?;
+            let what = match goal.output() {
+                Some(copy) => format!(
+                    "{} is a copy of {}, compacted",
+                    copy.maybe_quote(),
                     path.maybe_quote()
                 ),
-            ));
-        }
-        verify_etcd(path, base)?;
-        let plan = plan(base, self.revision).map_err(|e| refused(&e))?;
-        if plan.is_empty(base) {
-            transaction.copy_unchanged()?;
-            say(&format!(
-                "nothing to compact: {} holds nothing older than revision {}",
-                path.maybe_quote(),
-                plan.revision
-            ));
-            return Ok(SUCCESS);
-        }
-        let write = |disk: &dyn Disk| {
-            let changes = Changes {
-                edits: plan.edits(base),
-                moved: Default::default(),
+                None => format!("compacted {}", path.maybe_quote()),
             };
-            let options = CommitOptions::proven_by(&transaction.report);
-            commit(disk, base, None, changes, &options)
+            summary(&what, &job, (before, Some(after)))
         };
-        let done = transaction.commit(write, &|now, _| verify_same(base, now))?;
-        say(&told(&transaction, &plan, done.notes));
+        notes.extend(match goal.output() {
+            Some(_) => opened.note_on_copy(),
+            None => in_data_dir(&path, &self.file.wal.options()),
+        });
+        say(&Message { text, notes });
         Ok(SUCCESS)
     }
 }
 
-/// Compacts the database at `revision`, or at the latest one.
-/// Says that etcd's own records still have what was deleted, if they do.
-pub fn old_records(path: &Path, snapshot: &Snapshot) -> Option<String> {
-    let old = plan(snapshot, None).ok()?.dropped;
+/// Opens the database. Returns true if it stays that of one member of several.
+///
+/// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
+/// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
+fn open_to_compact(path: &Path, goal: &Goal, args: &DatabaseArgs) -> Result<(Opened, bool)> {
+    let access = match goal.writes_database() {
+        true => Access::Rewrite,
+        false => Access::Copy,
+    };
+    let is_one_of_several = |state: &Snapshot| {
+        let stays = goal.output().is_none() && DataDir::of_database(path).is_some();
+        stays && Cluster::read(state).members.len() > 1
+    };
+    let wal = match open::peek(path).is_some_and(|state| is_one_of_several(&state)) {
+        true => Wal::Leave,
+        false => Wal::Replay,
+    };
+    let opened = open::open(path, access, wal, &args.options())?;
+    match goal {
+        Goal::Nowhere => warn_of_edits(path),
+        Goal::Database { .. } => refuse_beside_journal(path)?,
+        Goal::Output { file, .. } => {
+            refuse_beside_journal(file)?;
+            warn_of_edits(path);
+        }
+    }
+    let keeps_alarm = is_one_of_several(&opened.snapshot);
+    Ok((opened, keeps_alarm))
+}
+
+fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+    let report = trailer::check(base, progress);
+    if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_since(0) {
+        return Ok(());
+    }
     let shown = path.maybe_quote();
-    (old > 0).then(|| {
+    Err(Failure::new(
+        format!("{shown} is damaged"),
+        format!("Nothing was written. See where, and what to do: boltfs check {shown}"),
+    ))
+}
+
+/// Returns the size of the database in bytes, without the hash of a snapshot.
+fn base_len(base: &Snapshot) -> u64 {
+    match trailer::is_there(base) {
+        true => base.file_len() - trailer::LEN as u64,
+        false => base.file_len(),
+    }
+}
+
+/// Writes the backup and the result. Returns the size of the result in bytes.
+fn write(
+    job: &Defragmentation<'_>,
+    goal: &Goal,
+    progress: &Progress,
+    notes: &mut Vec<String>,
+) -> Result<u64> {
+    let (file, path) = (job.file, job.file.path());
+    let _claim = goal.output().map(output::claim).transpose()?;
+    if let Some(backup) = goal.backup() {
+        copy::unchanged(file, backup, NewFileOption::Backup, progress)?;
+        let backup = backup.maybe_quote();
+        notes.push(format!("the database as it was before is kept in {backup}"));
+    }
+    if goal.writes_database() {
+        // A killed process may have left a partial result, which takes up room.
+        let _ = newfile::remove_stale(path);
+        notes.extend(copy::note_other_names(file.file(), path));
+    }
+    let trailer = trailer::of(job.base, progress);
+    if trailer == Trailer::Wrong {
+        notes.push(format!(
+            "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
+        ));
+    }
+    let target = goal.output().unwrap_or(path);
+    job.write(goal.output(), trailer, progress).map_err(|e| match &e {
+        CommitError::NotCommitted(Error::Io { source, .. }) if room_for(source).is_some() => {
+            let needed = job.size().map_or("more".to_owned(), size);
+            Failure::new(
+                format!("the compacted database needs {needed} of free room: {source}"),
+                format!(
+                    "{} is unchanged. Make room, or write the result to another disk: --output FILE",
+                    path.maybe_quote()
+                ),
+            )
+        }
+        e => copy::failed(target, e),
+    })
+}
+
+fn summary(what: &str, job: &Defragmentation<'_>, (before, after): (u64, Option<u64>)) -> String {
+    let plan = job.plan;
+    let after = after.map_or(String::new(), |after| format!(", {} after", size(after)));
+    format!(
+        "{what} at revision {}: {} dropped, {} left; {} before{after}; all live keys are as they \
+         were{}",
+        plan.revision,
+        plural::subject(plan.dropped, "old record"),
+        plan.kept,
+        size(before),
+        if job.disarm {
+            "; the NOSPACE alarm is cleared"
+        } else {
+            ""
+        }
+    )
+}
+
+/// Names the alarms that stay.
+fn alarm_notes(base: &Snapshot, job: &Defragmentation<'_>) -> Vec<String> {
+    let alarms = Cluster::read(base).alarms.into_iter();
+    let notes = alarms.filter_map(|alarm| {
+        match alarm.kind {
+        AlarmKind::NoSpace if job.disarm => None,
+        AlarmKind::NoSpace => Some(
+            "the NOSPACE alarm stays: all members of a cluster must clear it together. Compact the \
+             other members too, start them, and run: etcdctl alarm disarm"
+                .to_owned(),
+        ),
+        kind => Some(format!(
+            "the alarm {kind} stays. When its cause is fixed: etcdctl alarm disarm"
+        )),
+    }
+    });
+    let mut notes: Vec<_> = notes.collect();
+    notes.dedup();
+    notes
+}
+
+/// Says where the data directory of the database at `path` still has deleted values.
+fn in_data_dir(path: &Path, wal: &WalOptions) -> Option<String> {
+    let directory = DataDir::of_database(&path.with_file_name("db"))?;
+    let directory = directory.with_wal_dir(wal.dir.as_deref());
+    Some(deleted_values_remain(&directory))
+}
+
+/// Says where deleted values of etcd remain after the free pages of `path` are wiped or dropped.
+pub fn remaining_values(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<String> {
+    let Ok(plan) = plan(snapshot, None) else {
+        return Vec::new();
+    };
+    let shown = path.maybe_quote();
+    let records = (plan.dropped > 0).then(|| {
         format!(
             "etcd keeps {} of deleted keys and earlier values in {shown}. To be rid of them: \
-             boltfs etcd compact {shown}, then run this again",
-            plural::count(old, "old record")
+             boltfs etcd compact {shown}",
+            plural::count(plan.dropped, "old record")
         )
-    })
+    });
+    let files = wal.and_then(|wal| in_data_dir(path, wal));
+    records.into_iter().chain(files).collect()
 }
 
 fn refused(e: &CompactError) -> Failure {
@@ -117,67 +274,4 @@ fn refused(e: &CompactError) -> Failure {
         CompactError::Edit(_) | CompactError::Damaged(_) => "Look for damage: boltfs check DB",
     };
     Failure::new(e.to_string(), next)
-}
-
-/// A compaction changes no live key and no revision.
-fn verify_same(before: &Snapshot, now: &Snapshot) -> std::result::Result<(), String> {
-    let read = |snapshot| Index::latest(snapshot).map_err(|e| e.to_string());
-    let (old, new) = (read(before)?, read(now)?);
-    if old.revision() != new.revision() {
-        return Err(format!(
-            "it is at revision {}, not {}",
-            new.revision(),
-            old.revision()
-        ));
-    }
-    if !old.iter(before).eq(new.iter(now)) {
-        return Err("not all live keys are what they were".to_owned());
-    }
-    Ok(())
-}
-
-fn told(transaction: &Transaction, plan: &Plan, mut notes: Vec<String>) -> Message {
-    let (path, target) = (transaction.path(), transaction.target().maybe_quote());
-    let what = if transaction.is_dry_run() {
-        format!(
-            "dry run, nothing was written; what would be done to {}: compacted",
-            path.maybe_quote()
-        )
-    } else if transaction.output().is_some() {
-        format!("{target} is a copy of {}, compacted", path.maybe_quote())
-    } else {
-        format!("compacted {target}")
-    };
-    let records = plural::subject(plan.dropped, "old record");
-    let text = format!(
-        "{what} at revision {}: {records} dropped ({}), {} left; all live keys are as they were",
-        plan.revision,
-        size(plan.dropped_bytes),
-        plan.kept
-    );
-    if !transaction.is_dry_run() {
-        notes.push(format!(
-            "{target} is as long as before: the room in it is free for new keys. etcd makes it \
-             short when it is defragmented: etcdutl (before etcd 3.5: etcdctl) defrag \
-             --data-dir DIR"
-        ));
-        let alarms = Cluster::read(&transaction.base).alarms;
-        if let Some(alarm) = alarms.first() {
-            notes.push(format!(
-                "the alarm {} is still on, and etcd refuses to write: mount {target}, and remove \
-                 what is in its directory alarm",
-                alarm.kind
-            ));
-        }
-    }
-    Message { text, notes }
-}
-
-/// A number of bytes for people.
-fn size(bytes: u64) -> String {
-    match bytes {
-        0..10_000 => format!("{bytes} bytes"),
-        10_000..10_000_000 => format!("{} KB", bytes / 1000),
-        _ => format!("{} MB", bytes / 1_000_000),
-    }
 }

@@ -1,20 +1,17 @@
 //! A database of etcd, opened to look.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use os_display::Quotable;
 
-use crate::bolt::{OpenOptions, Snapshot};
-use crate::commands::args::Lock;
+use crate::bolt::Snapshot;
+use crate::commands::args::{Lock, WalArgs};
 use crate::datadir::history::HistoryRange;
-use crate::datadir::state;
-use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::index::{Index, IndexError};
-use crate::etcd::is_etcd;
 use crate::etcd::meta::Compaction;
 use crate::host::failure::{Failure, Result};
+use crate::open::{Access, Opened, Options, Wal, verify_etcd};
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 
@@ -26,22 +23,40 @@ pub struct DatabaseArgs {
     pub database: PathBuf,
 
     #[command(flatten)]
+    pub wal: WalArgs,
+
+    #[command(flatten)]
     pub lock: Lock,
+}
+
+impl DatabaseArgs {
+    /// Returns the options to open the database.
+    pub(super) fn options(&self) -> Options {
+        self.wal.opening(&self.lock)
+    }
 }
 
 /// Opens a database, which must be etcd's.
 pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
-    Ok(open_with_log(file)?.snapshot)
+    Ok(open_with_wal(file)?.snapshot)
 }
 
-/// As [`open`], with what is known of a log beside it.
-pub(super) fn open_with_log(file: &DatabaseArgs) -> Result<state::Opened> {
+/// As [`open`], with what is known of its data directory.
+pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
     let path = database::find(&file.database, false)?;
-    let options = OpenOptions::default();
-    let opened = state::open(&path, false, options, file.lock.wait)?;
+    let opened = crate::open::open(&path, Access::Read, Wal::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);
     Ok(opened)
+}
+
+/// Returns the state with the compacted revisions that the WAL still has, and their range.
+fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    let known = opened.history.map(|history| history.read());
+    Ok(match known.transpose()?.flatten() {
+        Some((snapshot, range)) => (snapshot, Some(range)),
+        None => (opened.snapshot, None),
+    })
 }
 
 /// As [`open`], to look at `revision`. If that is compacted, etcd's log may still tell of it: then
@@ -50,12 +65,12 @@ pub(super) fn open_at(
     file: &DatabaseArgs,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let snapshot = open(file)?;
-    let compacted = Compaction::read(&snapshot).lowest_shown();
+    let opened = open_with_wal(file)?;
+    let compacted = Compaction::read(&opened.snapshot).lowest_shown();
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
-        return Ok((snapshot, None));
+        return Ok((opened.snapshot, None));
     };
-    let (snapshot, reach) = open_past(file)?;
+    let (snapshot, reach) = with_history(opened)?;
     let Some(reach) = reach.filter(|reach| reach.first <= asked) else {
         return Ok((snapshot, None));
     };
@@ -70,34 +85,7 @@ pub(super) fn open_at(
 
 /// As [`open`], with what etcd's log tells of revisions that are compacted, and how far that is.
 pub(super) fn open_past(file: &DatabaseArgs) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let path = database::find(&file.database, false)?;
-    let (opened, reach) = state::open_past(&path, file.lock.wait)?;
-    verify_etcd(&path, &opened.snapshot)?;
-    Ok((opened.snapshot, reach))
-}
-
-/// Refuses a database that is not etcd's.
-pub(super) fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
-    if is_etcd(snapshot) {
-        return Ok(());
-    }
-    // It may have been, before it lost pages.
-    let look = || {
-        if let Some(records) = bucket(snapshot, KEY_BUCKET)? {
-            records.iter().next().transpose()?;
-        }
-        bucket(snapshot, META_BUCKET).map(drop)
-    };
-    if let Err(e) = look() {
-        return Err(Failure::new(
-            format!("{} is damaged: {e}", path.maybe_quote()),
-            format!("See what to do: boltfs check {}", path.maybe_quote()),
-        ));
-    }
-    Err(Failure::new(
-        format!("{} is not a database of etcd", path.maybe_quote()),
-        "etcd's lies in its data directory as member/snap/db; a snapshot is one, too.",
-    ))
+    with_history(open_with_wal(file)?)
 }
 
 /// The keys at `revision`, or at the latest one.

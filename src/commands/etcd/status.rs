@@ -6,8 +6,7 @@ use clap::Args;
 use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 
-use super::opened::{DatabaseArgs, index, open_with_log};
-use crate::bolt::Disk;
+use super::opened::{DatabaseArgs, index, open_with_wal};
 use crate::commands::size::size;
 use crate::datadir::state::WalSummary;
 use crate::etcd::index::Index;
@@ -37,16 +36,18 @@ impl StatusArgs {
     /// # Errors
     /// Why the database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let opened = open_with_log(&self.file)?;
+        let opened = open_with_wal(&self.file)?;
         let snapshot = &opened.snapshot;
         let (cluster, index) = (Cluster::read(snapshot), index(snapshot, None)?);
-        let size = opened.original.as_ref().unwrap_or(&opened.file).size();
-        let size = size.unwrap_or(snapshot.file_len());
+        let size = opened.file.file().metadata();
+        let size = size.map_or(snapshot.file_len(), |metadata| metadata.len());
+        let v2_keys = opened.member.as_ref().map(|member| member.v2_keys);
         let text = if self.json {
             let mut json = status_json(&cluster, &index);
             json["bytes"] = size.into();
             json["defaultQuotaBytes"] = QUOTA.into();
-            json["log"] = opened.log.as_ref().map_or(Value::Null, log_json);
+            json["log"] = opened.wal.as_ref().map_or(Value::Null, wal_json);
+            json["v2Keys"] = v2_keys.into();
             format!("{json:#}\n")
         } else {
             let mut text = status_text(&cluster, &index);
@@ -55,11 +56,14 @@ impl StatusArgs {
                 "{size}, of {quota} that etcd allows unless --quota-backend-bytes says otherwise"
             );
             fact(&mut text, "size", Some(size));
-            if let Some(log) = &opened.log {
-                add_log(&mut text, log);
+            let v2_keys = v2_keys.filter(|&count| count > 0);
+            let v2_keys = v2_keys.map(|count| format!("{count}, not in the database"));
+            fact(&mut text, "v2 keys", v2_keys);
+            if let Some(wal) = &opened.wal {
+                add_wal(&mut text, wal);
             }
-            let alone = "the cluster has this member alone: the others are wiped, and join again";
-            let has_others = opened.log.is_some() && cluster.members.len() > 1;
+            let alone = "a new one-member cluster: the others are wiped, and join again";
+            let has_others = opened.member.is_some() && cluster.members.len() > 1;
             fact(&mut text, "after an edit", has_others.then_some(alone));
             text
         };
@@ -159,7 +163,7 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
     text
 }
 
-fn log_json(log: &WalSummary) -> Value {
+fn wal_json(log: &WalSummary) -> Value {
     json!({
         "firstEntry": log.entries.0,
         "lastEntry": log.entries.1,
@@ -177,12 +181,15 @@ fn changed(log: &WalSummary) -> Option<ZonedDateTime> {
     ZonedDateTime::try_from(log.changed?).ok()
 }
 
-/// Adds what the log beside the database adds to it.
-fn add_log(text: &mut String, log: &WalSummary) {
+/// Adds the lines about the WAL.
+fn add_wal(text: &mut String, log: &WalSummary) {
     let (first, last) = log.entries;
-    let (files, bytes) = (plural::count(log.files.0 as u64, "file"), size(log.files.1));
+    let (files, bytes) = (
+        plural::count(log.files.0 as u64, "segment"),
+        size(log.files.1),
+    );
     let all = format!("entries {first} to {last}, {files}, {bytes}");
-    fact(text, "log", Some(all));
+    fact(text, "WAL", Some(all));
     let only = last.saturating_sub(log.applied);
     if only > 0 {
         let (from, to) = log.revisions;
@@ -190,10 +197,10 @@ fn add_log(text: &mut String, log: &WalSummary) {
         let writes = plural::count(log.writes, "write");
         let only =
             format!("{only} {entries}, {writes}: the database ends at revision {from}, not {to}");
-        fact(text, "only in the log", Some(only));
+        fact(text, "only in the WAL", Some(only));
     }
     if log.left_out > 0 {
-        let what = "entries at its end, which the other members may not have";
+        let what = "entries at its end, not known to be committed (--include-uncommitted)";
         fact(text, "left out", Some(format!("{} {what}", log.left_out)));
     }
     let time = changed(log);

@@ -1,4 +1,5 @@
-//! A database that goes on as a cluster of one, with what is edited in it: both in one transaction.
+//! Turns a database into that of a new one-member cluster, like etcd's `--force-new-cluster`, in the
+//! same transaction as the edits. Unlike that flag it gives the member and the cluster new IDs.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,31 +9,49 @@ use super::new_cluster::NewCluster;
 use crate::bolt::writer::Stats;
 use crate::bolt::{BucketEdit, Edit, Edits, Error, Snapshot, Source};
 use crate::etcd::buckets::{META_BUCKET, bucket};
-use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Cluster, Member, TERM};
 
-/// The token that etcd has unless it is told another one.
-pub const TOKEN: &str = "etcd-cluster";
-
-/// The member that goes on alone, as the database has it before it is edited.
+/// The member that continues alone.
 #[derive(Debug)]
 pub struct ForceNewCluster {
+    /// As the database has it before the edits.
     own: Member,
+    /// The cluster token, from which the new IDs follow.
+    token: String,
 }
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
 impl ForceNewCluster {
-    /// The member with the number `id`, which wrote the log beside `base`. `None` if the database
-    /// does not know its name or where others reach it.
-    pub fn new(base: &Snapshot, id: u64) -> Option<ForceNewCluster> {
+    /// Continues with member `id`, which wrote the WAL of `base`. Returns `None` if the database
+    /// lacks its name or peer URLs.
+    pub fn new(base: &Snapshot, id: u64, token: String) -> Option<ForceNewCluster> {
         let members = Cluster::read(base).members;
         let is_known = |member: &Member| !member.name.is_empty() && !member.peer_urls.is_empty();
         let own = members.into_iter().find(|member| member.id == id);
-        own.filter(is_known).map(|own| ForceNewCluster { own })
+        own.filter(is_known)
+            .map(|own| ForceNewCluster { own, token })
     }
 
-    /// `edits` of the root, with those that make the cluster, and the cluster. What is edited of
-    /// the member counts.
+    /// Returns the name of the member.
+    pub fn own_name(&self) -> &str {
+        &self.own.name
+    }
+
+    /// Returns false if the new cluster overrides the edit of the key at `path`.
+    pub fn stores(&self, path: &[Vec<u8>], is_deletion: bool) -> bool {
+        let path: Vec<&[u8]> = path.iter().map(Vec::as_slice).collect();
+        match path[..] {
+            [MEMBERS] => !is_deletion,
+            [MEMBERS, key] => (key == member_key(self.own.id)) != is_deletion,
+            [MEMBERS | REMOVED, _, ..] => is_deletion,
+            [META_BUCKET, CONSISTENT_INDEX | TERM | CONF_STATE] => false,
+            _ => true,
+        }
+    }
+
+    /// Adds the edits that make the new cluster to `edits` of the root bucket. An edited name and
+    /// edited peer URLs of the member are kept.
     ///
     /// # Errors
     /// Damage of the buckets that tell of the cluster.
@@ -59,7 +78,16 @@ impl ForceNewCluster {
             (removed, Content::new()),
             (meta, new_meta),
         ] {
-            uncounted.note(&before, &edited, &now);
+            let mut stored = edited;
+            let is_stored =
+                |key: &[u8], deleted| self.stores(&[name.to_vec(), key.to_vec()], deleted);
+            stored.retain(|key, _| is_stored(key, false) || before.contains_key(key));
+            for (key, value) in &before {
+                if !is_stored(key, !stored.contains_key(key)) {
+                    stored.insert(key.clone(), value.clone());
+                }
+            }
+            uncounted.note(&before, &stored, &now);
             let source = match bucket(base, name)? {
                 Some(_) => Source::Existing,
                 None => Source::New,
@@ -82,7 +110,7 @@ impl ForceNewCluster {
             true => self.own.peer_urls.clone(),
             false => edited.peer_urls,
         };
-        NewCluster::alone(or(edited.name, &self.own.name), peer_urls, TOKEN)
+        NewCluster::alone(or(edited.name, &self.own.name), peer_urls, &self.token)
     }
 }
 

@@ -15,6 +15,7 @@
 //! | [`replay`] | what the log adds to a database |
 //! | [`continuity`] | whether a log goes on where a database ends |
 //! | [`history`] | what it tells of revisions that are compacted |
+//! | [`snap`], [`v2keys`] | a raft snapshot file; the keys of the v2 API |
 //! | `v2store`, [`new_cluster`] | the log that a new cluster starts from |
 //! | [`force_new_cluster`] | an edited database that goes on as a cluster of one |
 //!
@@ -34,7 +35,9 @@ pub mod new_cluster;
 pub mod read;
 pub mod replay;
 pub mod request;
+pub mod snap;
 mod touched;
+pub mod v2keys;
 mod v2store;
 
 #[cfg(test)]

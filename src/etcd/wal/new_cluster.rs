@@ -115,6 +115,11 @@ impl NewCluster {
         &self.members
     }
 
+    /// Returns the cluster ID.
+    pub fn id(&self) -> u64 {
+        cluster_id(&self.members)
+    }
+
     /// The one whose directory is made.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|member| member.id == self.own)
@@ -128,8 +133,7 @@ impl NewCluster {
     /// The records of the log's first file. The file is [`SEGMENT`] bytes long, the rest zeros.
     pub fn log(&self) -> Vec<u8> {
         let mut writer = Writer::after(0);
-        let cluster = cluster_id(&self.members);
-        writer.record(Kind::Metadata, &numbers([self.own, cluster]));
+        writer.record(Kind::Metadata, &numbers([self.own, self.id()]));
         writer.record(Kind::Snapshot, &numbers([0, 0]));
         for (index, member) in (1..).zip(&self.members) {
             let mut change = numbers([0, 0, member.id]);

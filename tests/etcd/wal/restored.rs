@@ -37,11 +37,11 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     let data = dir.join("new");
     let told = restore(&[], &file, &data).expect_success().stderr.clone();
     assert!(
-        told.contains(&format!("data directory of one ({peer}), a cluster of one")),
+        told.contains(&format!("data directory of one ({peer}), the only member")),
         "{told}"
     );
     assert!(
-        told.ends_with("restart kube-apiserver: it remembers what it read.\n"),
+        told.ends_with("restart kube-apiserver: its watch cache is stale\n"),
         "{told}"
     );
     let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o777;

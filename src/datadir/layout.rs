@@ -1,0 +1,116 @@
+//! Where the parts of a new `member` go, so that each stays on the disk of the part it replaces.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use nix::unistd::{AccessFlags, access};
+use os_display::Quotable;
+
+use super::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::host::failure::{Failure, Result};
+use crate::host::mountinfo;
+
+const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory, or \
+                         add --output FILE.";
+
+/// The directories that a commit or a restore replaces.
+#[derive(Debug, Clone)]
+pub struct Layout {
+    /// The directory `member`, without symbolic links.
+    pub member: PathBuf,
+    /// The WAL directory, without symbolic links, if it lies outside of `member`.
+    pub separate_wal: Option<PathBuf>,
+    /// The content of `member/wal`, if that is a symbolic link to the separate WAL directory.
+    pub wal_link: Option<PathBuf>,
+}
+
+impl Layout {
+    /// Verifies that `directory` can be replaced. Neither `member` nor the WAL need exist yet.
+    ///
+    /// # Errors
+    /// A part is a mount point, an unsupported link, in use, or in a read-only directory.
+    pub fn of(directory: &DataDir) -> Result<Layout> {
+        let member = directory.member().to_owned();
+        let wal = resolve(directory.wal(), &member)?;
+        let separate_wal = (!wal.starts_with(&member)).then(|| wal.clone());
+        if member.starts_with(&wal) {
+            return Err(Failure::new(
+                format!("the WAL directory {} contains member", wal.maybe_quote()),
+                "Give a directory that holds the *.wal files alone, as etcd's --wal-dir.",
+            ));
+        }
+        for link in [&member, &directory.snap(), &directory.database()] {
+            if link.is_symlink() {
+                let link = link.maybe_quote();
+                let what = format!("{link} is a symbolic link, which a new member would not keep");
+                return Err(Failure::new(what, ELSEWHERE));
+            }
+        }
+        for part in [&member, &directory.snap(), &directory.database(), &wal] {
+            if is_mount_point(part) {
+                let part = part.maybe_quote();
+                let what = format!("{part} is a mount point, so it cannot be replaced in one step");
+                return Err(Failure::new(what, ELSEWHERE));
+            }
+        }
+        for replaced in separate_wal.iter().chain([&member]) {
+            verify_replaceable(replaced)?;
+        }
+        if WalFiles::open(&wal).is_ok_and(|files| files.is_in_use) {
+            let what = format!("the WAL in {} is in use by etcd", wal.maybe_quote());
+            return Err(Failure::new(what, "Stop etcd first."));
+        }
+        let wal_link = fs::read_link(member.join("wal")).ok();
+        Ok(Layout {
+            wal_link: wal_link.filter(|_| separate_wal.is_some()),
+            member,
+            separate_wal,
+        })
+    }
+}
+
+/// Returns the WAL directory without symbolic links. Its last component need not exist.
+fn resolve(wal: &Path, member: &Path) -> Result<PathBuf> {
+    let error = match wal.canonicalize() {
+        Ok(resolved) if resolved.is_dir() => return Ok(resolved),
+        Ok(_) => std::io::ErrorKind::NotADirectory.into(),
+        Err(e) if wal.is_symlink() => e,
+        Err(_) if wal.starts_with(member) => return Ok(wal.to_owned()),
+        Err(e) => match (wal.parent().map(Path::canonicalize), wal.file_name()) {
+            (Some(Ok(parent)), Some(name)) => return Ok(parent.join(name)),
+            _ => e,
+        },
+    };
+    Err(Failure::new(
+        format!("the WAL directory {}: {error}", wal.maybe_quote()),
+        "Mount its disk or create it, and try again.",
+    ))
+}
+
+fn is_mount_point(path: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
+    match mountinfo::at(path) {
+        Ok(mount) => mount.is_some(),
+        // Without the mount table a bind mount goes unnoticed; the rename then fails.
+        Err(_) => path.is_dir() && device(path) != path.parent().and_then(device),
+    }
+}
+
+fn verify_replaceable(path: &Path) -> Result<()> {
+    let Some(parent) = path.parent().filter(|parent| parent.exists()) else {
+        return Ok(());
+    };
+    access(parent, AccessFlags::W_OK | AccessFlags::X_OK).map_err(|e| {
+        Failure::new(
+            format!(
+                "{} is replaced by a new directory, and none can be made in {}: {}",
+                path.maybe_quote(),
+                parent.maybe_quote(),
+                e.desc()
+            ),
+            "To look only, add -r. To edit, work as a user who may, or add --output FILE.",
+        )
+    })
+}

@@ -1,0 +1,47 @@
+//! The files next to the database in `member/snap`: raft snapshots, and databases received from
+//! the leader.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::etcd::directory::DataDir;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::snap::RaftSnapshot;
+use crate::etcd::wal::v2keys;
+
+impl DataDir {
+    /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.
+    fn by_index(&self, suffix: &str) -> Vec<(u64, PathBuf)> {
+        let entries = fs::read_dir(self.snap()).into_iter().flatten().flatten();
+        let indexed = entries.filter_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            let index = name.strip_suffix(suffix)?.rsplit('-').next()?;
+            Some((u64::from_str_radix(index, 16).ok()?, entry.path()))
+        });
+        let mut files: Vec<_> = indexed.collect();
+        files.sort_unstable_by(|one, other| other.cmp(one));
+        files
+    }
+
+    /// Lists the databases received from the leader (`INDEX.snap.db`), newest first.
+    pub fn received_databases(&self) -> Vec<(u64, PathBuf)> {
+        self.by_index(".snap.db")
+    }
+
+    /// Returns the received database that etcd renames to `db` at its start: that of the newest
+    /// committed snapshot in `wal`, if `db` ends before it, at `consistent_index`.
+    pub fn waiting_database(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
+        let newest = wal.snapshot.min(wal.state.commit);
+        let mut received = self.received_databases().into_iter();
+        let found = received.find(|&(index, _)| consistent_index < index && index <= newest);
+        found.map(|(_, path)| path)
+    }
+
+    /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.
+    pub fn count_v2_keys(&self, wal: &Wal<'_>) -> u64 {
+        let files = self.by_index(".snap").into_iter();
+        let mut files = files.filter_map(|(_, path)| fs::read(path).ok());
+        let newest = files.find(|file| RaftSnapshot::read(file).is_some());
+        v2keys::count(newest.as_deref().and_then(RaftSnapshot::read), wal)
+    }
+}

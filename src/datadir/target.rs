@@ -1,0 +1,150 @@
+//! A data directory as the target of commits: what a commit would do to the cluster, and which
+//! edits it cannot store.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::SystemTime;
+
+use os_display::Quotable;
+use parking_lot::Mutex;
+
+use super::layout::Layout;
+use super::member::Kept;
+use super::notices;
+use crate::bolt::Snapshot;
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
+use crate::etcd::wal::force_new_cluster::ForceNewCluster;
+use crate::etcd::wal::new_cluster::NewCluster;
+use crate::host::failure::{Failure, Result};
+use crate::overlay::{PendingKind, Selection};
+use crate::vfs::{Moment, Vfs};
+
+/// What is known of an opened data directory beyond its database.
+#[derive(Debug, Clone)]
+pub struct MemberFacts {
+    /// Where its files are.
+    pub directory: DataDir,
+    /// The member ID in the WAL.
+    pub id: u64,
+    /// Number of keys in the v2 store.
+    pub v2_keys: u64,
+    /// The WAL has writes that the opened state lacks, because of `--ignore-wal`.
+    pub lacks_writes: bool,
+}
+
+/// The data directory of a database that is edited.
+pub struct DataDirTarget {
+    pub(super) facts: MemberFacts,
+    pub(super) layout: Layout,
+    pub(super) new_cluster: ForceNewCluster,
+    /// Number of members of the old cluster.
+    members: usize,
+    /// The backups of the first commit, and the cluster of the last one.
+    pub(super) committed: Mutex<Option<(Kept, NewCluster)>>,
+}
+
+/// Returns a cluster token that no earlier cluster had, so that member and cluster IDs are new.
+pub fn unique_token() -> String {
+    let random = || RandomState::new().hash_one(SystemTime::now());
+    format!("boltfs-{:016x}{:016x}", random(), random())
+}
+
+impl DataDirTarget {
+    /// Prepares commits to the data directory whose state is `base`, and warns of their effect on
+    /// the cluster.
+    ///
+    /// # Errors
+    /// No commit could be made.
+    pub fn new(facts: MemberFacts, base: &Snapshot) -> Result<DataDirTarget> {
+        let member = facts.directory.member();
+        let Some(new_cluster) = ForceNewCluster::new(base, facts.id, unique_token()) else {
+            return Err(Failure::new(
+                format!(
+                    "the WAL of {} is that of member {:x}, whose name is not in the database",
+                    member.maybe_quote(),
+                    facts.id
+                ),
+                "To look only, add -r. To edit, give the member a name first: boltfs etcd restore \
+                 DIR DIR --name NAME --peer-url URL",
+            ));
+        };
+        let layout = Layout::of(&facts.directory)?;
+        let members = Cluster::read(base).members.len();
+        notices::warn_of_split(member, members);
+        Ok(DataDirTarget {
+            facts,
+            layout,
+            new_cluster,
+            members,
+            committed: Mutex::new(None),
+        })
+    }
+
+    /// Returns true if clients may have seen later revisions than this directory has: another
+    /// member may have been ahead, or the WAL is ignored.
+    pub(super) fn needs_bump(&self) -> bool {
+        self.members > 1 || self.facts.lacks_writes
+    }
+
+    /// Returns the reason why the edits at `moment` would lose data or not be stored, if any.
+    pub(super) fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure> {
+        let (mut is_edited, mut dropped) = (vfs.has_to_bump().is_some(), Vec::new());
+        // The commit reports damage itself.
+        let _ = vfs.pending_at(moment, Selection::All, &mut |change| {
+            let pending = &change.pending;
+            is_edited = true;
+            if !self
+                .new_cluster
+                .stores(&pending.path, pending.kind == PendingKind::Deleted)
+            {
+                dropped.push(format!(
+                    "{} ({})",
+                    pending.shown_path(),
+                    pending.kind.name()
+                ));
+            }
+        });
+        if is_edited && self.facts.v2_keys > 0 {
+            let member = self.facts.directory.member();
+            return Some(notices::refuse_to_drop_v2_keys(member, self.facts.v2_keys));
+        }
+        (!dropped.is_empty()).then(|| {
+            Failure::new(
+                format!(
+                    "a commit makes {} the only member of a new cluster, so it would not store:\n  \
+                     {}",
+                    self.new_cluster.own_name(),
+                    dropped.join("\n  ")
+                ),
+                "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
+                 To continue with another member, edit that member's data directory.\nTo commit \
+                 the other edits only, add --force to boltfs umount, put, mv, rm or apply.",
+            )
+        })
+    }
+
+    /// Returns the notes on the last commit.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let Some((kept, cluster)) = self.committed.lock().clone() else {
+            return Vec::new();
+        };
+        let identity = notices::identity(&cluster);
+        let mut notes = vec![format!("etcd starts with its usual flags, as {identity}")];
+        if self.needs_bump() {
+            notes.push(
+                "clients may have seen later revisions than this member had: the revision is \
+                 raised and older ones are marked as compacted, so that they list again"
+                    .to_owned(),
+            );
+        }
+        if self.facts.v2_keys > 0 {
+            notes.push("the keys of the v2 store are gone".to_owned());
+        }
+        notes.extend(notices::after_replacement(
+            &self.layout,
+            &kept,
+            self.members,
+        ));
+        notes
+    }
+}

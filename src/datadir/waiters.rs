@@ -1,0 +1,56 @@
+//! Keeps an etcd that waits for the database's lock from starting on the replaced database.
+//!
+//! systemd and kubelet restart etcd while boltfs works. That etcd has opened the old database, and
+//! opens the WAL by its path once it has the lock. It would serve the old keys and append to the
+//! new WAL. So the old `member` gets a copy of its database, and the file that the process waits
+//! for is made invalid: etcd exits, and finds the new `member` at its next start.
+
+use std::io;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
+use crate::host::progress::Progress;
+use crate::host::{newfile, openers};
+use crate::store::copy;
+use crate::store::trailer::Trailer;
+
+/// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
+/// open. Returns the copy, locked. `meta` is that of the new database.
+///
+/// # Errors
+/// The copy cannot be made. The message names the process.
+pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile>, CommitError> {
+    if !openers::is_open_elsewhere(old.file(), path) {
+        return Ok(None);
+    }
+    let refused = |why: &dyn std::fmt::Display| {
+        let doing = format!(
+            "keep {} from starting on the old {} (stop that process, and try again)",
+            openers::names(path),
+            path.maybe_quote()
+        );
+        CommitError::NotCommitted(Error::io(doing, io::Error::other(why.to_string())))
+    };
+    if newfile::other_names(old.file()) > 0 {
+        return Err(refused(&"the file has hard links"));
+    }
+    let file = old.file().try_clone().map_err(|e| refused(&e))?;
+    let old = DbFile::from_file(file, path);
+    let metas = old.map().ok().and_then(|map| Metas::find(&map).ok());
+    let meta = Meta {
+        page_size: metas.map_or(meta.page_size, |metas| metas.page_size),
+        ..*meta
+    };
+    let quiet = Progress::default();
+    let replace = || -> Result<_, CommitError> {
+        let (new, same) = copy::start(&old, path, 0, &quiet)?;
+        copy::finish((new, &same), old.file(), &meta, Trailer::None, true, &quiet)?;
+        Ok(Some(same))
+    };
+    replace().map_err(|e| match e {
+        CommitError::NotCommitted(why) | CommitError::Unknown { why, .. } => refused(&why),
+        e => refused(&e),
+    })
+}

@@ -1,0 +1,35 @@
+//! A `.snap` file: `snappb.Snapshot {1 crc, 2 data}` around a `raftpb.Snapshot {1 data,
+//! 2 metadata {1 conf_state, 2 index, 3 term}}`.
+
+use crate::etcd::wire::{Field, Fields};
+
+/// A raft snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RaftSnapshot<'a> {
+    /// Index of the last raft entry that the snapshot includes.
+    pub index: u64,
+    /// The v2 store, as JSON.
+    pub v2_store: &'a [u8],
+}
+
+impl<'a> RaftSnapshot<'a> {
+    /// Parses the content of a `.snap` file. Returns `None` if it is corrupted.
+    pub fn read(file: &'a [u8]) -> Option<RaftSnapshot<'a>> {
+        let snapshot = field(file, 2)?.bytes().ok()?;
+        let crc = field(file, 1).map_or(Some(0), |crc| crc.number().ok())?;
+        if crc != u64::from(crc32c::crc32c(snapshot)) {
+            return None;
+        }
+        let metadata = field(snapshot, 2)?.bytes().ok()?;
+        Some(RaftSnapshot {
+            index: field(metadata, 2)?.number().ok()?,
+            v2_store: field(snapshot, 1).map_or(Some(&[][..]), |data| data.bytes().ok())?,
+        })
+    }
+}
+
+/// Finds field `number` of a protobuf message.
+pub(super) fn field(message: &[u8], number: u32) -> Option<Field<'_>> {
+    let mut fields = Fields::new(message).map_while(Result::ok);
+    fields.find(|field| field.number == number)
+}

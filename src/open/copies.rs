@@ -1,0 +1,148 @@
+//! Databases that are copied before they are read: one that is in use, and a corrupted one. The WAL
+//! is read after the copy was made, so it reaches at least as far as the copy.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::{
+    Access, Opened, Options, Wal, data_dir, included, replay_options, unapplied, waiting_database,
+    wal_files, warn_of_losses, warn_of_v2_keys,
+};
+use crate::bolt::salvage::Options as SalvageOptions;
+use crate::bolt::{DbFile, Meta};
+use crate::datadir::added::{commit_to, state_of};
+use crate::datadir::state;
+use crate::host::failure::Result;
+use crate::host::progress::Progress;
+use crate::keyspace::wal::WalOptions;
+use crate::store::copy;
+use crate::store::in_use::{self, Taken};
+use crate::store::live;
+use crate::store::salvaged::{self, Lost, Salvaged};
+
+/// Opens a temporary copy of the database at `path`, which may be in use.
+///
+/// # Errors
+/// No consistent copy can be made.
+pub fn in_use(path: &Path, options: &Options) -> Result<Opened> {
+    let (original, copy, snapshot) = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
+    let opened = Opened {
+        original: Some(original),
+        ..Opened::alone(copy, snapshot)
+    };
+    opened.with_data_dir(Access::Read, Wal::Replay, options)
+}
+
+/// Opens a temporary database with all that can be salvaged of the one at `path`.
+///
+/// # Errors
+/// Nothing can be salvaged.
+pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, Lost)> {
+    let (original, copy, snapshot, lost) =
+        salvaged::open_copy(path, options.state.meta, options.wait)?;
+    let opened = Opened {
+        original: Some(original),
+        ..Opened::alone(copy, snapshot)
+    };
+    // Replay over incomplete data would take the wrong branch of a transaction.
+    let wal = if lost.is_whole {
+        Wal::Replay
+    } else {
+        Wal::Leave
+    };
+    Ok((opened.with_data_dir(Access::Read, wal, options)?, lost))
+}
+
+/// Copies the database at `path`, which may be in use, to a file that will be named `place`, with
+/// the writes of its WAL. Returns a note on these, too.
+///
+/// # Errors
+/// No consistent copy can be made, or the WAL cannot be replayed.
+pub fn snapshot(
+    (path, place): (&Path, &Path),
+    patience: Duration,
+    freeze: bool,
+    wal: &WalOptions,
+) -> Result<(Taken, Option<String>)> {
+    let waiting = waiting_database(path, wal);
+    let source = waiting.as_deref().unwrap_or(path);
+    let taken = in_use::take(source, place, patience, freeze)?;
+    let note = match add_wal(path, &taken.copied.new.1, !wal.ignore, wal)? {
+        FromWal::Nothing => None,
+        FromWal::Included(_, note) => note,
+        FromWal::LeftOut(note) => Some(note),
+    };
+    Ok((taken, note))
+}
+
+/// Salvages the database at `path` into a file that will be named `place`. The writes of its WAL
+/// are included if nothing else is missing, and otherwise counted as missing.
+///
+/// # Errors
+/// Nothing can be salvaged.
+pub fn salvage(
+    (path, place): (&Path, &Path),
+    state: SalvageOptions,
+    options: &Options,
+    progress: &Progress,
+) -> Result<Salvaged> {
+    let is_latest = state.meta.is_none() && state.root.is_none();
+    let waiting = waiting_database(path, &options.wal).filter(|_| is_latest);
+    let source = waiting.as_deref().unwrap_or(path);
+    let mut salvaged = salvaged::salvage(source, place, state, options.wait, progress)?;
+    let replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
+    let missing = match add_wal(path, &salvaged.new.1, replay, &options.wal) {
+        Ok(FromWal::Nothing) => return Ok(salvaged),
+        Ok(FromWal::Included(meta, note)) => {
+            salvaged.meta = meta;
+            note.inspect(|note| log::warn!("note: {note}"));
+            return Ok(salvaged);
+        }
+        Ok(FromWal::LeftOut(note)) => note,
+        Err(failure) => failure.what().to_owned(),
+    };
+    salvaged.lost.is_whole &= options.wal.ignore;
+    salvaged.lost.older.push(format!("etcd: {missing}"));
+    Ok(salvaged)
+}
+
+/// What became of a WAL's writes in a copy.
+enum FromWal {
+    /// There is no WAL, or the copy had all of its entries.
+    Nothing,
+    /// The copy has them, in the transaction of this meta; with a note that counts them.
+    Included(Meta, Option<String>),
+    /// The copy lacks them; with a note that counts them.
+    LeftOut(String),
+}
+
+/// Commits to `copy` the writes that only the WAL of the database at `path` has. Without `replay`
+/// they are only counted.
+fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Result<FromWal> {
+    let failed = |e| copy::failed(copy.path(), &e);
+    let base = state_of(copy).map_err(failed)?;
+    let Some(directory) = data_dir((path, &base), (Access::Copy, Wal::Replay), options)? else {
+        return Ok(FromWal::Nothing);
+    };
+    let files = wal_files(&directory, &base, options)?;
+    let wal = files.read()?;
+    let Some(mut summary) = state::summarize(&files, &wal, &base) else {
+        return Ok(FromWal::Nothing);
+    };
+    warn_of_v2_keys(&directory, directory.count_v2_keys(&wal));
+    if !replay {
+        let writes = unapplied((copy, &base), &wal, options, &mut summary);
+        return Ok(writes.map_or(FromWal::Nothing, |writes| {
+            FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
+        }));
+    }
+    let options = replay_options(options);
+    let done = state::replay((copy, &base), &wal, options, &mut summary, |replayed| {
+        commit_to(copy, &base, replayed.edits()).map_err(failed)
+    })?;
+    warn_of_losses(&files, &wal, Some(&summary));
+    files.verify()?;
+    Ok(done.map_or(FromWal::Nothing, |meta| {
+        FromWal::Included(meta, included(&summary))
+    }))
+}

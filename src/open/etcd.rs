@@ -1,0 +1,37 @@
+//! Tells a database of etcd from any other.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use crate::etcd::is_etcd;
+use crate::host::failure::{Failure, Result};
+
+/// Refuses a database that is not etcd's.
+///
+/// # Errors
+/// It is another program's, or too damaged to tell.
+pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
+    if is_etcd(snapshot) {
+        return Ok(());
+    }
+    // It may have been, before it lost pages.
+    let look = || {
+        if let Some(records) = bucket(snapshot, KEY_BUCKET)? {
+            records.iter().next().transpose()?;
+        }
+        bucket(snapshot, META_BUCKET).map(drop)
+    };
+    if let Err(e) = look() {
+        return Err(Failure::new(
+            format!("{} is damaged: {e}", path.maybe_quote()),
+            format!("See what to do: boltfs check {}", path.maybe_quote()),
+        ));
+    }
+    Err(Failure::new(
+        format!("{} is not a database of etcd", path.maybe_quote()),
+        "etcd's lies in its data directory as member/snap/db; a snapshot is one, too.",
+    ))
+}

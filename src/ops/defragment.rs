@@ -1,0 +1,117 @@
+//! The cure for a full etcd: MVCC compaction, defragmentation and the end of the NOSPACE alarm, in
+//! one pass. Only the result is written, to a new file, so no more room is needed than that.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Snapshot};
+use crate::etcd::compact::Plan;
+use crate::etcd::index::Index;
+use crate::host::progress::{Doing, Progress};
+use crate::store::copy;
+use crate::store::proof::Proved;
+use crate::store::trailer::Trailer;
+
+/// One compaction of an etcd database.
+pub struct Defragmentation<'a> {
+    /// The locked database.
+    pub file: &'a DbFile,
+    /// Its state, which was checked.
+    pub base: &'a Snapshot,
+    /// The MVCC records to drop.
+    pub plan: &'a Plan,
+    /// Leave the NOSPACE alarms out.
+    pub disarm: bool,
+}
+
+impl Defragmentation<'_> {
+    /// Writes the result to `output`, or in place of the database. Returns its size in bytes.
+    /// `trailer` is the hash that a saved snapshot ends in.
+    ///
+    /// # Errors
+    /// The file cannot be written, or it would not hold the same live keys.
+    pub fn write(
+        &self,
+        output: Option<&Path>,
+        trailer: Trailer,
+        progress: &Progress,
+    ) -> Result<u64, CommitError> {
+        let (new, copy) = copy::start_empty(output.unwrap_or(self.file.path()))?;
+        let is_right = |now: &Snapshot, _: &_| verify_same(self.base, now);
+        let disk = Proved::empty(&copy, &is_right, progress);
+        let each = progress.each(Doing::Compacting, self.plan.kept);
+        let meta = self.write_to(&disk, &mut || each());
+        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        if self.base.map().has_lost_since(0) {
+            return Err(Error::lost().into());
+        }
+        let (source, replace) = (self.file.file(), output.is_none());
+        copy::finish((new, &copy), source, &meta, trailer, replace, progress)?;
+        Ok(copy.size().unwrap_or(0))
+    }
+
+    /// Returns the size of the result in bytes, without writing it.
+    pub fn size(&self) -> Option<u64> {
+        let disk = SizeOnly::default();
+        self.write_to(&disk, &mut || {}).ok()?;
+        disk.size().ok()
+    }
+
+    fn write_to(&self, disk: &dyn Disk, each: &mut dyn FnMut()) -> Result<Meta, Error> {
+        let shape = Shape {
+            page_size: self.base.metas().page_size,
+            txid: self.base.meta().txid.saturating_add(1),
+            fill: 100,
+        };
+        write_whole(disk, shape, self.plan.content(self.base, self.disarm), each)
+    }
+}
+
+/// Verifies that a compaction has changed no live key, and not the revision.
+fn verify_same(before: &Snapshot, now: &Snapshot) -> Result<(), String> {
+    let read = |snapshot| Index::latest(snapshot).map_err(|e| e.to_string());
+    let (old, new) = (read(before)?, read(now)?);
+    if old.revision() != new.revision() {
+        let (old, new) = (old.revision(), new.revision());
+        return Err(format!("it is at revision {new}, not {old}"));
+    }
+    if !old.iter(before).eq(new.iter(now)) {
+        return Err("not all live keys are what they were".to_owned());
+    }
+    Ok(())
+}
+
+/// A `Disk` that discards what is written, and keeps track of its size.
+#[derive(Default)]
+struct SizeOnly(AtomicU64);
+
+impl Disk for SizeOnly {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.0.load(Ordering::Relaxed))
+    }
+
+    fn read_exact_at(&self, _: &mut [u8], _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        let end = offset.saturating_add(buf.len() as u64);
+        self.0.fetch_max(end, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.store(len, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn map(&self) -> io::Result<Map> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}

@@ -1,0 +1,5 @@
+//! Operations on whole databases and data directories. A command parses its arguments, calls one
+//! of these, and prints the result.
+
+pub mod defragment;
+pub mod restore;

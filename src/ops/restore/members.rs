@@ -1,0 +1,163 @@
+//! The members of a restored cluster, and their IDs.
+//!
+//! etcd derives member IDs from peer URLs and a cluster token, and the cluster ID from the member
+//! IDs. With the IDs of an earlier generation, members that start with their old data directories
+//! would be accepted, and would overwrite the restored data.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::datadir::state::BUMP;
+use crate::datadir::target::unique_token;
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::wal::new_cluster::NewCluster;
+use crate::host::failure::{Failure, Result};
+
+/// The options that describe the new cluster.
+#[derive(Debug, Clone, Default)]
+pub struct MemberOptions {
+    /// `--name`: the member whose data directory is made.
+    pub name: Option<String>,
+    /// `--peer-url`: that member's peer URLs, in a one-member cluster.
+    pub peer_urls: Vec<String>,
+    /// `--initial-cluster`: all members, as `NAME=URL`.
+    pub initial_cluster: Vec<String>,
+    /// `--token`: the cluster token.
+    pub token: Option<String>,
+}
+
+/// The restored state, as far as all members must agree on it.
+pub struct Restored<'a> {
+    /// Members and raft position of the source.
+    pub source: &'a Cluster,
+    /// The revision before it is raised.
+    pub revision: i64,
+    /// The number of revisions that are skipped.
+    pub bump: Option<i64>,
+}
+
+impl MemberOptions {
+    /// Builds the new cluster. Without options its only member is `own`, the member that wrote the
+    /// WAL, or else the only member of the source at `path`.
+    ///
+    /// # Errors
+    /// The options do not describe a cluster.
+    pub fn new_cluster(
+        &self,
+        path: &Path,
+        restored: &Restored<'_>,
+        own: Option<u64>,
+    ) -> Result<NewCluster> {
+        let known = &restored.source.members;
+        let own = known
+            .iter()
+            .find(|m| Some(m.id) == own && !m.name.is_empty());
+        let (name, members) = if self.initial_cluster.is_empty() {
+            let (name, urls) = self.only_member(path, known, own)?;
+            (name.clone(), vec![(name, urls)])
+        } else {
+            let members = parse_members(&self.initial_cluster)?;
+            let name = match (&self.name, &members[..]) {
+                (Some(name), _) | (None, [(name, _)]) => name.clone(),
+                (None, all) => return Err(no_name(path, all.iter().map(|(name, _)| &name[..]))),
+            };
+            (name, members)
+        };
+        let token = self.token(restored, members.len());
+        NewCluster::new(members, &name, &token).map_err(|e| {
+            let next = "Give each member as NAME=URL: --initial-cluster a=https://10.0.0.1:2380,…";
+            Failure::new(e.to_string(), next)
+        })
+    }
+
+    /// Chooses the cluster token. Several members are restored one by one, so their token must
+    /// follow from the restored state: members with different data then refuse each other.
+    fn token(&self, restored: &Restored<'_>, members: usize) -> String {
+        match (&self.token, restored.bump) {
+            (Some(token), None | Some(BUMP)) => token.clone(),
+            (Some(token), Some(bump)) => format!("{token}+{bump}"),
+            (None, _) if members == 1 => unique_token(),
+            (None, bump) => {
+                let ids: Vec<_> = restored.source.members.iter().map(|m| m.id).collect();
+                let (revision, bump) = (restored.revision, bump.unwrap_or(0));
+                format!("boltfs-{ids:x?}-{revision}+{bump}")
+            }
+        }
+    }
+
+    /// Returns name and peer URLs of a one-member cluster, from `known` as far as not given.
+    fn only_member(
+        &self,
+        path: &Path,
+        known: &[Member],
+        own: Option<&Member>,
+    ) -> Result<(String, Vec<String>)> {
+        let started: Vec<_> = known.iter().filter(|m| !m.name.is_empty()).collect();
+        let found = match (&self.name, &started[..]) {
+            (None, [one]) => Some(*one),
+            (None, _) => own,
+            (Some(name), all) => all.iter().copied().find(|member| member.name == *name),
+        };
+        let name = self.name.clone().or(found.map(|m| m.name.clone()));
+        let Some(name) = name else {
+            return Err(no_name(path, started.iter().map(|member| &member.name[..])));
+        };
+        let urls = match &self.peer_urls[..] {
+            [] => found.map_or(Vec::new(), |member| member.peer_urls.clone()),
+            given => given.to_vec(),
+        };
+        if urls.is_empty() {
+            return Err(Failure::new(
+                format!("{} has no peer URL for {name}", path.maybe_quote()),
+                "Give it as etcd has it in --initial-advertise-peer-urls: --peer-url URL",
+            ));
+        }
+        Ok((name, urls))
+    }
+}
+
+/// Refuses a cluster with a member ID out of `earlier`.
+///
+/// # Errors
+/// There is such a member.
+pub fn refuse_earlier_ids(cluster: &NewCluster, earlier: &[u64]) -> Result<()> {
+    match cluster.members().iter().find(|m| earlier.contains(&m.id)) {
+        None => Ok(()),
+        Some(member) => Err(Failure::new(
+            format!(
+                "{} would get the member ID {:x} again, so members with old data directories \
+                 could overwrite the restored data",
+                member.name, member.id
+            ),
+            "Give a --token that was not used before, the same on all members. If every old data \
+             directory is wiped, --force keeps the ID.",
+        )),
+    }
+}
+
+fn no_name<'a>(path: &Path, names: impl Iterator<Item = &'a str>) -> Failure {
+    let names: Vec<_> = names.collect();
+    let what = match names.is_empty() {
+        true => format!("{} has no member that ever started", path.maybe_quote()),
+        false => format!("the cluster has several members: {}", names.join(", ")),
+    };
+    Failure::new(what, "Say whose directory this is: --name NAME")
+}
+
+/// Parses `NAME=URL` pairs. A name may occur once for each of its URLs.
+fn parse_members(given: &[String]) -> Result<Vec<(String, Vec<String>)>> {
+    let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for member in given {
+        let Some((name, url)) = member.split_once('=').filter(|(name, _)| !name.is_empty()) else {
+            return Err(Failure::new(
+                format!("{} is not a member", member.quote()),
+                "Give NAME=URL, as etcd has it in --initial-cluster.",
+            ));
+        };
+        let urls = members.entry(name.to_owned()).or_default();
+        urls.push(url.to_owned());
+    }
+    Ok(members.into_iter().collect())
+}

@@ -1,0 +1,433 @@
+//! Builds a data directory that etcd starts from, out of a snapshot, a copy of the database, or
+//! another data directory.
+
+mod members;
+mod replaced;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::bolt::check::Severity;
+use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
+use crate::datadir::added::{commit_to, state_of, with_added};
+use crate::datadir::layout::Layout;
+use crate::datadir::member::{Kept, NewMember};
+use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
+use crate::datadir::wal_files::WalFiles;
+use crate::datadir::{notices, state};
+use crate::etcd::directory::DataDir;
+use crate::etcd::edit::last_revision;
+use crate::etcd::index::Index;
+use crate::etcd::meta::Cluster;
+use crate::etcd::wal::new_cluster::NewCluster;
+use crate::host::failure::{Failure, Result};
+use crate::host::message::Message;
+use crate::host::progress::Progress;
+use crate::keyspace::wal::WalOptions;
+use crate::open::{self, Access, Opened, Wal, verify_etcd};
+use crate::store::not_committed::room_for;
+use crate::store::recovery::warn_of_edits;
+use crate::store::trailer::{self, Trailer};
+use crate::store::transaction::refuse_beside_journal;
+use crate::store::{copy, database};
+use crate::view::plural;
+pub use members::MemberOptions;
+use members::{Restored, refuse_earlier_ids};
+use replaced::{Created, Replaced};
+
+/// What `boltfs etcd restore` is asked to do.
+#[derive(Debug, Clone)]
+pub struct Restore {
+    /// The snapshot, database or data directory, as given.
+    pub source: PathBuf,
+    /// The data directory to make, as given.
+    pub directory: PathBuf,
+    /// The members of the new cluster.
+    pub members: MemberOptions,
+    /// How the revision is raised.
+    pub bump: Bump,
+    /// Accept a snapshot whose hash is wrong.
+    pub skip_hash_check: bool,
+    /// A WAL to replay on top of the source, or its data directory.
+    pub log: Option<PathBuf>,
+    /// Stop that replay at this revision.
+    pub revision: Option<i64>,
+    /// `dir` is the WAL directory of `directory`; the other options apply to every replay.
+    pub wal: WalOptions,
+    /// Go on although v2 keys are lost, an ID is reused, or the old WAL is not found.
+    pub force: bool,
+    /// Stop before anything is written.
+    pub dry_run: bool,
+    /// How long to wait for the lock of a database.
+    pub wait: Duration,
+}
+
+/// How the revision of a restored database is raised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bump {
+    /// Not at all.
+    Keep,
+    /// Beyond every revision that clients can have seen.
+    Automatic,
+    /// By this number.
+    By(i64),
+}
+
+/// The state to restore.
+struct Source {
+    opened: Opened,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    len: Option<u64>,
+    /// The member that wrote the replayed WAL.
+    own: Option<u64>,
+    notes: Vec<String>,
+}
+
+impl Restore {
+    /// Makes the data directory. Returns the report.
+    ///
+    /// # Errors
+    /// The data directory is unchanged, unless the message says otherwise.
+    pub fn run(&self) -> Result<Message> {
+        let path = database::find(&self.source, false)?;
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        let is_own = target.database() == path;
+        let other = (!is_own && target.database().exists())
+            .then(|| open::to_replace(&target.database(), self.wait))
+            .transpose()?;
+        let progress = Progress::shown(&path);
+        let mut source = self.read_source(&path, &target, &progress)?;
+        let layout = Layout::of(&target)?;
+        let replaced = Replaced::read(&target);
+        self.refuse_losses(&target, replaced.v2_keys)?;
+
+        let state = &source.opened.snapshot;
+        let revision = last_revision(state).map_err(|e| damaged(&path, &e))?;
+        let old = Cluster::read(state);
+        let restored = Restored {
+            source: &old,
+            revision,
+            bump: self.bump(&replaced, revision),
+        };
+        let cluster = self.members.new_cluster(&path, &restored, source.own)?;
+        if !self.force {
+            let ids = old.members.iter().map(|member| member.id);
+            refuse_earlier_ids(
+                &cluster,
+                &ids.chain(replaced.member_ids.clone()).collect::<Vec<_>>(),
+            )?;
+        }
+        // With --initial-cluster the operator rebuilds all members.
+        let left_out = if cluster.members().len() == 1 {
+            old.members.len()
+        } else {
+            0
+        };
+        notices::warn_of_split(&self.source, left_out);
+        source
+            .notes
+            .extend(notes_on_revision(&restored, &replaced, &cluster));
+        let shown = target
+            .member()
+            .parent()
+            .unwrap_or(target.member())
+            .maybe_quote();
+        let identity = notices::identity(&cluster);
+        if self.dry_run {
+            let text = format!("dry run: {shown} would be the data directory of {identity}");
+            return Ok(Message {
+                text,
+                notes: source.notes,
+            });
+        }
+
+        let _created = Created::around(&layout.member, source.opened.file.file())?;
+        let own = source
+            .opened
+            .original
+            .as_ref()
+            .unwrap_or(&source.opened.file);
+        let locked = other.as_ref().or(is_own.then_some(own));
+        let kept = write(
+            &source,
+            (&layout, locked),
+            &cluster,
+            restored.bump,
+            &progress,
+        );
+        let kept = kept.map_err(|e| failed(&e))?;
+        let mut notes = source.notes;
+        notes.extend(notices::after_replacement(&layout, &kept, left_out));
+        notes.push(next_step(&layout, &kept));
+        let text = format!("{shown} is the data directory of {identity}");
+        Ok(Message { text, notes })
+    }
+
+    /// Opens and checks the source, and replays its own WAL and that of `--log`.
+    fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
+        let is_own = target.database() == path;
+        let log = self.log.as_deref().map(|log| locate_wal(log, target));
+        let log = log.transpose()?;
+        let own = DataDir::of_database(path);
+        // The --wal-dir of a data directory that is restored to another path is still its WAL.
+        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
+        let shares_wal = own.as_ref().is_some_and(|own| is_own || !own.has_wal());
+        let dir = self
+            .wal
+            .dir
+            .clone()
+            .filter(|_| shares_wal && has_segments());
+        let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
+        let is_log = |own: &DataDir, log: &DataDir| !own.has_wal() || same(own.wal(), log.wal());
+        let wal = match (&own, &log) {
+            (Some(own), Some(log)) if is_log(own, log) => Wal::Given,
+            _ => Wal::Replay,
+        };
+        let options = open::Options {
+            wait: self.wait,
+            wal: WalOptions {
+                dir,
+                ..self.wal.clone()
+            },
+            ..open::Options::default()
+        };
+        let access = if is_own {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let opened = open::open(path, access, wal, &options)?;
+        verify_etcd(path, &opened.snapshot)?;
+        warn_of_edits(path);
+        self.check(path, &opened.snapshot, progress)?;
+        let base = &opened.snapshot;
+        if let Some(member) = &opened.member {
+            self.refuse_v2_keys(&member.directory, member.v2_keys)?;
+        }
+        let mut source = Source {
+            len: trailer::is_there(base).then(|| base.file_len() - trailer::LEN as u64),
+            own: opened.member.as_ref().map(|member| member.id),
+            notes: opened.note_on_copy().into_iter().collect(),
+            opened,
+        };
+        if let Some(log) = &log {
+            self.replay(path, &mut source, log)?;
+        }
+        Ok(source)
+    }
+
+    /// Replays the WAL of `log` on top of `source`: point-in-time recovery.
+    fn replay(&self, path: &Path, source: &mut Source, log: &DataDir) -> Result<()> {
+        let (file, base) = (&source.opened.file, &source.opened.snapshot);
+        let files = state::open_wal(log, base)?;
+        let wal = files.read()?;
+        self.refuse_v2_keys(log, log.count_v2_keys(&wal))?;
+        let beside = open::peek(&log.database());
+        let beside = beside.filter(|db| state::is_member(db, wal.metadata.member));
+        let options = ReplayOptions {
+            revision: self.revision,
+            include_uncommitted: self.wal.include_uncommitted,
+            applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
+        };
+        let index = Index::latest(base).map_err(|e| damaged(path, &e))?;
+        let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
+        let now = with_added(file, base, &replayed, |replayed, _| replayed.edits());
+        let now = now.map_err(|e| copy::failed(path, &e))?;
+        files.verify()?;
+        wal.damage.iter().for_each(state::warn_of_damage);
+        if self.revision.is_none() {
+            state::warn_of_uncommitted(replayed.uncommitted);
+        }
+        let writes = plural::count(replayed.writes() as u64, "write");
+        let (from, to) = replayed.revisions;
+        let note = format!("the WAL added {writes}: revision {from} became {to}");
+        source.notes.push(note);
+        source.own = Some(wal.metadata.member);
+        if source.len.is_some() {
+            source.len = now.1.meta().bytes_in_use().max(source.len);
+        }
+        drop(replayed);
+        source.opened.continue_with(now);
+        Ok(())
+    }
+
+    /// Refuses a source whose hash is wrong, or that is corrupted.
+    fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+        if !self.skip_hash_check && trailer::of(base, progress) == Trailer::Wrong {
+            return Err(Failure::new(
+                format!("{}: {}", path.maybe_quote(), trailer::WRONG_HASH),
+                "It was changed or damaged after it was taken. Take another snapshot, or take this \
+                 one as it is: --skip-hash-check",
+            ));
+        }
+        let report = trailer::check(base, progress);
+        match report.findings.count(Severity::Error) {
+            0 => Ok(()),
+            count => Err(damaged(path, &plural::count(count, "error"))),
+        }
+    }
+
+    /// Refuses to replace `target` if that would lose data, or be undone by etcd's next start.
+    fn refuse_losses(&self, target: &DataDir, v2_keys: u64) -> Result<()> {
+        self.refuse_v2_keys(target, v2_keys)?;
+        if self.force {
+            return Ok(());
+        }
+        refuse_beside_journal(&target.database())?;
+        if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
+            return Err(Failure::new(
+                format!(
+                    "{} has no WAL. If etcd runs with --wal-dir, it would replay the old WAL over \
+                     the restored data",
+                    target.member().maybe_quote()
+                ),
+                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add --force.",
+            ));
+        }
+        Ok(())
+    }
+
+    fn refuse_v2_keys(&self, directory: &DataDir, count: u64) -> Result<()> {
+        match count == 0 || self.force {
+            true => Ok(()),
+            false => Err(notices::refuse_to_drop_v2_keys(directory.member(), count)),
+        }
+    }
+
+    fn bump(&self, replaced: &Replaced, revision: i64) -> Option<i64> {
+        match self.bump {
+            Bump::Keep => None,
+            Bump::Automatic => Some(replaced.bump_after(revision)),
+            Bump::By(by) => Some(by),
+        }
+    }
+}
+
+/// Finds the WAL that `--log` names: that of a data directory, or a directory of segments.
+fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
+    let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
+    let directory = replaced::with_or_without_database(given);
+    if same(directory.member(), target.member()) && target.has_wal() || same(given, target.wal()) {
+        return Ok(target.clone());
+    }
+    if directory.has_wal() {
+        return Ok(directory);
+    }
+    if given.join("wal").is_dir() {
+        return Ok(DataDir::of_member(given));
+    }
+    if given.is_dir() && has_segments(given)? {
+        // For `member/wal` itself, the parent is the member.
+        return Ok(DataDir::of_member(&given.join("..")).with_wal_dir(Some(given)));
+    }
+    Err(Failure::new(
+        format!("{} has no WAL", given.maybe_quote()),
+        "Give --log a data directory with member/wal, or the directory with the *.wal files.",
+    ))
+}
+
+fn same(one: &Path, other: &Path) -> bool {
+    one.canonicalize()
+        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// Writes the new `member`, and exchanges it for the one whose database is `locked`.
+fn write(
+    source: &Source,
+    (layout, locked): (&Layout, Option<&DbFile>),
+    cluster: &NewCluster,
+    bump: Option<i64>,
+    progress: &Progress,
+) -> std::result::Result<Kept, CommitError> {
+    let new = NewMember::start(layout, &source.opened.file, 0, progress)?;
+    let disk = new.database();
+    if let Some(len) = source.len {
+        let cut = disk.set_len(len);
+        cut.map_err(|e| Error::io("cut the hash off the copy", e))?;
+    }
+    if let Some(by) = bump {
+        let base = state_of(disk)?;
+        let record = state::bump_record(&base, by);
+        let record =
+            record.map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
+        commit_to(disk, &base, record.edits())?;
+    }
+    let base = state_of(disk)?;
+    let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
+    new.finish(cluster, &meta, locked)
+}
+
+fn notes_on_revision(
+    restored: &Restored<'_>,
+    replaced: &Replaced,
+    cluster: &NewCluster,
+) -> Vec<String> {
+    let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
+    let mut notes = Vec::new();
+    if restored.bump.is_some() {
+        notes.push(format!(
+            "the revision is raised to {revision}, and older ones are marked as compacted, so that \
+             clients list again"
+        ));
+    }
+    match replaced.revision {
+        Some(seen) if seen > revision => notes.push(format!(
+            "the revision goes back from {seen} to {revision}: restart every client"
+        )),
+        None if replaced.has_run && restored.bump == Some(state::BUMP) => notes.push(format!(
+            "the revision of the replaced database cannot be read. If clients saw revisions above \
+             {revision}, restore again with a greater --bump-revision"
+        )),
+        _ => {}
+    }
+    if cluster.members().len() > 1 {
+        let option = restored.bump.map_or("--keep-revisions".to_owned(), |by| {
+            format!("--bump-revision {by}")
+        });
+        notes.push(format!(
+            "restore the other members from the same source, with {option}: each must print the \
+             same cluster ID"
+        ));
+    }
+    notes
+}
+
+fn next_step(layout: &Layout, kept: &Kept) -> String {
+    let flags = match (&layout.separate_wal, &kept.member) {
+        (None, None) => "without --wal-dir (or restore again, with that option)",
+        _ => "with its usual flags",
+    };
+    format!("start etcd {flags}, then restart kube-apiserver: its watch cache is stale")
+}
+
+fn damaged(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is damaged: {why}"),
+        format!("See where, and what can be saved: boltfs check {shown}"),
+    )
+}
+
+fn failed(e: &CommitError) -> Failure {
+    match e {
+        CommitError::Unknown { why, .. } => Failure::new(
+            why.to_string(),
+            "The restore may not survive a power cut. Check the disk, and run the restore again \
+             before you start etcd.",
+        ),
+        CommitError::NotCommitted(why) => {
+            let room = match why {
+                Error::Io { source, .. } => room_for(source),
+                _ => None,
+            };
+            let next = format!(
+                "The data directory is unchanged. {}",
+                room.unwrap_or_default()
+            );
+            Failure::new(why.to_string(), next.trim_end())
+        }
+        e => Failure::new(e.to_string(), "The data directory is unchanged."),
+    }
+}

@@ -1,0 +1,144 @@
+//! The data directory that a restore replaces: what clients may have seen of it, and what would be
+//! lost with it.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::datadir::state::BUMP;
+use crate::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::etcd::edit::last_revision;
+use crate::etcd::meta::Cluster;
+use crate::host::failure::{Failure, Result};
+use crate::open;
+
+/// What is known of the directory that is replaced. All of it may be unreadable.
+#[derive(Debug, Default)]
+pub struct Replaced {
+    /// The revision of its database.
+    pub revision: Option<i64>,
+    /// etcd has run on it, as far as is known, and may have given out later revisions.
+    pub has_run: bool,
+    /// The member IDs of its cluster, if it has run.
+    pub member_ids: Vec<u64>,
+    /// Number of keys in its v2 store.
+    pub v2_keys: u64,
+}
+
+impl Replaced {
+    /// Reads what can be read of `directory`.
+    pub fn read(directory: &DataDir) -> Replaced {
+        let database = open::peek(&directory.database());
+        let files = WalFiles::open(directory.wal()).ok();
+        let wal = files.as_ref().and_then(|files| files.read().ok());
+        // A new WAL is in term 1 until the first election.
+        let is_new = wal.as_ref().is_some_and(|wal| wal.state.term == 1);
+        let has_run = directory.member().exists() && !is_new;
+        let members = database.iter().flat_map(|db| Cluster::read(db).members);
+        let ids = members.map(|member| member.id);
+        let ids = ids.chain(wal.iter().map(|wal| wal.metadata.member));
+        Replaced {
+            revision: database.as_ref().and_then(|db| last_revision(db).ok()),
+            has_run,
+            member_ids: ids.filter(|_| has_run).collect(),
+            v2_keys: wal.map_or(0, |wal| directory.count_v2_keys(&wal)),
+        }
+    }
+
+    /// Returns how many revisions to skip after `restored`, so that none is given out twice. It is
+    /// a multiple of [`BUMP`], so that members whose directories differ a little still agree.
+    pub fn bump_after(&self, restored: i64) -> i64 {
+        // The WAL or other members can be ahead of the database.
+        let margin = if self.has_run { BUMP / 2 } else { 0 };
+        let seen = self.revision.unwrap_or(0).saturating_add(margin);
+        let missing = seen.saturating_sub(restored).max(1);
+        ((missing - 1) / BUMP + 1).saturating_mul(BUMP)
+    }
+}
+
+/// Locates the data directory `given`, which need not exist. `wal_dir` is its `--wal-dir`.
+///
+/// # Errors
+/// `given` is not a directory.
+pub fn locate(given: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
+    let shown = given.maybe_quote();
+    let path = given.canonicalize().or_else(|_| std::path::absolute(given));
+    let path = path.map_err(|e| Failure::new(format!("{shown}: {e}"), "Check the path."))?;
+    if path.exists() && !path.is_dir() {
+        let next = "Give the data directory of etcd, or a new one.";
+        return Err(Failure::new(format!("{shown} is a file"), next));
+    }
+    Ok(with_or_without_database(&path).with_wal_dir(wal_dir))
+}
+
+/// Describes the data directory at `path`, or the one whose `member` that is.
+pub fn with_or_without_database(path: &Path) -> DataDir {
+    let is_member = !path.join("member").exists() && path.join("snap").is_dir();
+    match is_member {
+        true => DataDir::of_member(path),
+        false => DataDir::of_member(&path.join("member")),
+    }
+}
+
+/// A data directory that was created for a restore. It is removed on drop if it is still empty.
+pub struct Created(Option<PathBuf>);
+
+impl Created {
+    /// Creates the directory around `member` if there is none, with the owner of `source`.
+    ///
+    /// # Errors
+    /// It cannot be created.
+    pub fn around(member: &Path, source: &File) -> Result<Created> {
+        let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
+            return Ok(Created(None));
+        };
+        let shown = directory.maybe_quote();
+        let cannot = |e: io::Error| {
+            let what = format!("{shown} cannot be made: {e}");
+            Failure::new(what, "Give a directory that you can write to.")
+        };
+        let owner = source.metadata().map_err(cannot)?;
+        let mut builder = DirBuilder::new();
+        let made = builder.recursive(true).mode(0o700).create(directory);
+        made.map_err(cannot)?;
+        if let Err(e) = chown(directory, Some(owner.uid()), Some(owner.gid())) {
+            log::debug!("{shown} keeps its owner: {e}");
+        }
+        Ok(Created(Some(directory.to_owned())))
+    }
+}
+
+impl Drop for Created {
+    fn drop(&mut self) {
+        if let Some(directory) = &self.0 {
+            let _ = fs::remove_dir(directory);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bump_passes_the_replaced_revision_in_whole_steps() {
+        let bump = |revision, has_run| {
+            let replaced = Replaced {
+                revision,
+                has_run,
+                ..Replaced::default()
+            };
+            replaced.bump_after(100)
+        };
+        assert_eq!(bump(None, true), BUMP);
+        assert_eq!(bump(Some(5_000), true), BUMP);
+        assert_eq!(bump(Some(BUMP + 100), true), 2 * BUMP);
+        // A restore that is repeated before etcd has started gives the same result.
+        assert_eq!(bump(Some(2 * BUMP + 100), false), 2 * BUMP);
+        assert!(bump(Some(i64::MAX), true) > 0);
+    }
+}
