@@ -229,6 +229,7 @@ impl Restore {
         let options = ReplayOptions {
             revision: self.revision,
             include_uncommitted: self.wal.include_uncommitted,
+            revision_beside_wal: beside.as_ref().and_then(|db| last_revision(db).ok()),
             applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
         };
         let index = Index::latest(base).map_err(|e| damaged(path, &e))?;
