@@ -1,6 +1,8 @@
 //! `boltfs check DB`: tells whether a file is sound, and if not, which bucket is damaged and what
 //! to do.
 
+mod json;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -41,6 +43,10 @@ pub struct CheckArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
     meta: Option<u8>,
 
+    /// Print the findings, counts and advice as JSON
+    #[arg(long)]
+    json: bool,
+
     #[command(flatten)]
     opening: KeyFileArgs,
 
@@ -77,8 +83,18 @@ impl CheckArgs {
             ));
         }
         let etcd = EtcdReport::of(&snapshot, &keys).unwrap_or_default();
-        let text = text(path, &snapshot, &report, &etcd);
-        print(&text)?;
+        let mut advice = advice(path, &snapshot, &report);
+        // An etcd crashes where pages are damaged, whatever its records are.
+        if report.findings.count(Severity::Error) == 0 {
+            advice.extend(etcd.advice(path));
+        }
+        print(&match self.json {
+            true => format!(
+                "{:#}\n",
+                json::json(path, &snapshot, &report, &etcd, &advice)
+            ),
+            false => text(path, &snapshot, &report, &etcd, &advice),
+        })?;
         Ok(match report.findings.count(Severity::Error) + etcd.errors {
             0 => NO_ERRORS,
             _ => ERRORS,
@@ -86,24 +102,30 @@ impl CheckArgs {
     }
 }
 
-fn text(path: &Path, snapshot: &Snapshot, report: &Report, etcd: &EtcdReport) -> String {
+fn text(
+    path: &Path,
+    snapshot: &Snapshot,
+    report: &Report,
+    etcd: &EtcdReport,
+    advice: &[String],
+) -> String {
     let mut lines: Vec<String> = report.findings.iter().map(ToString::to_string).collect();
     match report.findings.dropped() {
         0 => {}
         n => lines.push(format!("… and {n} more")),
     }
-    lines.extend(etcd.lines.iter().cloned());
+    lines.extend(etcd.findings.iter().map(ToString::to_string));
+    match etcd.omitted() {
+        0 => {}
+        n => lines.push(format!("… and {n} more in etcd's records")),
+    }
     lines.push(format!(
         "{}: {}. {}",
         path.maybe_quote(),
         verdict(report, etcd),
         facts(snapshot, report)
     ));
-    lines.extend(advice(path, snapshot, report));
-    // An etcd crashes where pages are damaged, whatever its records are.
-    if report.findings.count(Severity::Error) == 0 {
-        lines.extend(etcd.advice(path));
-    }
+    lines.extend_from_slice(advice);
     lines.push(String::new());
     lines.join("\n")
 }

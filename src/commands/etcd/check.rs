@@ -1,5 +1,6 @@
 //! What `boltfs check` says of a database that is etcd's.
 
+use std::fmt;
 use std::path::Path;
 
 use os_display::Quotable;
@@ -18,11 +19,31 @@ use crate::view::visible;
 /// Findings that are printed; the others are counted only.
 const SHOWN: u64 = 100;
 
+/// One finding about etcd's records.
+#[derive(Debug)]
+pub struct EtcdFinding {
+    /// How bad it is.
+    pub severity: Format,
+    /// The element or key, if it is about one.
+    pub place: Option<String>,
+    /// What is wrong.
+    pub text: String,
+}
+
+impl fmt::Display for EtcdFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.place {
+            Some(place) => write!(f, "{}: {place}: {}", self.severity, self.text),
+            None => write!(f, "{}: {}", self.severity, self.text),
+        }
+    }
+}
+
 /// What is wrong with etcd's records.
 #[derive(Debug, Default)]
 pub struct EtcdReport {
-    /// A line for each finding.
-    pub lines: Vec<String>,
+    /// The first findings.
+    pub findings: Vec<EtcdFinding>,
     /// Findings that end etcd or kube-apiserver when it starts.
     pub errors: u64,
     /// Findings that etcd serves as they stand.
@@ -43,13 +64,12 @@ impl EtcdReport {
         let mut report = EtcdReport::default();
         check(snapshot, &mut |finding| report.add(&finding));
         report.add_encrypted(snapshot, keys);
-        let more = (report.errors + report.warnings).saturating_sub(SHOWN);
-        if more > 0 {
-            report
-                .lines
-                .push(format!("… and {more} more in etcd's records"));
-        }
         Some(report)
+    }
+
+    /// Returns the number of errors and warnings that are counted, but not listed.
+    pub fn omitted(&self) -> u64 {
+        (self.errors + self.warnings).saturating_sub(SHOWN)
     }
 
     fn add(&mut self, finding: &Finding) {
@@ -74,11 +94,11 @@ impl EtcdReport {
             }
         };
         if self.errors + self.warnings <= SHOWN {
-            self.lines.push(format!(
-                "{severity}: {}: {}",
-                place(finding),
-                finding.problem
-            ));
+            self.findings.push(EtcdFinding {
+                severity,
+                place: Some(place(finding)),
+                text: finding.problem.to_string(),
+            });
         }
     }
 
@@ -104,16 +124,24 @@ impl EtcdReport {
             self.errors += 1;
             self.of_kubernetes += 1;
             if self.errors + self.warnings <= SHOWN {
-                let (key, error) = (visible::key(kv.key), Format::Error);
-                self.lines.push(format!("{error}: {key}: {closed}"));
+                self.findings.push(EtcdFinding {
+                    severity: Format::Error,
+                    place: Some(visible::key(kv.key)),
+                    text: closed.to_string(),
+                });
             }
         }
         if unknown > 0 {
             let values = plural::subject(unknown, "value");
-            self.lines.push(format!(
-                "note: {values} encrypted, and nobody has looked into them: give the cluster's key \
+            let text = format!(
+                "{values} encrypted, and nobody has looked into them: give the cluster's key \
                  file, --encryption-config FILE"
-            ));
+            );
+            self.findings.push(EtcdFinding {
+                severity: Format::Note,
+                place: None,
+                text,
+            });
         }
     }
 
