@@ -196,6 +196,7 @@ impl KeyArgs {
             let shown = visible::key(&name);
             match decode(&name, false) {
                 Ok(Decoded::Key(key)) => self.shown(&shown, key),
+                Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(
                     format!("{shown} does not have all of its key, which is too long"),
                     "In a mount: getfattr -n user.bbolt.key FILE",

@@ -1,5 +1,5 @@
-//! Every command with file names that are not UTF-8, and with names of 250 bytes. Every command
-//! with a terminal or a closed pipe as its output.
+//! Every command with file names that are not UTF-8, and with names of 250 bytes. Also a
+//! terminal or a closed pipe as standard output.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -38,7 +38,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("commit", "mounted; boltfs commit $mnt; boltfs umount --discard $mnt; edited $db"),
     ("discard", "mounted; boltfs discard $mnt; [ ! -e $mnt/cluster/note ]"),
     ("umount", "mounted; boltfs umount $mnt; edited $db"),
-    ("check", "boltfs check $db"),
+    ("check", "boltfs check $db; boltfs check --json $db | jq ."),
     ("repair", "boltfs repair --backup $new $db"),
     ("salvage", "boltfs salvage $db $new --report $other; jq . <$other; boltfs check $new"),
     ("snapshot", "boltfs snapshot $db $new; boltfs check $new"),
@@ -71,10 +71,12 @@ fn commands() -> BTreeSet<String> {
 }
 
 /// Runs all scripts with file names that are `stem`, a word for bash, and one more letter.
-fn run_all(stem: &str) {
+/// `wrap` adds redirections to a script.
+fn run_all(stem: &str, wrap: fn(&str) -> String) {
     let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
     let mut failures = Vec::new();
     for (_, script) in SCRIPTS {
+        let wrapped = wrap(script);
         let output = Case::with(|_| ()).sh(&format!(
             "s={stem}; mkdir $s; cd $s
              db=${{s}}d mnt=${{s}}m new=${{s}}n other=${{s}}o keys=${{s}}k
@@ -85,13 +87,17 @@ fn run_all(stem: &str) {
                  kill -9 $(jq .pid <$mnt/.boltfs/info); flock $db true; fusermount3 -u $mnt
              }}
              edited() {{ [ \"$(boltfs cat $1 cluster/note)\" = 1 ]; }}
-             {{ {script}; }} >/dev/null"
+             {wrapped}"
         ));
         if !output.is_success() {
             failures.push(format!("{script}: {output}"));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+fn quietly(script: &str) -> String {
+    format!("{{ {script}; }} >/dev/null")
 }
 
 #[test]
@@ -103,12 +109,12 @@ fn every_command_has_a_script() {
 
 #[test]
 fn every_command_takes_paths_that_are_not_utf8() {
-    run_all("$'caf\\xe9'");
+    run_all("$'caf\\xe9'", quietly);
 }
 
 #[test]
 fn every_command_takes_names_of_250_bytes() {
-    run_all(&"n".repeat(249));
+    run_all(&"n".repeat(249), quietly);
 }
 
 // Proves S6.
@@ -116,13 +122,16 @@ fn every_command_takes_names_of_250_bytes() {
 fn no_escape_sequence_of_the_data_reaches_a_terminal() {
     let case = Case::new();
     fs::write(case.join("value"), "\x1b[2Jy").unwrap();
-    case.sh("boltfs put db b/0x1b5b324a value").expect_success();
+    fs::write(case.join("long"), "é".repeat(1 << 20) + "\x1b[2J").unwrap();
+    case.sh("boltfs put db b/0x1b5b324a value; boltfs put db b/long long")
+        .expect_success();
     for line in [
         "etcd decode value",
         "key 0x1b5b324a",
         "key %1B[2Jtexts",
         "value --int 458961482 --bytes 4",
         "cat db b/0x1b5b324a",
+        "cat db b/long",
     ] {
         let output = case.sh(&format!("script -qec 'boltfs {line}' /dev/null </dev/null"));
         assert_eq!(output.code(), Some(1), "{output}");
@@ -133,17 +142,11 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
 }
 
 #[test]
-fn a_closed_pipe_is_no_error() {
-    for what in ["man", "semantics", "completions bash", "helpers"] {
-        let (reader, writer) = std::io::pipe().unwrap();
-        drop(reader);
-        let case = Case::new();
-        let mut command = case.command("boltfs");
-        command.arg("generate").args(what.split(' ')).stdout(writer);
-        let output = command.output().unwrap();
-        assert!(
-            output.status.success() && output.stderr.is_empty(),
-            "{output:?}"
-        );
-    }
+fn no_command_complains_of_a_closed_pipe() {
+    run_all("plain", |script| {
+        format!(
+            "exec 3> >(:); wait $!; {{ {script}; }} >&3 2>../said || true
+             not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../said >&2"
+        )
+    });
 }

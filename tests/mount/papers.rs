@@ -317,6 +317,16 @@ const NAMES: &[(&str, &str, &str)] = &[
     ),
     ("see what a binary value can be", "", "binary\n"),
     (
+        "see what binary keys are",
+        "| grep ^0x00",
+        "0x000000000000000e\ta number: 14\n",
+    ),
+    (
+        "store a binary number",
+        "; cat mnt/b/count",
+        "\0\0\0\0\0\0\0\x08",
+    ),
+    (
         "search binary values, as in etcd's `key` bucket",
         "",
         "mnt/key/0x00:\0a WORD in it\n",
@@ -361,7 +371,7 @@ fn each_row_of_names_and_values_does_what_it_says() {
     for ((said, commands), (purpose, then, printed)) in rows.iter().zip(NAMES) {
         assert_eq!(said, purpose);
         let line = commands.join("; ");
-        let mount = if line.starts_with("boltfs ") {
+        let mount = if line.ends_with(" db mnt") {
             ""
         } else {
             "boltfs db mnt; "

@@ -339,11 +339,7 @@ impl Cat<'_> {
             }
             self.say(&failure);
         }
-        let starts_with_text = || {
-            let is_text = |piece: &[u8]| is_text(whole_characters(piece));
-            self.vfs.read(entry.attr.ino, 0, PIECE, is_text)
-        };
-        if self.is_terminal && !starts_with_text().map_err(unreadable)? {
+        if self.is_terminal && !is_all_text(self.vfs, entry).map_err(unreadable)? {
             return Err(Failure::new(
                 format!("{path} is no text"),
                 format!(
@@ -377,6 +373,25 @@ fn closed(vfs: &Vfs, entry: &Entry) -> Option<Closed> {
     let secrets = look.secrets.as_ref().filter(|_| !look.raw)?;
     let closed = |piece: &[u8]| secrets.closed(piece);
     vfs.read(entry.attr.ino, 0, PIECE, closed).ok()?
+}
+
+/// Returns true if the whole value is text, so that a terminal can take it.
+fn is_all_text(vfs: &Vfs, entry: &Entry) -> vfs::Result<bool> {
+    let mut offset = 0;
+    loop {
+        let text_len = |piece: &[u8]| {
+            let text = match piece.len() {
+                PIECE => whole_characters(piece),
+                _ => piece,
+            };
+            is_text(text).then_some(text.len() as u64)
+        };
+        match vfs.read(entry.attr.ino, offset, PIECE, text_len)? {
+            None => return Ok(false),
+            Some(0) => return Ok(true),
+            Some(len) => offset += len,
+        }
+    }
 }
 
 /// `piece` without a character that goes on in the next one.

@@ -156,8 +156,8 @@ pub(super) fn matches(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
     Ok(found)
 }
 
-/// Calls `each` with the entries that `given` means, until it returns `false`. Unlike [`find`], this
-/// does not keep the matches of the last name in memory.
+/// Calls `each` with the entries that `given` means, until it returns `false`. Unlike [`find`],
+/// this does not keep the matches of the last name in memory.
 ///
 /// # Errors
 /// As [`find`].

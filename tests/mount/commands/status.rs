@@ -126,7 +126,7 @@ fn invisible_characters_are_written_out() {
 fn a_script_gets_what_info_says() {
     let case = Case::rich();
     case.sh("boltfs db mnt; rm mnt/b/text
-         boltfs status --json mnt | jq '.[0]' | cmp - <(jq . mnt/.boltfs/info)
+         boltfs status --json mnt | jq '.[0] | del(.changes)' | cmp - <(jq . mnt/.boltfs/info)
          [ \"$(boltfs status --json mnt | jq '.[0].pending')\" = 1 ]
          # 1: the mount of another test has just died.
          { boltfs status --json || [ $? = 1 ]; } > all
