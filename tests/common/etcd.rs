@@ -53,6 +53,14 @@ impl Etcd {
 
     #[track_caller]
     fn start_with(data: &Path, name: &str, peer: &str, options: &[&str]) -> Etcd {
+        let etcd = Etcd::launch(data, name, peer, options);
+        etcd.wait_until_healthy();
+        etcd
+    }
+
+    /// Starts the process, and does not wait until it answers.
+    #[track_caller]
+    pub fn launch(data: &Path, name: &str, peer: &str, options: &[&str]) -> Etcd {
         let client = format!("http://127.0.0.1:{}", free_port());
         let log = data.with_extension("log");
         let out =
@@ -83,16 +91,14 @@ impl Etcd {
         let child = command
             .spawn()
             .unwrap_or_else(|e| panic!("cannot run etcd: {e}; {NEEDS}"));
-        let etcd = Etcd {
+        Etcd {
             child,
             data: data.to_path_buf(),
             name: name.to_string(),
             client,
             peer: peer.to_string(),
             log,
-        };
-        etcd.wait_until_healthy();
-        etcd
+        }
     }
 
     /// The address that members reach it by.
@@ -181,8 +187,30 @@ impl Etcd {
         let _ = self.child.wait();
     }
 
+    /// Shuts it down gracefully.
     #[track_caller]
-    fn wait_until_healthy(&self) {
+    pub fn stop(self) {
+        run(Command::new("kill").arg(self.pid().to_string())).expect_success();
+        self.wait_for_exit();
+    }
+
+    /// Waits until the process has ended. Returns its log.
+    #[track_caller]
+    pub fn wait_for_exit(mut self) -> String {
+        wait_until("etcd exits", Duration::from_secs(60), || {
+            self.child.try_wait().expect("it is our child").is_some()
+        });
+        self.log()
+    }
+
+    /// Returns what it has logged.
+    pub fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
+    /// Waits until it has a leader and answers.
+    #[track_caller]
+    pub fn wait_until_healthy(&self) {
         let healthy = || {
             let url = &self.client;
             run(etcdctl().args([
@@ -202,7 +230,7 @@ impl Etcd {
     }
 
     fn end_of_log(&self) -> String {
-        let text = fs::read_to_string(&self.log).unwrap_or_default();
+        let text = self.log();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
     }

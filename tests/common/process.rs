@@ -241,13 +241,22 @@ pub fn processes_with(words: &[&OsStr]) -> Vec<i32> {
         .collect()
 }
 
-/// A port on 127.0.0.1 that nobody listens on now.
+/// A port on 127.0.0.1 that nobody listens on now. No port is returned twice, so a server that is
+/// stopped can be started on its port again.
 pub fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    listener
-        .local_addr()
-        .expect("a bound socket has an address")
-        .port()
+    static GIVEN: std::sync::Mutex<Vec<u16>> = std::sync::Mutex::new(Vec::new());
+    let mut given = GIVEN.lock().unwrap_or_else(|e| e.into_inner());
+    // The kernel takes the ports of outgoing connections from above this range.
+    const PORTS: std::ops::Range<u32> = 10_000..20_000;
+    // Processes start at different places, as several test binaries may run at once.
+    let start = std::process::id().wrapping_mul(997) as usize % PORTS.len();
+    let ports = PORTS.cycle().skip(start).take(PORTS.len());
+    let port = ports.map(|port| port as u16).find(|port| {
+        !given.contains(port) && std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok()
+    });
+    let port = port.expect("a port is free");
+    given.push(port);
+    port
 }
 
 /// An open file that is gone when it is closed.
