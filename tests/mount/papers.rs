@@ -85,22 +85,23 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     (
         "docs/etcd.md",
         "boltfs /var/lib/etcd mnt",
-        // Tests/etcd/log has etcd start from such a directory.
+        // tests/etcd/datadir/cluster.rs runs it on a cluster of three that was killed.
         Elsewhere,
         "",
     ),
     (
         "docs/etcd.md",
         "boltfs etcd restore",
-        // Tests/etcd/log has etcd start from such a directory.
+        // tests/etcd/wal/restored.rs has etcd start from such a directory.
         Elsewhere,
         "",
     ),
     (
         "docs/etcd.md",
-        "boltfs etcd compact db",
-        Sample,
-        "boltfs etcd get db /registry/configmaps/shop/app | grep 10.0.0.99",
+        "boltfs etcd compact /var/lib/etcd",
+        // tests/etcd/datadir/full.rs runs it on an etcd with the NOSPACE alarm.
+        Elsewhere,
+        "",
     ),
     (
         "docs/etcd.md",
