@@ -37,11 +37,16 @@ impl DataDir {
         found.map(|(_, path)| path)
     }
 
-    /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.
-    pub fn count_v2_keys(&self, wal: &Wal<'_>) -> u64 {
+    /// Reads the newest intact raft snapshot.
+    pub fn newest_snap_file(&self) -> Option<Vec<u8>> {
         let files = self.by_index(".snap").into_iter();
         let mut files = files.filter_map(|(_, path)| fs::read(path).ok());
-        let newest = files.find(|file| RaftSnapshot::read(file).is_some());
+        files.find(|file| RaftSnapshot::read(file).is_some())
+    }
+
+    /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.
+    pub fn count_v2_keys(&self, wal: &Wal<'_>) -> u64 {
+        let newest = self.newest_snap_file();
         v2keys::count(newest.as_deref().and_then(RaftSnapshot::read), wal)
     }
 }

@@ -11,13 +11,14 @@ use std::time::SystemTime;
 use os_display::Quotable;
 
 use super::added::{not_applied, with_added};
-use super::replay::{ReplayOptions, committed_limit};
+use super::replay::{ReplayOptions, committed_limit, warn_of_ambiguities};
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::edit::{self, Appended, EditError, append, last_revision};
 use crate::etcd::index::Index;
 use crate::etcd::meta::Cluster;
+use crate::etcd::wal::members::raft;
 use crate::etcd::wal::read::{Damage, Wal};
 use crate::etcd::wal::replay::{self, Replayed};
 use crate::host::failure::{Failure, Result};
@@ -58,7 +59,9 @@ pub struct WalSummary {
 pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
     let (wal, guard) = (directory.wal(), directory.wal().join(GUARD));
     let Ok(new) = fs::read_link(&guard) else {
-        return WalFiles::open(wal);
+        let mut files = WalFiles::open(wal)?;
+        files.snap_file = directory.newest_snap_file();
+        return Ok(files);
     };
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
     let belongs = WalFiles::open(&new).is_ok_and(|new| is_member(base, new.metadata().member));
@@ -102,7 +105,7 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
 }
 
 /// Replays the entries that `base` lacks, notes the result in `summary`, and hands it to `store`.
-/// Returns `None` if the WAL has no such entry.
+/// The result has the members that raft has. Returns `None` if `base` needs no change.
 ///
 /// # Errors
 /// The entries cannot be replayed exactly; or the error of `store`.
@@ -113,12 +116,13 @@ pub fn replay<T>(
     summary: &mut WalSummary,
     store: impl FnOnce(&Replayed<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
-    if summary.entries.1 <= summary.applied {
+    if summary.entries.1 <= summary.applied && !raft::corrects(&Cluster::read(base), wal) {
         return Ok(None);
     }
     let index = replay::index(base, wal).map_err(|e| not_applied(file.path(), &e))?;
     let replayed = replay::replay(base, &index, wal, committed_limit(base, wal, options));
     let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
+    warn_of_ambiguities(&replayed.ambiguities);
     summary.left_out = replayed.uncommitted;
     summary.revisions = replayed.revisions;
     summary.writes = replayed.writes() as u64;

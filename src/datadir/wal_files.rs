@@ -23,6 +23,8 @@ pub struct WalFiles {
     pub changed: Option<SystemTime>,
     /// A process holds the lock of a segment, as a running etcd does.
     pub is_in_use: bool,
+    /// The member's newest `.snap` file, which has the membership before the first entries.
+    pub snap_file: Option<Vec<u8>>,
     directory: PathBuf,
     files: Vec<(String, Map)>,
 }
@@ -71,6 +73,7 @@ impl WalFiles {
         Ok(WalFiles {
             changed,
             is_in_use,
+            snap_file: None,
             directory: directory.to_owned(),
             files,
         })
@@ -90,7 +93,8 @@ impl WalFiles {
             .files
             .iter()
             .map(|(name, map)| Segment { name, bytes: map });
-        let wal = Wal::read(segments.collect());
+        let mut wal = Wal::read(segments.collect());
+        wal.snap_file = self.snap_file.as_deref();
         self.verify()?;
         Ok(wal)
     }

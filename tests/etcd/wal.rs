@@ -2,7 +2,9 @@
 
 use crate::common;
 
+mod authenticated;
 mod brought_back;
+mod continued;
 mod edited;
 mod facts;
 #[path = "../fuzz/src/log.rs"]
@@ -13,6 +15,9 @@ mod history;
 #[path = "../fuzz/src/input.rs"]
 mod input;
 mod layered;
+mod malformed;
+mod recovery;
+mod refused;
 mod replayed;
 mod restored;
 mod told;

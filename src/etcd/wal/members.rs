@@ -113,14 +113,9 @@ impl Membership {
         }
     }
 
-    /// Reads the members from the v2 store in a `.snap` file, and the index of that snapshot. The
-    /// file is {1 CRC, 2 {1 the store in JSON, 2 {2 index}}}. `None` if it is damaged.
-    pub(super) fn from_snap_file(file: &[u8]) -> Option<(Membership, u64)> {
-        let snapshot = Message(Message(file).bytes(2));
-        if Message(file).number(1) != u64::from(crc32c::crc32c(snapshot.0)) {
-            return None;
-        }
-        let store: Value = serde_json::from_slice(snapshot.bytes(1)).ok()?;
+    /// Reads the members from the JSON of the v2 store; `None` if it is malformed.
+    fn of_v2_store(json: &[u8]) -> Option<Membership> {
+        let store: Value = serde_json::from_slice(json).ok()?;
         let children = |name: &str| {
             let directory = &store["Root"]["Children"]["0"]["Children"][name];
             let children = directory["Children"].as_object().into_iter().flatten();
@@ -135,7 +130,7 @@ impl Membership {
         membership.removed = children("removed_members")
             .filter_map(|(id, _)| id)
             .collect();
-        Some((membership, Message(snapshot.bytes(2)).number(2)))
+        Some(membership)
     }
 
     /// Iterates over the members, in the order of their IDs.
@@ -246,19 +241,16 @@ impl Membership {
         }
     }
 
-    /// Writes the differences from `stored` to the buckets. Returns true if there are any.
-    pub(super) fn save(&self, stored: &Membership, buckets: &mut Buckets) -> bool {
+    /// Writes the differences from `stored` to the buckets.
+    pub(super) fn save(&self, stored: &Membership, buckets: &mut Buckets) {
         let changed = self.iter().filter(|m| stored.members.get(&m.id) != Some(m));
         let changed = changed.map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
         let gone = stored.iter().filter(|m| !self.members.contains_key(&m.id));
         let gone = gone.map(|member| (MEMBERS, member.id, None));
         let removed = self.removed.difference(&stored.removed);
         let removed = removed.map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
-        let mut is_changed = false;
         for (bucket, id, value) in changed.chain(gone).chain(removed) {
             buckets.set(bucket, &member_key(id), value);
-            is_changed = true;
         }
-        is_changed
     }
 }

@@ -8,7 +8,7 @@ pub use super::apply::rules::{Ambiguity, Assumptions, Cause, Patch};
 use super::buckets::Buckets;
 use super::entry::{Content, Entry};
 use super::members::Membership;
-use super::members::raft::membership;
+use super::members::raft;
 use super::read::Wal;
 use super::request::Request;
 use super::touched::Touched;
@@ -103,16 +103,16 @@ pub fn replay_assuming<'a>(
     until: Until,
     assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
-    if index.damaged() > 0 {
-        return Err(ReplayError::Damaged(index.damaged()));
-    }
     let cluster = Cluster::read(base);
     let ends = cluster.consistent_index.unwrap_or(0);
     let mut state = State::new(base, index, &cluster);
     state.assumptions = assumptions;
-    state.members = membership(&cluster, log, ends);
+    state.members = raft::membership(&cluster, log, ends);
     let mut last = (ends, cluster.term.unwrap_or(0));
     if let Some((begins, _)) = log.range().filter(|&(_, last)| last > ends) {
+        if index.damaged() > 0 {
+            return Err(ReplayError::Damaged(index.damaged()));
+        }
         if begins > ends.saturating_add(1) {
             return Err(ReplayError::Gap { ends, begins });
         }
@@ -133,6 +133,8 @@ pub fn replay_assuming<'a>(
     {
         return Err(ReplayError::Ambiguous(first));
     }
+    // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
+    raft::correct(&mut state.members, log, last.0, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
     note_applied(&mut state, ends, last);

@@ -60,6 +60,25 @@ fn an_entry_replaces_those_from_its_index_on() {
 }
 
 #[test]
+fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
+    // Entries 1 to 6 of term 1, of which 4 are committed; then a snapshot at this index and term.
+    let superseded = |index, term, applied| {
+        let mut writer = Writer::after(0);
+        for index in 1..=6 {
+            writer.record(Kind::Entry, &[16, 1, 24, index]);
+        }
+        writer.record(Kind::State, &[8, 1, 24, 4]);
+        writer.record(Kind::Snapshot, &[8, index, 16, term]);
+        writer.record(Kind::State, &[8, term, 24, index]);
+        read(&[writer.into_bytes()]).superseded_after(applied)
+    };
+    assert_eq!(superseded(90, 2, 3), Some(4));
+    assert_eq!(superseded(6, 2, 3), Some(4));
+    assert_eq!(superseded(6, 1, 3), None);
+    assert_eq!(superseded(90, 2, 90), None);
+}
+
+#[test]
 fn damage_costs_what_is_behind_it_in_the_same_file() {
     let files = log(&[&[1, 2, 3, 4], &[5, 6]]);
     for at in 0..files[0].len() {

@@ -13,12 +13,28 @@ use crate::common::Etcd;
 #[derive(Debug, Clone)]
 pub struct Gateway {
     address: String,
+    /// The header line with the token of a user, or empty.
+    authorization: String,
 }
 
 impl Gateway {
     pub fn new(etcd: &Etcd) -> Gateway {
         let address = etcd.client().trim_start_matches("http://").to_owned();
-        Gateway { address }
+        Gateway {
+            address,
+            authorization: String::new(),
+        }
+    }
+
+    /// Returns a gateway that sends its requests as this user; `None` if etcd refuses the password.
+    pub fn log_in(&self, name: &str, password: &str) -> Option<Gateway> {
+        let request = serde_json::json!({"name": name, "password": password});
+        let answer = self.call("auth/authenticate", &request);
+        let answer = answer.expect("etcd answers")?;
+        Some(Gateway {
+            address: self.address.clone(),
+            authorization: format!("Authorization: {}\r\n", answer["token"].as_str()?),
+        })
     }
 
     /// Sends a request; `None` if etcd refuses it.
@@ -30,7 +46,8 @@ impl Gateway {
         let body = request.to_string();
         // Of this version the answer is in one piece, and the connection ends with it.
         let head = format!(
-            "POST /v3/{path} HTTP/1.0\r\nHost: etcd\r\nContent-Length: {}\r\n\r\n",
+            "POST /v3/{path} HTTP/1.0\r\nHost: etcd\r\n{}Content-Length: {}\r\n\r\n",
+            self.authorization,
             body.len()
         );
         stream.write_all((head + &body).as_bytes())?;

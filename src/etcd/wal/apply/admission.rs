@@ -126,7 +126,10 @@ impl<'a> State<'a> {
         let Request::Transaction(transaction) = request else {
             return false;
         };
-        let is_unavailable = |operation: &Operation<'_>| matches!(operation, Operation::Read(revision) if !self.can_read(*revision));
+        let is_unavailable = |operation: &Operation<'_>| match operation {
+            Operation::Read(revision) => !self.can_read(*revision),
+            _ => false,
+        };
         let mut all = transaction.success.iter().chain(&transaction.failure);
         all.any(is_unavailable) && self.chosen(transaction).iter().any(is_unavailable)
     }

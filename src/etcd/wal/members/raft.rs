@@ -9,6 +9,7 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::Content;
 use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::snap::RaftSnapshot;
 
 /// Returns the membership after the entry `index`, from the WAL and its `.snap` file alone. `None`
 /// if they do not reach back far enough. The members have no names.
@@ -18,13 +19,12 @@ pub(in crate::etcd::wal) fn from_wal(
     minor: Option<u32>,
 ) -> Option<Membership> {
     let (first, last) = log.range()?;
-    let (mut members, start) = match first {
-        1 => (Membership::default(), 0),
-        _ => Membership::from_snap_file(log.snap_file?)?,
-    };
-    if start > index || start.saturating_add(1) < first || index > last {
-        return None;
-    }
+    let snapshot = log.snap_file.and_then(RaftSnapshot::read);
+    let snapshot =
+        snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
+    let stored = snapshot.and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
+    let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
+    let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
     apply_changes(&mut members, log, (start, index), minor);
     Some(members).filter(|members| members.iter().next().is_some())
 }
@@ -33,22 +33,33 @@ pub(in crate::etcd::wal) fn from_wal(
 /// must not be below the database's `consistent_index`.
 pub fn membership(database: &Cluster, log: &Wal<'_>, index: u64) -> Membership {
     let minor = minor_version_of(database);
-    let applied = database.consistent_index.unwrap_or(0);
     let mut members = Membership::of_database(database);
-    if minor.is_none_or(|minor| minor < 6) {
-        // A `.snap` file that is newer than the database serves for `index` alone.
-        let known = [applied, index].into_iter().find_map(|start| {
-            let members = from_wal(log, start, minor)?;
-            Some((members, start))
-        });
-        if let Some((mut known, start)) = known {
-            apply_changes(&mut known, log, (start, index), minor);
-            known.copy_attributes(&members);
-            return known;
-        }
-    }
+    let applied = database.consistent_index.unwrap_or(0);
     apply_changes(&mut members, log, (applied, index), minor);
+    correct(&mut members, log, index, minor);
     members
+}
+
+/// Replaces `members`, as a database has them after the entry `index`, by raft's membership. Names
+/// and client URLs are kept.
+pub(in crate::etcd::wal) fn correct(
+    members: &mut Membership,
+    log: &Wal<'_>,
+    index: u64,
+    minor: Option<u32>,
+) {
+    if minor.is_none_or(|minor| minor < 6)
+        && let Some(mut known) = from_wal(log, index, minor)
+    {
+        known.copy_attributes(members);
+        *members = known;
+    }
+}
+
+/// Returns true if raft has other members than the database, at its `consistent_index`.
+pub fn corrects(database: &Cluster, log: &Wal<'_>) -> bool {
+    let known = membership(database, log, database.consistent_index.unwrap_or(0));
+    known.members != Membership::of_database(database).members
 }
 
 /// Applies the ConfChange entries after `range.0`, up to and including `range.1`.

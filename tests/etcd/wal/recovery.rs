@@ -1,0 +1,74 @@
+//! A real etcd with a backup, for tests of point-in-time recovery.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use boltfs::etcd::meta::Cluster;
+use serde_json::Value;
+
+use super::gateway::Gateway;
+use crate::common::mount::boltfs;
+use crate::common::process::{Output, wait_until};
+use crate::common::{Etcd, TempDir};
+use crate::store::open;
+
+/// The keys and values of a bucket.
+pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;
+
+pub fn bucket(file: &Path, name: &str) -> Content {
+    let snapshot = open(file);
+    let bucket = boltfs::etcd::buckets::bucket(&snapshot, name.as_bytes());
+    let bucket = bucket.expect("the root is sound").expect("a bucket");
+    let elements = bucket.iter().map(|element| element.expect("it is sound"));
+    elements
+        .map(|element| (element.key.to_vec(), element.value.to_vec()))
+        .collect()
+}
+
+/// Saves a snapshot as `name`, once it records the cluster version. `options` are etcdctl's.
+pub fn snapshot(dir: &TempDir, etcd: &Etcd, name: &str, options: &[&str]) -> PathBuf {
+    let file = dir.join(name);
+    let save = [options, &["snapshot", "save", file.to_str().unwrap()]].concat();
+    wait_until("etcd has a version", Duration::from_secs(60), || {
+        etcd.ask(&save);
+        let version = Cluster::read(&open(&file)).cluster_version;
+        version.is_some_and(|version| version != "3.0.0")
+    });
+    file
+}
+
+/// Sends a request, and returns true if etcd accepts it.
+pub fn accepts(gateway: &Gateway, path: &str, request: Value) -> bool {
+    let answer = gateway.call(path, &request);
+    answer.expect("etcd answers").is_some()
+}
+
+/// Runs `boltfs etcd restore BACKUP NEW --log DATA`.
+pub fn recover(backup: &Path, data: &Path, new: &Path, options: &[&str]) -> Output {
+    let restore = boltfs().args(&["etcd", "restore", "--keep-revisions"]);
+    let restore = restore.arg(backup).arg(new).arg("--log").arg(data);
+    restore.args(options).run()
+}
+
+pub fn database(data: &Path) -> PathBuf {
+    data.join("member/snap/db")
+}
+
+/// Kills etcd, and puts `earlier` in the place of its database, as if etcd had not written the
+/// database since. Returns the data directory.
+pub fn crash_back_to(etcd: Etcd, earlier: &Path) -> PathBuf {
+    let data = etcd.data.clone();
+    etcd.kill();
+    let mut bytes = fs::read(earlier).unwrap();
+    bytes.truncate(bytes.len() / 512 * 512); // without the hash of a snapshot
+    fs::write(database(&data), bytes).unwrap();
+    data
+}
+
+/// The result of `boltfs etcd status --json`.
+pub fn status(path: &Path) -> Value {
+    let status = boltfs().args(&["etcd", "status", "--json"]).arg(path).run();
+    serde_json::from_str(&status.expect_success().text()).expect("it prints JSON")
+}
