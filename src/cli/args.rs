@@ -149,6 +149,16 @@ pub struct Cli {
     #[arg(long, conflicts_with_all = ["discard", "read_only"])]
     pub recover: bool,
 
+    /// Take up those edits of a killed mount that still fit the database
+    ///
+    /// The others are listed. The whole journal is kept as DB.boltfs-journal.kept.
+    #[arg(
+        long,
+        conflicts_with_all = ["discard", "read_only", "dry_run"],
+        hide_short_help = true
+    )]
+    pub recover_partial: bool,
+
     /// Drop the edits of a mount that was killed
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub discard: bool,

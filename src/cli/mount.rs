@@ -74,7 +74,7 @@ fn contradiction(cli: &Cli, options: &Options) -> Option<&'static str> {
         return Some("--backup and -o backup=FILE name different files");
     }
     let copies = cli.output.is_some() || backup.is_some() || cli.backup.is_some();
-    let edits = copies || cli.create || cli.dry_run || cli.recover;
+    let edits = copies || cli.create || cli.dry_run || cli.recover || cli.recover_partial;
     if options.salvage && edits {
         return Some(
             "nothing can be edited with -o salvage: edit what `boltfs salvage DB OUT` makes",
@@ -114,6 +114,7 @@ fn request(cli: Cli, options: Options, mode: Mode) -> Result<MountRequest, Failu
         prefetch: !options.no_prefetch,
         wait: cli.lock.wait,
         earlier_edits: match (cli.recover, cli.discard) {
+            _ if cli.recover_partial => Some(Decision::RecoverPartial),
             (true, _) => Some(Decision::Recover),
             (_, true) => Some(Decision::Discard),
             _ => None,

@@ -43,6 +43,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
         || cli.snapshot
         || cli.meta.is_some()
         || cli.recover
+        || cli.recover_partial
         || cli.discard
         || cli.strict
         || cli.bump_revision.is_some()

@@ -22,9 +22,8 @@ use crate::open::{self, Access, Wal};
 use crate::store::goal::{self, NewFileOption};
 use crate::store::not_committed::room_for;
 use crate::store::proof::Proved;
-use crate::store::recovery::warn_of_edits;
+use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::trailer::{self, Trailer, WRONG_HASH};
-use crate::store::transaction::refuse_beside_journal;
 use crate::store::{copy, database, output};
 
 /// Make a smaller copy, without free pages

@@ -8,11 +8,19 @@ use clap::Args;
 use os_display::Quotable;
 
 use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::commands::args::KeyFileArgs;
+use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
+use crate::host::logging::say;
 use crate::host::terminal::printed;
 use crate::journal::{self, Op, Reader, Search};
+use crate::keyspace::secrets::Secrets;
+use crate::store::recovery::content::{self, PARTIAL, Saved};
 use crate::store::recovery::operations::Words;
+use crate::store::recovery::{refusals, uncommitted};
+use crate::vfs::ENCRYPTS;
 use crate::view::name::Style;
+use crate::view::plural;
 use crate::view::visible::visible;
 
 /// Show the edits in a journal that a killed mount has left
@@ -25,6 +33,17 @@ pub struct JournalArgs {
     /// The journal: DB.boltfs-journal
     #[arg(value_name = "JOURNAL")]
     journal: PathBuf,
+
+    /// Save the edited files in the new directory DIR instead
+    ///
+    /// Each file has its path in the mount. If the journal has only the changed
+    /// bytes of a file, these are saved below DIR/.boltfs/partial, with zeros
+    /// in place of the others.
+    #[arg(long, value_name = "DIR")]
+    save: Option<PathBuf>,
+
+    #[command(flatten)]
+    keys: KeyFileArgs,
 }
 
 impl JournalArgs {
@@ -45,12 +64,12 @@ impl JournalArgs {
             out: io::stdout().lock(),
             words: Words::new(Style::default()),
         };
-        let status = match printer.journal(&map) {
-            Ok(status) => status,
-            Err(e) => {
-                printed(Err(e))?;
-                return Ok(0);
-            }
+        let status = match &self.save {
+            Some(to) => self.save(&map, to)?,
+            None => match printer.journal(&map) {
+                Ok(status) => status,
+                Err(e) => return printed(Err(e)).map(|()| 0),
+            },
         };
         let shown = path.maybe_quote();
         if map.has_lost_since(0) {
@@ -66,13 +85,53 @@ impl JournalArgs {
             )
         })
     }
+
+    /// Saves the edited files in the new directory `to`. Returns the exit status; `None` if `bytes`
+    /// are not a journal.
+    fn save(&self, bytes: &[u8], to: &Path) -> Result<Option<u8>> {
+        let Some(mut reader) = Reader::new(bytes) else {
+            return match journal::without_header(bytes) {
+                Some(_) => Err(refusals::headless(&self.journal)),
+                None => Ok(None),
+            };
+        };
+        let keys = match reader.origin().objects & ENCRYPTS {
+            0 => None,
+            _ => Some(read_keys(&self.keys.key_files)?),
+        };
+        if keys.as_ref().is_some_and(|keys| !keys.can_seal()) {
+            return Err(Failure::new(
+                format!("the edits in {} are encrypted", self.journal.maybe_quote()),
+                "Give the cluster's key file with --encryption-config FILE.",
+            ));
+        }
+        let secrets = keys.as_deref().map(|keys| keys as &dyn Secrets);
+        let Saved { whole, partial } = content::save(reader.again(), secrets, to)?;
+        let count = |files| plural::count(files, "file");
+        say(&format!("saved {} in {}", count(whole), to.maybe_quote()));
+        if partial > 0 {
+            log::warn!(
+                "the journal has only the changed bytes of {}: they are saved in {}, with zeros in \
+                 place of the others",
+                count(partial),
+                to.join(PARTIAL).maybe_quote()
+            );
+        }
+        reader.by_ref().for_each(drop);
+        if reader.is_damaged() {
+            let at = reader.valid_len();
+            log::warn!("the journal is damaged at byte {at}: later edits were not saved");
+        }
+        Ok(Some(reader.is_damaged().into()))
+    }
 }
 
 /// Says where the journal of `path` would be, for a person who gave the database itself.
 fn journal_of(path: &Path) -> String {
-    let journal = journal::path_of(path);
+    let found = uncommitted::find(path).map(|found| found.journal);
+    let journal = found.clone().unwrap_or_else(|| journal::path_of(path));
     let shown = journal.maybe_quote();
-    match (journal.symlink_metadata().is_ok(), is_database(path)) {
+    match (found.is_some(), is_database(path)) {
         (true, _) => format!("Its journal is {shown}."),
         (false, true) => format!("Its journal would be {shown}, and there is none."),
         (false, false) => format!("The journal of a database DB is DB{}.", journal::SUFFIX),

@@ -36,6 +36,12 @@ impl<'a> Reader<'a> {
         Reader { at, left, ..*self }
     }
 
+    /// Reads the operations of the next record: those that a user has made at once.
+    pub fn next_record(&mut self) -> Option<Vec<Op<'a>>> {
+        let first = self.next()?;
+        Some(std::iter::once(first).chain(self.left.by_ref()).collect())
+    }
+
     /// The state that the operations start from.
     pub fn origin(&self) -> Origin {
         self.origin

@@ -115,6 +115,37 @@ pub enum Op<'a> {
     },
 }
 
+/// Matches the places of an operation, by reference or by mutable reference.
+macro_rules! places {
+    ($op:expr) => {
+        match $op {
+            Op::Directory { at, .. }
+            | Op::Create { at }
+            | Op::Mkdir { at }
+            | Op::Unlink { at }
+            | Op::Rmdir { at }
+            | Op::Write { at, .. }
+            | Op::Resize { at, .. }
+            | Op::Sequence { at, .. }
+            | Op::Stored { at, .. } => [Some(at), None],
+            Op::Rename { from, to, .. } => [Some(from), Some(to)],
+            Op::Commit { .. } | Op::Bytes { .. } => [None, None],
+        }
+    };
+}
+
+impl<'a> Op<'a> {
+    /// Returns the places that the operation names.
+    pub fn places(&self) -> impl Iterator<Item = &Place<'a>> {
+        places!(self).into_iter().flatten()
+    }
+
+    /// Returns the places that the operation names, to change them.
+    pub fn places_mut(&mut self) -> impl Iterator<Item = &mut Place<'a>> {
+        places!(self).into_iter().flatten()
+    }
+}
+
 /// Bytes of which [`mark`] reads all.
 pub const MARKED: usize = 1 << 20;
 

@@ -68,6 +68,20 @@ impl Journal {
         movable::copy(from, to, len)
     }
 
+    /// Writes a whole journal of these `records` to `disk`, which is empty, and makes it durable.
+    ///
+    /// # Errors
+    /// What the disk says.
+    pub fn write_all(disk: &dyn Disk, origin: Origin, records: &[Vec<Op<'_>>]) -> io::Result<()> {
+        disk.write_all_at(&origin.to_bytes(), 0)?;
+        let (mut end, mut buffer) = (HEADER as u64, Vec::new());
+        for ops in records {
+            let data = encode_record(ops, &mut buffer);
+            end += write_record(disk, end, &mut buffer, data)?;
+        }
+        disk.sync()
+    }
+
     /// Prepares to move this journal to another file. Nothing may be appended until that is done.
     pub fn mover(&self) -> Mover {
         Mover::new(Arc::clone(&self.disk), self.len)
@@ -131,9 +145,7 @@ impl Journal {
     /// Appends `ops` if `spare` bytes can be reserved behind them.
     fn append_leaving(&mut self, ops: &[Op<'_>], spare: Option<u64>) -> io::Result<()> {
         let mut record = std::mem::take(&mut self.buffer);
-        record.clear();
-        record.resize(RECORD, 0);
-        let data: &[u8] = encode(ops, &mut record);
+        let data = encode_record(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
         let reserve = |bytes| self.disk.make_room(self.len, end + bytes);
         let reserved = reserve(KEPT).or_else(|_| spare.map_or(Ok(()), reserve));
@@ -169,32 +181,16 @@ impl Journal {
     }
 
     fn write(&mut self, record: &mut Vec<u8>, data: &[u8]) -> io::Result<()> {
-        let mut crc = crc32fast::Hasher::new();
-        crc.update(&record[RECORD..]);
-        crc.update(data);
-        let payload = u32::try_from(record.len() - RECORD + data.len())
-            .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
-        record[..4].copy_from_slice(&payload.to_le_bytes());
-        record[4..8].copy_from_slice(&crc.finalize().to_le_bytes());
-        let written = if data.len() <= TOGETHER {
-            record.extend_from_slice(data);
-            self.disk.write_all_at(record, self.len)
-        } else {
-            let behind = self.len + record.len() as u64;
-            // A record counts only if all of it is there, so the order of the writes does not
-            // matter.
-            self.disk
-                .write_all_at(data, behind)
-                .and_then(|()| self.disk.write_all_at(record, self.len))
-        };
-        if let Err(e) = written {
-            // To cut a file gives up the room that is kept behind its end.
-            if !self.disk.size().is_ok_and(|size| size == self.len) {
-                let _ = self.disk.set_len(self.len);
+        match write_record(&*self.disk, self.len, record, data) {
+            Ok(len) => self.len += len,
+            Err(e) => {
+                // To cut a file gives up the room that is kept behind its end.
+                if !self.disk.size().is_ok_and(|size| size == self.len) {
+                    let _ = self.disk.set_len(self.len);
+                }
+                return Err(e);
             }
-            return Err(e);
         }
-        self.len += RECORD as u64 + u64::from(payload);
         Ok(())
     }
 
@@ -240,6 +236,33 @@ impl Journal {
     pub fn syncing(&self) -> Syncing {
         Syncing(Arc::clone(&self.disk))
     }
+}
+
+/// Puts a record of `ops` into `record`, without its length and checksum. Returns the data at its
+/// end, which is not copied.
+fn encode_record<'a>(ops: &'a [Op<'_>], record: &mut Vec<u8>) -> &'a [u8] {
+    record.clear();
+    record.resize(RECORD, 0);
+    encode(ops, record)
+}
+
+/// Completes an [encoded](encode_record) record and writes it at `at`. Returns its length in bytes.
+fn write_record(disk: &dyn Disk, at: u64, record: &mut Vec<u8>, data: &[u8]) -> io::Result<u64> {
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(&record[RECORD..]);
+    crc.update(data);
+    let payload = u32::try_from(record.len() - RECORD + data.len())
+        .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
+    record[..4].copy_from_slice(&payload.to_le_bytes());
+    record[4..8].copy_from_slice(&crc.finalize().to_le_bytes());
+    if data.len() <= TOGETHER {
+        record.extend_from_slice(data);
+    } else {
+        // A record counts only if all of it is there, so the order of the writes does not matter.
+        disk.write_all_at(data, at + record.len() as u64)?;
+    }
+    disk.write_all_at(record, at)?;
+    Ok(RECORD as u64 + u64::from(payload))
 }
 
 /// A file in memory.

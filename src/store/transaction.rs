@@ -15,12 +15,10 @@ use crate::bolt::{CommitError, Committed, DbFile, Disk, Error, OpenOptions, Snap
 use crate::host::failure::{Failure, Result};
 use crate::host::progress::Progress;
 use crate::host::signals;
-use crate::journal;
 use crate::store::goal::{NewFileOption, resolve_new};
 use crate::store::not_committed::room_for;
 use crate::store::proof::{IsRight, Proved};
-use crate::store::recovery::journal_file::is_in_use;
-use crate::store::recovery::warn_of_edits;
+use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::rehearsal::Rehearsal;
 use crate::store::trailer::{self, Trailer, WRONG_HASH};
 use crate::store::{copy, database, output};
@@ -230,34 +228,6 @@ impl Transaction {
         };
         write().map_err(|e| failed(self.target(), &e))
     }
-}
-
-/// Refuses to change a database that has a journal: its edits would no longer fit.
-///
-/// # Errors
-/// There is a journal.
-pub fn refuse_beside_journal(target: &Path) -> Result<()> {
-    let journal = journal::path_of(target);
-    if journal.symlink_metadata().is_err() {
-        return Ok(());
-    }
-    let target = target.maybe_quote();
-    if is_in_use(&journal) {
-        return Err(Failure::new(
-            format!("{target} is the output of a mount that is in use"),
-            "Give another name, or unmount that first. See what is mounted: boltfs status",
-        ));
-    }
-    Err(Failure::new(
-        format!(
-            "{} holds edits of an earlier mount, which fit {target} only as it is",
-            journal.maybe_quote()
-        ),
-        format!(
-            "Commit them first, or drop them: mount {target} with --recover or --discard, and \
-             unmount it."
-        ),
-    ))
 }
 
 fn failed(path: &Path, e: &CommitError) -> Failure {

@@ -2,20 +2,10 @@
 
 #[cfg(feature = "shuttle")]
 use super::faults::Fault;
-use super::{Error, Moment, Result, Vfs};
+use super::{Error, Forgotten, Moment, Result, Vfs};
 use crate::overlay::{Ino, Staged};
-use std::collections::HashSet;
 use std::ops::Bound;
 use std::sync::Arc;
-
-/// What the kernel must forget after a discard.
-#[derive(Debug, Default)]
-pub struct Forgotten {
-    /// Directories and names in them.
-    pub names: Vec<(Ino, Vec<u8>)>,
-    /// Nodes.
-    pub nodes: HashSet<Ino>,
-}
 
 /// Something staged for a node of which the kernel says that it has forgotten it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,6 +16,7 @@ pub struct Resumed {
 }
 
 /// The outcome of a replay.
+#[derive(Default)]
 pub struct Replayed {
     /// Number of operations.
     pub count: u64,
@@ -28,15 +29,14 @@ impl Vfs {
     /// # Errors
     /// The first operation that fails, with its number. The journal does not fit the database then.
     pub fn replay(&self, journal: &mut Reader<'_>) -> Result<Replayed, (u64, Error)> {
-        let dirs = HashMap::new();
-        let mut replayed = Replayed { count: 0, dirs };
+        let mut replayed = Replayed::default();
         for (number, op) in (1..).zip(journal) {
             self.apply(&op, &mut replayed).map_err(|e| (number, e))?;
         }
         Ok(replayed)
     }
 
-    fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
+    pub(super) fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
         let (uid, gid) = (self.options.uid, self.options.gid);
         let file = self.options.file_mode.into();
         replayed.count += 1;
@@ -128,7 +128,7 @@ impl Vfs {
     }
 
     /// The node at `place`.
-    fn node_at(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+    pub(super) fn node_at(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
         let (dir, _) = self.aligned(place, replayed)?;
         let staged = self.read_staged();
@@ -176,7 +176,7 @@ impl Vfs {
 }
 
 impl Replayed {
-    fn dir(&self, place: &Place<'_>) -> Result<Ino> {
+    pub(super) fn dir(&self, place: &Place<'_>) -> Result<Ino> {
         match place.dir {
             journal::ROOT => Ok(Ino::ROOT),
             number => self.dirs.get(&number).copied().ok_or(Error::Invalid),

@@ -12,7 +12,7 @@ use crate::overlay::{Found, Ino, Kind, Staged};
 const KEY: &[u8] = b"user.bbolt.key";
 /// A bucket's sequence number in decimal; on every bucket but the root, whose number bbolt never
 /// stores.
-const SEQUENCE: &[u8] = b"user.bbolt.sequence";
+pub(super) const SEQUENCE: &[u8] = b"user.bbolt.sequence";
 
 /// Whether the attribute must exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,6 +12,7 @@ mod damage;
 mod files;
 mod journal_cut;
 mod names;
+mod partial_recovery;
 mod races;
 mod random;
 mod values;

@@ -40,7 +40,6 @@ use crate::store::database;
 use crate::store::goal::Goal;
 use crate::store::opened::Store;
 use crate::store::recovery;
-use crate::store::transaction::refuse_beside_journal;
 use crate::vfs;
 use crate::view::visible::line;
 
@@ -80,7 +79,7 @@ impl Source {
     fn open_state_to_edit(&self, goal: &Goal, wanted: &Wanted<'_>) -> Result<Store> {
         let goal = goal.resolve(&self.find()?, None)?;
         let store = self.open(goal, false, wanted)?;
-        refuse_beside_journal(store.path())?;
+        recovery::refuse_beside_journal(store.path())?;
         Ok(store)
     }
 

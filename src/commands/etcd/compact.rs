@@ -25,9 +25,8 @@ use crate::open::{self, Access, Opened, Wal, verify_etcd};
 use crate::ops::defragment::Defragmentation;
 use crate::store::goal::{Goal, NewFileOption};
 use crate::store::not_committed::room_for;
-use crate::store::recovery::warn_of_edits;
+use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::trailer::{self, Trailer, WRONG_HASH};
-use crate::store::transaction::refuse_beside_journal;
 use crate::store::{copy, database, output};
 use crate::view::plural;
 

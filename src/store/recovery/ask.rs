@@ -17,6 +17,8 @@ use crate::view::visible::visible;
 pub enum Decision {
     /// Make them pending again.
     Recover,
+    /// Make those pending again that fit the database, and keep the journal.
+    RecoverPartial,
     /// Drop them.
     Discard,
 }

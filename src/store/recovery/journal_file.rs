@@ -171,18 +171,18 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, OpenErro
     }
 }
 
-/// Copies a damaged journal to a new file beside it, durably: `NAME.damaged`, or `NAME.damaged-2`
-/// and so on where that exists. Returns the path of the copy.
+/// Copies a journal to a new file beside it, durably. Its name ends in `suffix`, with `-2` and so
+/// on where that exists. Returns the path of the copy.
 ///
 /// # Errors
 /// The copy could not be made.
-pub fn keep_damaged(path: &Path, journal: &File) -> io::Result<PathBuf> {
+pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBuf> {
     /// Far more copies than anybody keeps.
     const MAX_COPIES: u32 = 1000;
     for number in 1..=MAX_COPIES {
         let suffix = match number {
-            1 => ".damaged".to_owned(),
-            n => format!(".damaged-{n}"),
+            1 => suffix.to_owned(),
+            n => format!("{suffix}-{n}"),
         };
         let name = side_file::path(path, &suffix);
         if name.symlink_metadata().is_ok() {

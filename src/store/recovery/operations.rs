@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use crate::journal::{Op, Place, ROOT, Reader};
 use crate::overlay::naming;
 use crate::programs;
+use crate::vfs;
 use crate::view::name::Style;
 use crate::view::plural;
 
@@ -41,6 +42,25 @@ pub fn value_of(journal: Reader<'_>, number: u64, names: Style) -> String {
     String::new()
 }
 
+/// Describes the records that do not fit, given by their indexes in rising order, with the reason.
+pub fn misfits(
+    mut journal: Reader<'_>,
+    misfits: &[(usize, vfs::Error)],
+    names: Style,
+) -> Vec<String> {
+    let (mut words, mut lines) = (Words::new(names), Vec::new());
+    let mut misfits = misfits.iter().peekable();
+    for (index, record) in std::iter::from_fn(|| journal.next_record()).enumerate() {
+        let Some((_, why)) = misfits.next_if(|(misfit, _)| *misfit == index) else {
+            record.iter().for_each(|op| words.follow(op));
+            continue;
+        };
+        let edits: Vec<_> = record.iter().filter_map(|op| words.describe(op)).collect();
+        lines.push(format!("{} ({why})", edits.join(", ")));
+    }
+    lines
+}
+
 /// Describes operations, in the order in which they are in the journal: each may name a directory
 /// by a number that an earlier one has defined.
 pub struct Words {
@@ -58,7 +78,8 @@ impl Words {
         }
     }
 
-    fn keys(&self, place: &Place<'_>) -> Vec<Vec<u8>> {
+    /// Returns the keys from the root down to `place`.
+    pub fn keys(&self, place: &Place<'_>) -> Vec<Vec<u8>> {
         let mut keys = self.dirs.get(&place.dir).cloned().unwrap_or_default();
         keys.push(place.key.to_vec());
         keys
@@ -80,20 +101,30 @@ impl Words {
 
     /// Describes one operation; `None` for a record that is not an edit.
     pub fn describe(&mut self, op: &Op<'_>) -> Option<String> {
-        Some(match op {
-            Op::Directory { at, number } => {
-                if self.knows(at.dir) {
-                    self.dirs.insert(*number, self.keys(at));
-                }
-                return None;
+        let line = self.line(op);
+        self.follow(op);
+        line
+    }
+
+    /// Notes how an operation numbers or moves directories.
+    pub fn follow(&mut self, op: &Op<'_>) {
+        match op {
+            Op::Directory { at, number } if self.knows(at.dir) => {
+                self.dirs.insert(*number, self.keys(at));
             }
+            Op::Rename { from, to, exchange } => self.rename_dirs(from, to, *exchange),
+            _ => {}
+        }
+    }
+
+    fn line(&self, op: &Op<'_>) -> Option<String> {
+        Some(match op {
             Op::Create { at } => format!("create {}", self.path(at)),
             Op::Mkdir { at } => format!("mkdir {}/", self.path(at)),
             Op::Unlink { at } => format!("unlink {}", self.path(at)),
             Op::Rmdir { at } => format!("rmdir {}/", self.path(at)),
             Op::Rename { from, to, exchange } => {
                 let (a, b) = (self.path(from), self.path(to));
-                self.rename_dirs(from, to, *exchange);
                 if *exchange {
                     format!("exchange {a} and {b}")
                 } else {
@@ -112,7 +143,9 @@ impl Words {
                     format!("sequence of {}/ is {sequence}", self.path(at))
                 }
             }
-            Op::Commit { .. } | Op::Bytes { .. } | Op::Stored { .. } => return None,
+            Op::Directory { .. } | Op::Commit { .. } | Op::Bytes { .. } | Op::Stored { .. } => {
+                return None;
+            }
         })
     }
 

@@ -10,6 +10,9 @@ use crate::keyspace::objects::Objects;
 use crate::store::opened::Store;
 use crate::vfs;
 
+/// The advice where not all edits fit the database.
+const PARTIAL: &str = "To recover the edits that still fit, mount with --recover-partial.";
+
 /// The file is not a journal, or belongs to another user.
 pub fn foreign(path: &Path) -> Failure {
     Failure::new(
@@ -72,8 +75,8 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. {with} To drop them, add --discard. See them with: boltfs journal \
-             {journal}"
+            "They are not mixed. {with} {PARTIAL} To drop them, add --discard. See them with: \
+             boltfs journal {journal}"
         ),
     )
 }
@@ -89,8 +92,9 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. See them with: boltfs journal {journal}. To mount, move the \
-             journal away, or drop it: boltfs --discard {database} MOUNTPOINT"
+            "They are not mixed. {PARTIAL} See them with: boltfs journal {journal}. To mount \
+             without them, move the journal away, or drop it: boltfs --discard {database} \
+             MOUNTPOINT"
         ),
     )
 }
@@ -105,8 +109,9 @@ pub fn restored(path: &Path, store: &Store, place: &str) -> Failure {
             place.maybe_quote()
         ),
         format!(
-            "They are not mixed, and nothing was changed. See them with: boltfs journal {journal}. \
-             To mount, move the journal away, or drop it: boltfs --discard {database} MOUNTPOINT"
+            "They are not mixed, and nothing was changed. {PARTIAL} See them with: boltfs journal \
+             {journal}. To mount without them, move the journal away, or drop it: boltfs \
+             --discard {database} MOUNTPOINT"
         ),
     )
 }
@@ -117,8 +122,8 @@ pub fn not_repeated(path: &Path, number: u64, e: &vfs::Error) -> Failure {
     Failure::new(
         format!("operation {number} of {journal} cannot be made again: {e}"),
         format!(
-            "Nothing was changed. See the operations with: boltfs journal {journal}. --discard \
-             drops them."
+            "Nothing was changed. {PARTIAL} See the operations with: boltfs journal {journal}. \
+             --discard drops them."
         ),
     )
 }

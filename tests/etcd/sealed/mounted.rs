@@ -142,6 +142,19 @@ fn the_journal_has_nothing_in_the_clear_and_is_taken_up_with_the_keys() {
         refused.stderr.contains("was encrypted with keys that"),
         "{refused}"
     );
+    let saved = cluster.dir.join("saved");
+    let save = || {
+        boltfs()
+            .arg("journal")
+            .arg(&journal)
+            .arg("--save")
+            .arg(&saved)
+    };
+    let refused = save().run().expect_failure();
+    assert!(refused.stderr.contains("--encryption-config"), "{refused}");
+    save().arg(cluster.option()).run().expect_success();
+    let text = fs::read_to_string(saved.join(format!(".etcd{SECRET}"))).expect("it was saved");
+    assert!(text.contains("c2hvcDI="), "{text}");
     let mount = Mount::new(&cluster.database, &["--recover", &cluster.option()]);
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
     assert!(

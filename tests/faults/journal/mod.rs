@@ -4,5 +4,6 @@ mod changed_while_mounted;
 mod damaged;
 mod earlier;
 mod failing_disk;
+mod partial;
 mod recovered_after_commit;
 mod unwritable;

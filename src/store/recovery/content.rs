@@ -1,0 +1,156 @@
+//! Saves the content that a journal holds as ordinary files, without the database.
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::fs::{DirBuilder, OpenOptions};
+use std::io;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::host::failure::{Failure, Result};
+use crate::journal::{Op, Place, Reader};
+use crate::keyspace::secrets::Secrets;
+use crate::keyspace::step;
+use crate::programs;
+use crate::store::recovery::operations::Words;
+use crate::view::name::Style;
+
+/// The directory for files of which the journal has only the changed bytes. No bucket is shown
+/// under the name `.boltfs`.
+pub const PARTIAL: &str = ".boltfs/partial";
+
+/// How many files were saved.
+#[derive(Debug, Default)]
+pub struct Saved {
+    /// Files with their whole content.
+    pub whole: u64,
+    /// Files in [`PARTIAL`].
+    pub partial: u64,
+}
+
+/// The edits of one file.
+#[derive(Default)]
+struct Edits<'a> {
+    /// The file was created or emptied, so `ops` make all of its content.
+    is_whole: bool,
+    /// Writes and truncations, in order.
+    ops: Vec<Op<'a>>,
+}
+
+/// The edited files, by the number of their directory and their key.
+type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
+
+/// Writes the last content of each file that `journal` has edited into the new directory `to`,
+/// under its path in the mount. `secrets` decrypt what was written to a tree of keys.
+///
+/// # Errors
+/// `to` exists, a file cannot be written, or the keys do not decrypt its content.
+pub fn save(journal: Reader<'_>, secrets: Option<&dyn Secrets>, to: &Path) -> Result<Saved> {
+    let mut words = Words::new(Style::default());
+    let mut files = Files::new();
+    for op in journal {
+        words.follow(&op);
+        follow(&mut files, op, &words);
+    }
+    DirBuilder::new().mode(0o700).create(to).map_err(|e| {
+        let what = format!("cannot create the directory {}: {e}", to.maybe_quote());
+        Failure::new(what, "Give the name of a new directory.")
+    })?;
+    let mut saved = Saved::default();
+    for ((dir, key), edits) in files {
+        let key = key.into();
+        let keys = words.keys(&Place { dir, key });
+        let (count, top) = match edits.is_whole {
+            true => (&mut saved.whole, to.to_owned()),
+            false => (&mut saved.partial, to.join(PARTIAL)),
+        };
+        let path = top.join(path_in_mount(&keys));
+        write(&path, &edits, secrets.filter(|_| is_in_tree(&keys))).map_err(|e| {
+            let what = format!("cannot save {}: {e}", path.maybe_quote());
+            let next = "The journal is unchanged. Fix that, and save to a new directory.";
+            Failure::new(what, next)
+        })?;
+        *count += 1;
+    }
+    Ok(saved)
+}
+
+/// Applies one operation to `files`.
+fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, words: &Words) {
+    let slot = |place: &Place<'_>| (place.dir, place.key.to_vec());
+    // A new file replaces the one that has the same key under its other name.
+    let remove_twin = |files: &mut Files<'a>, at: &Place<'_>| {
+        let twin = step::other(&at.key).filter(|_| is_in_tree(&words.keys(at)));
+        twin.and_then(|twin| files.remove(&(at.dir, twin)));
+    };
+    match &op {
+        Op::Create { at } | Op::Resize { at, size: 0 } => {
+            remove_twin(files, at);
+            let (is_whole, ops) = (true, Vec::new());
+            files.insert(slot(at), Edits { is_whole, ops });
+        }
+        Op::Write { at, .. } | Op::Resize { at, .. } => {
+            files.entry(slot(at)).or_default().ops.push(op);
+        }
+        Op::Unlink { at } => drop(files.remove(&slot(at))),
+        Op::Rename { from, to, exchange } => {
+            let (moved, replaced) = (files.remove(&slot(from)), files.remove(&slot(to)));
+            files.extend(moved.map(|edits| (slot(to), edits)));
+            let swapped = replaced.filter(|_| *exchange);
+            files.extend(swapped.map(|edits| (slot(from), edits)));
+        }
+        _ => {}
+    }
+}
+
+fn is_in_tree(keys: &[Vec<u8>]) -> bool {
+    keys.first().is_some_and(|root| programs::is_tree(root))
+}
+
+/// Returns the relative path that a mount shows for these keys. No name in it is `..` or empty.
+fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
+    let style = Style::default();
+    let names: Vec<Vec<u8>> = match keys {
+        [root, steps @ ..] if programs::is_tree(root) => {
+            vec![
+                root.clone(),
+                step::path(steps.iter().map(Vec::as_slice), style),
+            ]
+        }
+        _ => (0..)
+            .zip(keys)
+            .map(|(depth, key)| style.encode(key, depth == 0))
+            .collect(),
+    };
+    OsString::from_vec(names.join(&b'/')).into()
+}
+
+fn write(path: &Path, edits: &Edits<'_>, secrets: Option<&dyn Secrets>) -> io::Result<()> {
+    if let Some(parent) = path.parent() {
+        DirBuilder::new()
+            .mode(0o700)
+            .recursive(true)
+            .create(parent)?;
+    }
+    let mut options = OpenOptions::new();
+    let file = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    for op in &edits.ops {
+        match (op, secrets) {
+            (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,
+            (Op::Write { offset, data, .. }, Some(secrets)) => {
+                let unknown = || io::Error::other("no key of --encryption-config decrypts it");
+                file.write_all_at(&secrets.open_edit(data).ok_or_else(unknown)?, *offset)?;
+            }
+            (Op::Resize { size, .. }, _) => file.set_len(*size)?,
+            _ => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,255 @@
+//! Makes the edits of a journal pending again: all of them, or those that fit the database.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::bolt::{DbFile, Disk, Map};
+use crate::host::failure::{Failure, Result};
+use crate::journal::{Journal, Origin, Reader};
+use crate::keyspace::objects::Objects;
+use crate::store::opened::Store;
+use crate::store::recovery::journal_file::{JournalFile, keep_copy};
+use crate::store::recovery::state::Damage;
+use crate::store::recovery::{operations, refusals};
+use crate::vfs::{self, ENCRYPTS, JournalPlace, Replayed, Resumed, Selected};
+use crate::view::plural;
+use crate::view::visible::visible;
+
+/// The end of the name under which a damaged journal is kept.
+pub const DAMAGED: &str = ".damaged";
+/// The end of the name under which a journal is kept after a partial recovery.
+const KEPT: &str = ".kept";
+
+/// A journal that an earlier mount left.
+pub struct Left {
+    /// Where the journal is.
+    pub path: PathBuf,
+    /// The journal belongs to the database, and this mount commits to a copy: it is not changed.
+    pub stays: bool,
+}
+
+/// Returns the journal of this mount, at `path`.
+pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
+    if store.goal().writes_database() {
+        JournalFile::of(store.base.clone(), path)
+    } else {
+        JournalFile::new(path)
+    }
+}
+
+/// Makes the edits of a journal pending again. Returns the journal to go on with, at `own`: the
+/// same file, or a copy if that must not be changed.
+pub fn recover(
+    store: &Store,
+    left: &Left,
+    own: &Path,
+    file: DbFile,
+    mut reader: Reader<'_>,
+    damage: Option<&Damage>,
+) -> Result<Resumed> {
+    let path = &left.path;
+    let journal = path.maybe_quote();
+    adopt_origin(store, path, reader.origin())?;
+    let replayed = replay(store, path, &mut reader)?;
+    warn_of_lost_end(left, &file, &reader, damage)?;
+    report(store, path, &replayed)?;
+    let valid = reader.valid_len();
+    let disk: Box<dyn Disk> = if left.stays {
+        copy_to(own, &file, valid).map_err(|e| {
+            let what = format!("cannot copy {journal} to {}: {e}", own.maybe_quote());
+            Failure::new(what, "Nothing was changed. Give a place with more room.")
+        })?
+    } else {
+        Box::new(file)
+    };
+    resume(path, disk, valid, replayed)
+}
+
+/// Like [`recover`], for the edits that fit the database. They get a new journal at `own`; the
+/// whole journal is kept under another name. `has_changed`: the journal starts from another state.
+pub fn recover_partial(
+    store: &Store,
+    left: &Left,
+    own: &Path,
+    (file, bytes): (DbFile, &Map),
+    has_changed: bool,
+    damage: Option<&Damage>,
+) -> Result<Resumed> {
+    let (vfs, path) = (store.vfs(), &left.path);
+    let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
+    adopt_origin(store, path, whole.origin())?;
+    let Selected { records, misfits } = vfs.select_fitting(&whole, has_changed);
+    if misfits.is_empty() && !has_changed {
+        return recover(store, left, own, file, whole, damage);
+    }
+    let misfits = operations::misfits(whole, &misfits, vfs.options().look.names);
+    let kept = match left.stays {
+        true => path.clone(),
+        false => keep(path, &file, KEPT)?,
+    };
+    let kept = kept.maybe_quote();
+    let failed = |e: io::Error| {
+        let what = format!("cannot write {}: {e}", own.maybe_quote());
+        Failure::new(what, format!("All edits are in {kept}. Check the disk."))
+    };
+    let origin = vfs.origin(vfs.snapshot().meta());
+    let mut write = |disk: &dyn Disk| {
+        Journal::write_all(disk, origin, &records)?;
+        match bytes.has_lost_since(0) {
+            true => Err(io::Error::other("the old journal cannot be read")),
+            false => Ok(()),
+        }
+    };
+    let new = JournalFile::new(own.to_owned()).replace(&mut write);
+    let disk = new
+        .and_then(|new| new.named.map(|()| new.disk))
+        .map_err(failed)?;
+    let new = disk.map().map_err(failed)?;
+    let mut reader = Reader::new(&new).ok_or_else(|| refusals::unreadable(own))?;
+    let replayed = replay(store, own, &mut reader)?;
+    for misfit in &misfits {
+        log::warn!("not recovered: {}", visible(misfit));
+    }
+    if let Some(damage) = damage {
+        log::warn!("not recovered: the end of the journal, which is {damage}");
+    }
+    report(store, own, &replayed)?;
+    log::warn!(
+        "{} left out. The whole journal is kept as {kept}. To save its content as files: boltfs \
+         journal {kept} --save DIR",
+        plural::subject(misfits.len() as u64, "edit")
+    );
+    resume(own, disk, reader.valid_len(), replayed)
+}
+
+/// Verifies that this mount shows values as the earlier one did, and takes over its order to raise
+/// etcd's revision.
+fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
+    let (vfs, journal) = (store.vfs(), path.maybe_quote());
+    if origin.raw != vfs.options().look.raw {
+        return Err(refusals::made_otherwise(path, origin.raw));
+    }
+    let objects = origin.objects;
+    if objects & ENCRYPTS != vfs.encrypts_mark() {
+        return Err(refusals::encrypted_otherwise(path, objects & ENCRYPTS != 0));
+    }
+    let objects = Objects::of_number(objects & !ENCRYPTS);
+    if objects != Some(vfs.options().look.objects) {
+        return Err(refusals::shown_otherwise(path, objects));
+    }
+    let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
+    let raises = vfs.recover_bump(bump).map_err(|e| {
+        let what = format!("the edits in {journal} raise etcd's revision: {e}");
+        Failure::new(what, "Nothing was changed. --discard drops the edits.")
+    })?;
+    if raises {
+        log::warn!(
+            "the commit raises etcd's revision by {bump} and has it compact all older ones, as the \
+             earlier mount was told"
+        );
+    }
+    Ok(())
+}
+
+/// Replays all operations of the journal at `path`.
+fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replayed> {
+    let vfs = store.vfs();
+    vfs.replay(reader).map_err(|(number, e)| match e {
+        vfs::Error::OtherValue => {
+            let names = vfs.options().look.names;
+            let place = operations::value_of(reader.again(), number, names);
+            refusals::restored(path, store, &place)
+        }
+        e => refusals::not_repeated(path, number, &e),
+    })
+}
+
+/// Says how much was recovered from the journal at `path`.
+fn report(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
+    let (vfs, journal) = (store.vfs(), path.maybe_quote());
+    let changes = vfs.pending_count().map_err(|e| {
+        let next = format!(
+            "Find the damage with: boltfs check {}",
+            store.path().maybe_quote()
+        );
+        Failure::new(format!("cannot list the edits in {journal}: {e}"), next)
+    })?;
+    log::warn!(
+        "recovered {} of an earlier mount: {} pending, see .boltfs/pending in the mount",
+        plural::count(replayed.count, "operation"),
+        plural::subject(changes, "change")
+    );
+    Ok(())
+}
+
+/// Continues the journal at `path` after its first `valid` bytes.
+fn resume(path: &Path, disk: Box<dyn Disk>, valid: u64, replayed: Replayed) -> Result<Resumed> {
+    let journal = path.maybe_quote();
+    let journal = Journal::resume(disk, valid).map_err(|e| {
+        let what = format!("cannot go on with {journal}: {e}");
+        Failure::new(what, "The edits are still in it. Check its disk.")
+    })?;
+    Ok(Resumed { journal, replayed })
+}
+
+/// Says what could not be recovered from the end of a journal. A damaged journal is kept.
+fn warn_of_lost_end(
+    left: &Left,
+    file: &DbFile,
+    reader: &Reader<'_>,
+    damage: Option<&Damage>,
+) -> Result<()> {
+    let (journal, incomplete) = (left.path.maybe_quote(), reader.rest());
+    match damage {
+        Some(damage) if left.stays => {
+            log::warn!("{journal} is {damage}. They could not be recovered with what comes before")
+        }
+        Some(damage) => {
+            let kept = keep(&left.path, file, DAMAGED)?;
+            log::warn!(
+                "{journal} is {damage}. They could not be recovered with what comes before, and \
+                 are kept: the whole journal as it was is now {0}. See what it holds: boltfs \
+                 journal {0}",
+                kept.maybe_quote()
+            );
+        }
+        None if incomplete > 0 => log::warn!(
+            "the last {incomplete} bytes of {journal} were not complete, as when the machine stops \
+             while an operation is written"
+        ),
+        None => {}
+    }
+    Ok(())
+}
+
+/// Makes a journal at `own` from the first `len` bytes of `journal`.
+fn copy_to(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
+    let mut place = JournalFile::new(own.to_owned());
+    let new = place.create()?;
+    match Journal::copy(journal, &*new, len) {
+        Ok(()) => Ok(new),
+        Err(e) => {
+            let _ = place.remove();
+            Err(e)
+        }
+    }
+}
+
+/// Keeps a copy of a journal under its name with `suffix`. Returns the path of the copy.
+pub fn keep(path: &Path, file: &DbFile, suffix: &str) -> Result<PathBuf> {
+    keep_copy(path, file.file(), suffix).map_err(|e| {
+        let why = match suffix {
+            DAMAGED => "is damaged",
+            _ => "can be recovered only in part",
+        };
+        Failure::new(
+            format!(
+                "{} {why}, and cannot be kept under another name beside it: {e}",
+                path.maybe_quote()
+            ),
+            "Nothing was changed. Make room for a copy of it there.",
+        )
+    })
+}

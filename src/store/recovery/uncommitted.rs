@@ -1,0 +1,146 @@
+//! Finds the uncommitted edits of a database. Mounts and commands all ask [`find`].
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::journal::path_of;
+use crate::store::recovery::journal_file::{is_in_use, others};
+use crate::store::recovery::note::{self, Noted};
+use crate::store::recovery::state::{State, look, state};
+
+/// A journal of a database.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Uncommitted {
+    /// The path of the journal.
+    pub journal: PathBuf,
+    /// How the journal relates to the database.
+    pub relation: Relation,
+}
+
+/// Why a journal is taken for that of a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Relation {
+    /// The journal is named after the database, or after a hard link to it.
+    Own,
+    /// The journal fits, and the file that it is named after does not exist. The database has a
+    /// note of this journal, or cannot carry one: it was probably renamed.
+    Renamed,
+    /// Likewise, but the database has no note of this journal. It may belong to a copy, or to a
+    /// mount with `--output`.
+    Unsure,
+}
+
+/// Returns the journal of `database`, whichever name the database was mounted by.
+pub fn find(database: &Path) -> Option<Uncommitted> {
+    let found = |journal, relation| Some(Uncommitted { journal, relation });
+    let beside = path_of(database);
+    if beside.symlink_metadata().is_ok() {
+        return found(beside, Relation::Own);
+    }
+    let others = others(database);
+    if others.has_links_elsewhere {
+        log::warn!(
+            "{} has hard links in other directories, and its file system keeps no extended \
+             attributes: edits that a mount by one of those left behind are not seen here",
+            database.maybe_quote()
+        );
+    }
+    if let Some(journal) = others.of_link {
+        return found(journal, Relation::Own);
+    }
+    let orphan = others.orphan?;
+    let relation = match note::read(database) {
+        Noted::Nothing => Relation::Unsure,
+        Noted::At(_) | Noted::Unsupported => Relation::Renamed,
+    };
+    found(orphan, relation)
+}
+
+/// Warns that `database` lacks the edits of a journal, if there is one.
+pub fn warn_of_edits(database: &Path) {
+    let Some(found) = find(database) else {
+        return;
+    };
+    if found.relation != Relation::Own {
+        return warn_of_orphan(database, &found.journal);
+    }
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    let map = DbFile::open(database, false).and_then(|file| Map::of(file.file()));
+    let snapshot = map.ok().and_then(|map| Snapshot::open(map, options).ok());
+    warn_of_hidden(database, &found.journal, snapshot.as_ref());
+}
+
+/// Warns of a journal that fits `database` and is named after a file that does not exist.
+pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
+    let (database, journal) = (database.maybe_quote(), journal.maybe_quote());
+    log::warn!(
+        "{journal} holds edits of an earlier mount that fit {database}: if {database} was renamed \
+         since, take them up with --recover. See them with: boltfs journal {journal}"
+    );
+}
+
+/// Warns that the edits in `journal` are not shown, unless `snapshot` has all of them.
+pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&Snapshot>) {
+    let shown = database.maybe_quote();
+    if is_in_use(journal) {
+        log::warn!(
+            "{shown} is mounted for editing now. What is edited there and not committed is left \
+             out here: see it with boltfs status"
+        );
+        return;
+    }
+    let bytes = look(journal).and_then(|file| Map::of(&file));
+    let has_none = |bytes: Map| {
+        let state = snapshot.map(|snapshot| state(&bytes, snapshot).0);
+        matches!(state, Some(State::Empty | State::Committed(_))) && !bytes.has_lost_since(0)
+    };
+    if bytes.is_ok_and(has_none) {
+        return;
+    }
+    log::warn!(
+        "{} has edits of an earlier mount that were never committed; they are left out here. To \
+         recover them: boltfs --recover {shown} MOUNTPOINT",
+        journal.maybe_quote()
+    );
+}
+
+/// Refuses to change a database that has a journal: its edits would no longer fit.
+///
+/// # Errors
+/// There is a journal.
+pub fn refuse_beside_journal(database: &Path) -> Result<()> {
+    let Some(Uncommitted { journal, relation }) = find(database) else {
+        return Ok(());
+    };
+    let target = database.maybe_quote();
+    let next = match relation {
+        Relation::Own if is_in_use(&journal) => {
+            return Err(Failure::new(
+                format!("{target} is the output of a mount that is in use"),
+                "Give another name, or unmount that first. See what is mounted: boltfs status",
+            ));
+        }
+        Relation::Own => format!(
+            "Commit them first, or drop them: mount {target} with --recover or --discard, and \
+             unmount it."
+        ),
+        Relation::Renamed => format!(
+            "If {target} was renamed since, commit them first: mount it with --recover, and \
+             unmount it. Otherwise move the journal to another directory."
+        ),
+        Relation::Unsure => {
+            warn_of_orphan(database, &journal);
+            return Ok(());
+        }
+    };
+    let journal = journal.maybe_quote();
+    let what =
+        format!("{journal} holds edits of an earlier mount, which fit {target} only as it is");
+    Err(Failure::new(what, next))
+}

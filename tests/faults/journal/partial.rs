@@ -1,0 +1,124 @@
+//! Edits that no longer all fit their database, and a journal under another name of the database.
+
+use std::fs;
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::{Node, Options, Oracle, Tree};
+
+/// Returns a case whose mount was killed after these edits.
+fn killed_after(edits: &str) -> Case {
+    let case = Case::with(crate::database);
+    case.sh(&format!("boltfs db mnt; {edits}")).expect_success();
+    case.kill();
+    case
+}
+
+/// Changes `b/k`, as an application does that knows nothing of the journal.
+const APPLICATION: &str = "mv db.boltfs-journal away
+    for n in 1 2 3; do printf theirs$n | boltfs put db b/k; done; mv away db.boltfs-journal";
+
+// Proves T40.
+#[test]
+fn the_edits_that_fit_are_recovered_and_the_journal_is_kept() {
+    let case = killed_after("sed -i s/value/mine/ mnt/b/k; printf new > mnt/b/n; rm mnt/b/key001");
+    let journal = fs::read(case.join("db.boltfs-journal")).unwrap();
+    let refused = case.sh(&format!("{APPLICATION}; boltfs --recover db mnt"));
+    assert_failed(&refused, 1, "--recover-partial");
+
+    let output = case.sh("boltfs --recover-partial db mnt; cut -f 1,2 mnt/.boltfs/pending");
+    let output = output.expect_success();
+    assert_eq!(output.text(), "deleted\tb/key001\nadded\tb/n\n");
+    assert_eq!(output.stderr.matches("not recovered").count(), 1);
+    assert!(output.stderr.contains(" to b/k "), "{output}");
+    assert!(fs::read(case.join("db.boltfs-journal.kept")).unwrap() == journal);
+
+    // The recovered edits have a journal of their own, which later edits continue.
+    case.sh("printf er >> mnt/b/n").expect_success();
+    case.kill();
+    let output = case.sh("boltfs --recover db -- true
+         boltfs journal db.boltfs-journal.kept --save saved; cd saved; grep -r '' . | sort");
+    assert_eq!(output.expect_success().text(), "./b/k:mine\n./b/n:new\n");
+    assert_eq!(case.value("b", "k").as_deref(), Some("theirs3"));
+    assert_eq!(case.value("b", "n").as_deref(), Some("newer"));
+    assert_eq!(case.value("b", "key001"), None);
+}
+
+// Proves T40.
+#[test]
+fn a_partial_recovery_into_a_copy_changes_neither_database_nor_journal() {
+    let case = killed_after("printf mine > mnt/b/k; printf new > mnt/b/n");
+    let output = case.sh(&format!(
+        "{APPLICATION}; sha256sum db db.boltfs-journal > sums
+         boltfs --recover-partial --output out db -- true; sha256sum --quiet -c sums
+         boltfs cat out b/k b/n; ls db* out*"
+    ));
+    let text = output.expect_success().text().replace('\n', " ");
+    assert_eq!(text, "theirs3newdb db.boltfs-journal out ");
+}
+
+// Proves T40.
+#[test]
+fn a_journal_that_fits_is_recovered_whole_and_not_kept() {
+    let case = killed_after("printf mine > mnt/b/k");
+    let output = case.sh("boltfs --recover-partial db -- true; ls db*");
+    assert_eq!(output.expect_success().text(), "db\n");
+    assert_eq!(case.value("b", "k").as_deref(), Some("mine"));
+}
+
+// Proves T41.
+#[test]
+fn saved_files_have_their_last_path_and_content() {
+    let case = killed_after(
+        "cd mnt; mkdir d; printf 12345 > d/a; truncate -s 3 d/a; mv d e; printf x > e/gone
+         rm e/gone; printf up > e/%2E%2E; printf '!' >> b/k",
+    );
+    let output = case.sh(
+        "boltfs journal db.boltfs-journal --save saved; stat -c %a saved
+         cd saved; grep -ra '' . | tr '\\0' 0 | sort",
+    );
+    let output = output.expect_success();
+    let expected = "700\n./.boltfs/partial/b/k:00000!\n./e/%2E%2E:up\n./e/a:123\n";
+    assert_eq!(output.text(), expected);
+    let again = case.sh("boltfs journal db.boltfs-journal --save saved");
+    assert_failed(&again, 1, "new directory");
+}
+
+/// A change would make the edits unrecoverable, under whatever name it is made.
+// Proves U2.
+#[test]
+fn commands_find_the_journal_of_another_name() {
+    let commands = [
+        "put other b/new /dev/null",
+        "rm other b/l",
+        "mv other b/l b/m",
+        "wipe other",
+        "compact --in-place other",
+        "repair other --meta 0",
+    ];
+    for naming in ["ln", "mv"] {
+        let case = Case::with(|db| {
+            let mut bucket = Tree::default();
+            for key in ["k", "l", "x"] {
+                bucket.nodes.insert(key.into(), Node::Value("old".into()));
+            }
+            let mut tree = Tree::default();
+            tree.nodes.insert(b"b".to_vec(), Node::Bucket(bucket));
+            let made = Oracle::shared().create(db, &tree, Options::default());
+            made.expect("bbolt makes a database");
+        });
+        case.sh("boltfs rm db b/x; boltfs db mnt; printf precious > mnt/b/k")
+            .expect_success();
+        case.kill();
+        case.sh(&format!("{naming} db other; cp other before"))
+            .expect_success();
+        for command in commands {
+            let output = case.sh(&format!("boltfs {command}"));
+            assert_failed(&output, 1, "db.boltfs-journal");
+            case.sh("cmp other before").expect_success();
+        }
+        let output = case.sh("boltfs check other").expect_success();
+        assert!(output.stderr.contains("--recover"), "{output}");
+        let output = case.sh("boltfs --recover other -- true; boltfs cat other b/k");
+        assert_eq!(output.expect_success().text(), "precious");
+    }
+}
