@@ -10,10 +10,10 @@
 //! | [`entry`], [`request`] | what a record says; what a client asked for |
 //! | [`read`] | all files of a log as one list of entries, without what is damaged |
 //! | `buckets`, `keys`, `alarms`, [`members`] | parts of the database while entries are applied |
-//! | `apply` | what an entry does to the keys |
+//! | `apply` | what an entry does; permissions, and the refusals that differ between releases |
 //! | `touched` | which keys of the database it asks for |
 //! | [`replay`] | what the log adds to a database |
-//! | [`continuity`] | whether a log goes on where a database ends |
+//! | [`continuity`] | whether a WAL continues a snapshot |
 //! | [`history`] | what it tells of revisions that are compacted |
 //! | [`snap`], [`v2keys`] | a raft snapshot file; the keys of the v2 API |
 //! | `v2store`, [`new_cluster`] | the log that a new cluster starts from |

@@ -90,7 +90,8 @@ fn random_users_write_what_their_changing_roles_permit() {
             }
             let name = *rng.pick(&["u", "u", "v", "v", "root"]);
             let user = nobody.log_in(name, "pw").expect("the user logs in");
-            Random::new(user.clone(), rng).send(25).unwrap();
+            let mut traffic = Random::new(user.clone(), rng).without_reversed_ranges();
+            traffic.send(25).unwrap();
             let put = json!({"key": key(rng), "prev_kv": rng.one_in(2)});
             outcomes[usize::from(accepts(&user, "kv/put", put))] += 1;
             let is_added = accepts(&user, "auth/role/add", json!({"name": format!("x{round}")}));

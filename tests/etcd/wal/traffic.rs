@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::gateway::{Gateway, number, text};
 use crate::common::Rng;
+use crate::store::from_base64;
 
 /// Random requests, over few keys, so that they meet.
 pub struct Random<'r> {
@@ -16,6 +17,8 @@ pub struct Random<'r> {
     revision: i64,
     /// The transaction that is made deletes keys. etcd ends where it then keeps what one held.
     deletes: bool,
+    /// A range can end before its start.
+    reverses: bool,
 }
 
 impl<'r> Random<'r> {
@@ -26,6 +29,22 @@ impl<'r> Random<'r> {
             leases: Vec::new(),
             revision: 1,
             deletes: false,
+            reverses: true,
+        }
+    }
+
+    /// Sends no reversed range. etcd's permission check of one depends on the shape of a tree.
+    pub fn without_reversed_ranges(mut self) -> Random<'r> {
+        self.reverses = false;
+        self
+    }
+
+    fn range_end(&mut self, start: &Value) -> Value {
+        let end = self.key();
+        let bytes = |key: &Value| from_base64(key.as_str().expect("a key"));
+        match self.reverses || bytes(start) <= bytes(&end) {
+            true => end,
+            false => start.clone(),
         }
     }
 
@@ -88,7 +107,7 @@ impl<'r> Random<'r> {
         self.deletes = true;
         let mut delete = json!({"key": self.key()});
         match self.rng.below(50) {
-            0..10 => delete["range_end"] = self.key(),
+            0..10 => delete["range_end"] = self.range_end(&delete["key"]),
             10 => delete["range_end"] = text([0]),
             _ => {}
         }
@@ -121,7 +140,7 @@ impl<'r> Random<'r> {
             };
         }
         if self.rng.one_in(5) {
-            comparison["range_end"] = self.key();
+            comparison["range_end"] = self.range_end(&comparison["key"]);
         }
         comparison
     }

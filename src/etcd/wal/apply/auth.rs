@@ -103,7 +103,9 @@ impl Auth {
         let granted = roles.filter_map(|role| self.roles.get(role)).flatten();
         let granted = granted.filter(|p| [kind, READ_WRITE].contains(&p.kind) && p.is_valid());
         let mut granted = granted.map(Permission::span);
-        if span.end.is_empty() {
+        // A range without keys needs permission for its start. (If it is reversed, etcd's search of
+        // its interval tree can also miss that permission, depending on the shape of the tree.)
+        if span.end.is_empty() || !span.contains(span.key) {
             return granted.any(|granted| granted.contains(span.key));
         }
         let mut granted: Vec<_> = granted.collect();
@@ -111,13 +113,7 @@ impl Auth {
         // Each key of `span` below `next` is covered.
         let mut next = span.key.to_vec();
         for granted in granted {
-            if span.end != [0] && span.end <= span.key {
-                // etcd wants a reversed range, which has no keys, inside one permission.
-                let is_around = granted.key < span.end && granted.contains(span.key);
-                if is_around {
-                    return true;
-                }
-            } else if granted.contains(&next) {
+            if granted.contains(&next) {
                 next = match granted.end {
                     [0] => return true,
                     [] => [granted.key, &[0]].concat(),
