@@ -1,12 +1,17 @@
-//! What has become of keys that are not live.
+//! The history of keys: their changes, who made them, and when keys were deleted.
 
+pub mod authorship;
+pub mod changes;
+pub mod rebuilt;
+
+use self::rebuilt::is_guess;
 use super::buckets::{KEY_BUCKET, bucket};
 use super::k8s::{object, scalar};
 use super::meta::Compaction;
 use super::record::Record;
 use crate::bolt::Snapshot;
 
-/// What is known of keys that were deleted.
+/// The deletion of one or more keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deleted {
     /// The main revision at which the last of them was deleted.
@@ -14,6 +19,8 @@ pub struct Deleted {
     /// The revision that shows what they held, as many of them as can be shown, before anybody
     /// began to delete them; `None` if that has been compacted.
     pub before: Option<i64>,
+    /// The last deletion is a guess (see [`is_guess`]).
+    pub is_guess: bool,
 }
 
 /// The last deletions, up to `revision`, of the keys that are meant; `None` if the database knows
@@ -25,6 +32,7 @@ pub fn deleted(
 ) -> Option<Deleted> {
     // Where it began and where it ended, since one of the keys was written for another reason.
     let mut deletions: Option<(i64, i64)> = None;
+    let mut ends_with_guess = false;
     for element in bucket(snapshot, KEY_BUCKET).ok()??.iter().flatten() {
         let Ok(record) = Record::read(&element) else {
             continue;
@@ -38,6 +46,7 @@ pub fn deleted(
             // A server marks some objects first, and deletes them when nothing holds them any more.
             let is_deletion = record.key.is_tombstone || is_terminating(record.kv.value);
             deletions = is_deletion.then_some((first, main));
+            ends_with_guess = is_guess(record.key.revision);
         }
     }
     let (first, last) = deletions?;
@@ -46,6 +55,7 @@ pub fn deleted(
     Some(Deleted {
         revision: last,
         before: Some(before).filter(|&before| before < last),
+        is_guess: ends_with_guess,
     })
 }
 

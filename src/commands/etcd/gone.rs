@@ -78,6 +78,10 @@ pub(super) fn no_namespace(snapshot: &Snapshot, index: &Index, namespace: &str) 
 fn what_became(deleted: &Deleted, what: &str, whose: &str) -> String {
     let revision = deleted.revision;
     match deleted.before {
+        _ if deleted.is_guess => format!(
+            "{what} near revision {revision}, as far as the WAL shows; `boltfs etcd log -p` prints \
+             the values that clients sent"
+        ),
         Some(before) => {
             format!("{what} at revision {revision}; --revision {before} prints what {whose} held")
         }

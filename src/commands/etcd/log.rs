@@ -1,58 +1,63 @@
-//! `boltfs etcd log DIR [KEY…]`: what was written to etcd, newest first.
+//! `boltfs etcd log DIR [KEY…]`: lists the changes of etcd's keys, newest first.
 
-use std::collections::{HashMap, VecDeque};
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
+use os_display::Quotable;
 use serde_json::json;
 use similar::TextDiff;
 
 use super::opened::{DatabaseArgs, open_past};
-use crate::bolt::Snapshot;
-use crate::commands::exit::SUCCESS;
-use crate::datadir::history::HistoryRange;
-use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::history::authorship::{Authorship, is_long_before};
+use crate::etcd::history::changes::Changes;
+use crate::etcd::history::rebuilt::{UNORDERED_SUB, is_guess};
 use crate::etcd::k8s::apply;
-use crate::etcd::k8s::node::Value;
 use crate::etcd::k8s::shown::{Form, write};
-use crate::etcd::record::{KeyValue, Record, RecordKey};
+use crate::etcd::record::Record;
 use crate::host::failure::{Failure, Result};
-use crate::view::text;
 use crate::view::visible::{self, line, visible};
+use crate::view::{plural, text};
 
-/// Print what was written to etcd, newest first
+/// After this time a diff is completed coarsely. It stays correct.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// List the changes of etcd's keys, newest first
 ///
-/// A line for each change: revision, put or delete, bytes, key, and for Kubernetes who wrote it and
-/// when. From the database, and, if it lies in etcd's data directory, from etcd's log: that often
-/// reaches back for hours, past compactions. Where the log leaves it open which change made a
-/// revision that is compacted, `~` stands before the number.
+/// One line for each change: revision, put or delete, bytes, key, and for a Kubernetes object the
+/// time and field manager. In a data directory, compacted revisions are rebuilt from the WAL, which
+/// often reaches back for hours. `~` before a revision marks a request that may have failed, or
+/// have created another revision.
+///
+/// etcd records no times. A change that set no timestamp in the object, such as a deletion or an
+/// edit by boltfs, shows `after TIME`. `?` marks a manager who may have made an earlier change
+/// instead. Exit status: 1 if damage hides changes; 2 on an error.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd log db /registry/configmaps/shop/app")]
 pub struct LogArgs {
     #[command(flatten)]
     file: DatabaseArgs,
 
-    /// Only keys that start so (default: all)
+    /// Only keys with this prefix (default: all)
     #[arg(value_name = "KEY")]
     keys: Vec<OsString>,
 
-    /// What changed, as a diff
+    /// Show each change as a diff
     #[arg(short, long)]
     patch: bool,
 
-    /// No more changes than these
+    /// List at most this many changes
     #[arg(short = 'n', long, value_name = "NUMBER")]
     number: Option<usize>,
 
-    /// Only what was written since: 2h, 30m, or a time as 2026-12-31T23:59:59Z
+    /// Omit changes known to be older than 2h, 30m, or a time such as 2026-12-31T23:59:59Z
     #[arg(long, value_name = "TIME", value_parser = since)]
     since: Option<Timestamp>,
 
-    /// A JSON object for each change
+    /// Print a JSON object for each change
     #[arg(long, conflicts_with = "patch")]
     json: bool,
 }
@@ -66,201 +71,123 @@ fn since(text: &str) -> std::result::Result<Timestamp, String> {
         .map_err(|_| "give 2h, 30m, or a time as 2026-12-31T23:59:59Z".to_owned())
 }
 
-/// A change of a key.
-struct Change<'a> {
-    record: RecordKey,
-    kv: KeyValue<'a>,
-    /// What the key held before.
-    before: Option<&'a [u8]>,
-    /// The last value that was put before a deletion, of any key: it tells the time.
-    neighbour: Option<&'a [u8]>,
-}
-
 impl LogArgs {
-    /// Prints the changes. Returns the exit status.
+    /// Prints the changes. Returns the exit status: 1 if damage hides changes.
     ///
     /// # Errors
-    /// Why the database cannot be read.
+    /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let (snapshot, reach) = open_past(&self.file)?;
-        let changes = changes(&snapshot, &self)
-            .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?;
-        let mut out = BufWriter::new(io::stdout().lock());
-        let mut print = || {
-            for change in changes.iter().rev() {
-                let mut written = Written::of(change);
-                let main = change.record.revision.main;
-                let is_unclear =
-                    |reach: &Arc<HistoryRange>| reach.uncertainty.around(main).is_some();
-                written.is_unclear = reach.as_ref().is_some_and(is_unclear);
-                if let (Some(since), Some(time)) = (self.since, written.time)
-                    && time < since
-                {
-                    break;
-                }
-                match self.json {
-                    true => writeln!(out, "{}", as_json(change, &written))?,
-                    false => writeln!(out, "{}", as_line(change, &written))?,
-                }
-                if self.patch {
-                    print_patch(&mut out, change)?;
-                }
+        let (snapshot, rebuilt) = open_past(&self.file)?;
+        let database = self.file.database.maybe_quote();
+        let check = format!("See what is damaged: boltfs check {database}");
+        let changes = Changes::read(&snapshot, Timestamp::now())
+            .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
+        match self.print(&changes, &mut BufWriter::new(io::stdout().lock())) {
+            Ok(0) => {}
+            Ok(undated) => log::warn!(
+                "--since cannot date {}: they have no timestamp of their own, and may be older",
+                plural::count(undated, "listed change")
+            ),
+            Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
+            Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
+        }
+        if let Some(range) = rebuilt {
+            let (first, compacted) = (range.first, range.compacted);
+            log::info!("revisions {first} to {compacted} are compacted, and rebuilt from the WAL");
+        }
+        if changes.damaged > 0 {
+            let places = plural::count(changes.damaged, "place");
+            log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
+        }
+        Ok(u8::from(changes.damaged > 0))
+    }
+
+    /// Prints the selected changes. Returns how many of them may be older than `--since`.
+    fn print(&self, changes: &Changes<'_>, out: &mut dyn Write) -> io::Result<u64> {
+        let (mut remaining, mut undated) = (self.number.unwrap_or(usize::MAX), 0);
+        for (position, record) in changes.newest_first() {
+            let is_selected = self.selects(record.kv.key);
+            if remaining == 0 {
+                break;
+            } else if !is_selected && self.since.is_none() {
+                continue;
             }
-            out.flush()
-        };
-        match print() {
-            Err(e) if e.kind() != io::ErrorKind::BrokenPipe => {
-                return Err(Failure::new(format!("cannot print: {e}"), "Try again."));
+            let author = changes.authorship(position);
+            // A change of any key that is known to be old shows that all earlier ones are old.
+            match (self.since, author.time.filter(|_| author.is_exact)) {
+                (Some(since), Some(time)) if is_long_before(time, since) => break,
+                (Some(since), Some(time)) if time < since => continue,
+                _ if !is_selected => continue,
+                _ => undated += u64::from(author.time < self.since),
             }
-            _ => {}
-        }
-        if let Some(reach) = reach {
-            let HistoryRange {
-                first, compacted, ..
-            } = &*reach;
-            log::info!(
-                "revisions from {first} to {compacted} are compacted in the database: etcd's log \
-                 tells of them"
-            );
-        }
-        Ok(SUCCESS)
-    }
-}
-
-/// The changes that are asked for, oldest first.
-fn changes<'a>(
-    snapshot: &'a Snapshot,
-    request: &LogArgs,
-) -> std::result::Result<VecDeque<Change<'a>>, crate::bolt::Error> {
-    let most = request.number.unwrap_or(usize::MAX);
-    let is_meant = |key: &[u8]| {
-        let mut starts = request.keys.iter().map(|start| start.as_bytes());
-        !key.is_empty() && (request.keys.is_empty() || starts.any(|start| key.starts_with(start)))
-    };
-    let mut changes = VecDeque::new();
-    let mut values: HashMap<&[u8], &[u8]> = HashMap::new();
-    let mut neighbour = None;
-    let records = bucket(snapshot, KEY_BUCKET)?;
-    for element in records
-        .into_iter()
-        .flat_map(|bucket| bucket.iter())
-        .flatten()
-    {
-        let Ok(Record { key: record, kv }) = Record::read(&element) else {
-            continue;
-        };
-        if is_meant(kv.key) && most > 0 {
-            let before = match record.is_tombstone {
-                true => values.remove(kv.key),
-                false => values.insert(kv.key, kv.value),
-            };
-            if changes.len() == most {
-                changes.pop_front();
+            remaining -= 1;
+            match self.json {
+                true => writeln!(out, "{}", as_json(&record, &author))?,
+                false => writeln!(out, "{}", as_line(&record, &author))?,
             }
-            changes.push_back(Change {
-                record,
-                kv,
-                before,
-                neighbour,
-            });
+            if self.patch {
+                print_patch(out, changes.replaced_value(position), &record)?;
+            }
         }
-        if !record.is_tombstone {
-            neighbour = Some(kv.value);
-        }
-    }
-    Ok(changes)
-}
-
-/// Who wrote a value, and when.
-#[derive(Default)]
-struct Written {
-    by: Option<String>,
-    time: Option<Timestamp>,
-    /// The time is that of the change before.
-    is_about: bool,
-    /// It is open whether this change made its revision, or one beside it.
-    is_unclear: bool,
-}
-
-impl Written {
-    fn of(change: &Change<'_>) -> Written {
-        match change.record.is_tombstone {
-            false => Written::told(change.kv.value),
-            true => Written {
-                by: None,
-                is_about: true,
-                ..change.neighbour.map(Written::told).unwrap_or_default()
-            },
-        }
+        out.flush()?;
+        Ok(undated)
     }
 
-    /// What the object in `value` tells: the last of its managers, or when it was made.
-    fn told(value: &[u8]) -> Written {
-        let Some(object) = apply::read(value) else {
-            return Written::default();
-        };
-        let metadata = object.get("metadata");
-        let time = |node: Option<&crate::etcd::k8s::node::Node>| {
-            node.and_then(|node| node.as_text()?.parse::<Timestamp>().ok())
-        };
-        let managers = metadata.and_then(|metadata| metadata.get("managedFields"));
-        let managers = match managers.map(|managers| &managers.value) {
-            Some(Value::List(managers)) => &managers[..],
-            _ => &[],
-        };
-        let last = managers
-            .iter()
-            .max_by_key(|manager| time(manager.get("time")));
-        let made = metadata.and_then(|metadata| metadata.get("creationTimestamp"));
-        let by = last.and_then(|manager| manager.get("manager")?.as_text());
-        Written {
-            by: by.map(str::to_owned),
-            time: time(last.and_then(|manager| manager.get("time"))).or(time(made)),
-            ..Written::default()
-        }
+    fn selects(&self, key: &[u8]) -> bool {
+        let mut prefixes = self.keys.iter();
+        self.keys.is_empty() || prefixes.any(|prefix| key.starts_with(prefix.as_bytes()))
     }
 }
 
-fn verb(change: &Change<'_>) -> &'static str {
-    match change.record.is_tombstone {
+fn verb(record: &Record<'_>) -> &'static str {
+    match record.key.is_tombstone {
         true => "delete",
         false => "put",
     }
 }
 
-fn as_line(change: &Change<'_>, written: &Written) -> String {
-    let about = if written.is_unclear { "~" } else { "" };
-    let revision = format!("{about}{}", change.record.revision);
-    let size = change.kv.value.len();
+fn as_line(record: &Record<'_>, author: &Authorship) -> String {
+    let revision = match record.key.revision {
+        revision if is_guess(revision) => format!("~{}", revision.main),
+        revision if revision.sub >= UNORDERED_SUB => revision.main.to_string(),
+        revision => revision.to_string(),
+    };
+    let size = record.kv.value.len();
     let mut text = format!(
         "{revision:>10}  {:6} {size:>8}  {}",
-        verb(change),
-        visible::key(change.kv.key)
+        verb(record),
+        visible::key(record.kv.key)
     );
-    if let Some(time) = written.time {
-        let about = if written.is_about { "about " } else { "" };
-        text.push_str(&format!("  {about}{time}"));
+    let (after, doubt) = match author.is_exact {
+        true => ("", ""),
+        false => ("after ", "?"),
+    };
+    if let Some(time) = author.time {
+        text.push_str(&format!("  {after}{time}"));
     }
-    if let Some(by) = &written.by {
-        text.push_str(&format!("  {}", line(by)));
+    if let Some(manager) = &author.manager {
+        text.push_str(&format!("  {}{doubt}", line(manager)));
     }
     text
 }
 
-fn as_json(change: &Change<'_>, written: &Written) -> serde_json::Value {
+fn as_json(record: &Record<'_>, author: &Authorship) -> serde_json::Value {
+    let is_about = record.key.is_tombstone || author.time.is_some() && !author.is_exact;
     json!({
-        "revision": change.record.revision.main,
-        "revisionIsCertain": !written.is_unclear,
-        "type": verb(change),
-        "key": String::from_utf8_lossy(change.kv.key),
-        "bytes": change.kv.value.len(),
-        "time": written.time.map(|time| time.to_string()),
-        "timeIsAbout": written.is_about,
-        "manager": written.by,
+        "revision": record.key.revision.main,
+        "revisionIsCertain": !is_guess(record.key.revision),
+        "type": verb(record),
+        "key": String::from_utf8_lossy(record.kv.key),
+        "bytes": record.kv.value.len(),
+        "time": author.time.map(|time| time.to_string()),
+        "timeIsAbout": is_about,
+        "manager": author.manager,
+        "managerIsCertain": author.manager.is_some() && author.is_exact,
     })
 }
 
-fn print_patch(out: &mut dyn Write, change: &Change<'_>) -> io::Result<()> {
+/// Prints the diff from `before`, which is `None` if the previous value is unknown.
+fn print_patch(out: &mut dyn Write, before: Option<&[u8]>, record: &Record<'_>) -> io::Result<()> {
     let shown = |value: &[u8]| {
         let text = match apply::read(value) {
             Some(object) => write(&object, Form::Yaml),
@@ -272,12 +199,13 @@ fn print_patch(out: &mut dyn Write, change: &Change<'_>) -> io::Result<()> {
         }
         text
     };
-    let old = change.before.map_or(String::new(), shown);
-    let new = match change.record.is_tombstone {
-        true => String::new(),
-        false => shown(change.kv.value),
-    };
-    let diff = TextDiff::from_lines(&old, &new);
+    if before.is_none() {
+        writeln!(out, "(the previous value is unknown)")?;
+    }
+    let (old, new) = (shown(before.unwrap_or_default()), shown(record.kv.value));
+    let diff = TextDiff::configure()
+        .timeout(DIFF_TIMEOUT)
+        .diff_lines(&old, &new);
     let text = diff.unified_diff().context_radius(3).to_string();
     writeln!(out, "{}", visible(&text))
 }
