@@ -1,4 +1,4 @@
-//! Revisions that are compacted in a database, as far as etcd's log beside it tells of them.
+//! Shows compacted revisions of a data directory, rebuilt from its WAL.
 
 use std::sync::Arc;
 
@@ -10,105 +10,133 @@ use super::wal_files::WalFiles;
 
 use crate::bolt::{DbFile, Error, Snapshot};
 use crate::etcd::edit::last_revision;
-use crate::etcd::index::{Index, IndexError};
+use crate::etcd::index::IndexError;
 use crate::etcd::meta::{Cluster, Compaction};
-use crate::etcd::wal::history::{Evidence, RebuiltRevisions, Uncertainty};
+use crate::etcd::wal::history::{Database, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
-use crate::view::plural;
-use crate::view::visible::line;
+use crate::view::visible;
 
-/// How far back a log tells more than the database.
+/// The number of keys or ranges that a warning lists.
+const MAX_LISTED: usize = 10;
+
+/// The compacted revisions that were rebuilt from the WAL.
 #[derive(Debug, Clone)]
 pub struct HistoryRange {
-    /// The first revision that is known.
+    /// The oldest rebuilt revision.
     pub first: i64,
-    /// The first one that the database has.
+    /// The database's compact revision.
     pub compacted: i64,
-    /// What is not known between them.
+    /// The gaps between the two.
     pub uncertainty: Uncertainty,
 }
 
 impl HistoryRange {
-    /// Why `asked` is not shown; `None` if it is certain which changes led to it.
+    /// Returns the error for a revision that cannot be shown; `None` if `asked` is certain.
     pub fn refusal(&self, asked: i64) -> Option<Failure> {
         let (first, last) = self.uncertainty.around(asked)?.into_inner();
+        let neighbours = match first > self.first {
+            true => format!("{} or {}", first - 1, last + 1),
+            false => format!("{} or a later one", last + 1),
+        };
         Some(Failure::new(
             format!(
-                "revision {asked} is compacted, and etcd's log does not tell which change made \
-                 which of the revisions {first} to {last}"
+                "revision {asked} is compacted, and revisions {first} to {last} cannot be rebuilt \
+                 exactly from the WAL"
             ),
-            format!("Give {} or {}", first - 1, last + 1),
+            format!(
+                "Use revision {neighbours}, or see the values that clients sent: boltfs etcd log \
+                 -p DB KEY"
+            ),
         ))
     }
 
-    /// Says of which keys it is open what they held at `revision`, among those that are `asked`
-    /// for; `None` if there are none.
+    /// Returns a warning that lists the `asked` keys whose value at `revision` is unknown; `None`
+    /// if there are none. A deleted range counts as its first key.
     pub fn unknown(&self, revision: i64, asked: impl Fn(&[u8]) -> bool) -> Option<String> {
-        /// Keys that are named.
-        const NAMED: usize = 10;
-        let unknown = self.uncertainty.unknown(revision).filter(|key| asked(key));
-        let count = unknown.clone().count();
-        let named = unknown.take(NAMED).map(|key| {
-            let key = String::from_utf8_lossy(key);
-            format!("\n    {}", line(&key))
+        let keys = self.uncertainty.unknown_keys(revision);
+        let keys = keys.filter(|key| asked(key));
+        let keys = keys.map(|key| visible::key(key).to_string());
+        let ranges = self.uncertainty.incomplete_ranges(revision);
+        let ranges = ranges.filter(|(key, _)| asked(key)).map(|(key, end)| {
+            let (key, end) = (visible::key(key), visible::key(end));
+            format!("any older key from {key} to {end}")
         });
-        let rest = match count.saturating_sub(NAMED) {
+        let mut unknown = ranges.chain(keys);
+        let listed: Vec<_> = unknown.by_ref().take(MAX_LISTED).collect();
+        let rest = match unknown.count() {
             0 => String::new(),
             more => format!("\n    and {more} more"),
         };
-        (count > 0).then(|| {
+        (!listed.is_empty()).then(|| {
             format!(
-                "what {} held at revision {revision} is older than etcd's log, or not certain:{}\
-                 {rest}",
-                plural::count(count as u64, "key"),
-                named.collect::<String>()
+                "the values of these keys at revision {revision} are unknown, because they are \
+                 older than the WAL or ambiguous:\n    {}{rest}",
+                listed.join("\n    ")
             )
         })
     }
 
-    /// The oldest revision that can be shown.
+    /// Returns a warning if keys that cannot even be named may be missing at `revision`.
+    pub fn unnamed(&self, revision: i64) -> Option<String> {
+        let has_ranges = self.uncertainty.incomplete_ranges(revision).count() > 0;
+        let cause = match (has_ranges, self.uncertainty.may_lack_leased_keys(revision)) {
+            (true, true) => "a range deletion or the end of a lease",
+            (true, false) => "a range deletion",
+            (false, true) => "the end of a lease",
+            (false, false) => return None,
+        };
+        Some(format!(
+            "revision {revision} lacks any key that is older than the WAL and was removed later \
+             by {cause}"
+        ))
+    }
+
+    /// Returns the oldest revision that can be shown.
     fn oldest(&self) -> i64 {
         match self.uncertainty.around(self.first) {
-            Some(unclear) => unclear.end().saturating_add(1).min(self.compacted),
+            Some(uncertain) => uncertain.end().saturating_add(1).min(self.compacted),
             None => self.first,
         }
     }
 }
 
-/// A database with all revisions that are known, and which these are.
+/// A database with the rebuilt revisions added, and their range.
 pub type Known = (Snapshot, Arc<HistoryRange>);
 
-/// The log beside a database, as it was when that was opened.
+/// The WAL of a data directory, as it was when the database was opened.
 pub struct WalHistory {
     files: WalFiles,
-    /// The state that the log led to.
-    told: Snapshot,
-    /// That state, or a later one.
+    /// The database after the WAL was replayed.
+    replayed: Snapshot,
+    /// The file and state to which the rebuilt revisions are added: `replayed`, or a later one.
     file: DbFile,
     base: Snapshot,
-    /// What has been read of it. No other lock is taken under this one.
+    /// The cached result of [`read`](Self::read). No other lock is taken under this one.
     known: Mutex<Option<Option<Known>>>,
 }
 
 impl WalHistory {
-    /// What `files` tell of the state `told`. It will lie over the state `base` of `file`, which
-    /// has all that `told` has.
-    pub fn new(files: WalFiles, told: Snapshot, (file, base): (DbFile, Snapshot)) -> WalHistory {
+    /// Prepares to rebuild the history that led to `replayed`, on top of the state `base` of `file`.
+    pub fn new(
+        files: WalFiles,
+        replayed: Snapshot,
+        (file, base): (DbFile, Snapshot),
+    ) -> WalHistory {
         WalHistory {
             files,
-            told,
+            replayed,
             file,
             base,
             known: Mutex::new(None),
         }
     }
 
-    /// Reads the log, unless that was done. Returns `None` if it tells no more than the database.
+    /// Rebuilds the history, once. Returns `None` if the WAL begins after the last compaction.
     ///
     /// # Errors
-    /// It cannot be read, or there is no room for what it tells.
+    /// The WAL cannot be read, or there is no space for the rebuilt records.
     pub fn read(&self) -> Result<Option<Known>> {
         let mut known = self.known.lock();
         if let Some(known) = &*known {
@@ -120,37 +148,35 @@ impl WalHistory {
     }
 
     fn find(&self) -> Result<Option<Known>> {
-        let (path, told) = (self.file.path(), &self.told);
-        let cluster = Cluster::read(told);
+        let (path, replayed) = (self.file.path(), &self.replayed);
+        let cluster = Cluster::read(replayed);
         let Some(compacted) = cluster.compaction.lowest_shown() else {
             return Ok(None);
         };
-        let losses = told.map().losses();
-        let log = self.files.read()?;
-        let revision = last_revision(told).map_err(|e| not_applied(path, &e))?;
-        let index = Index::at(told, compacted).map_err(|e| not_applied(path, &e))?;
-        let past = RebuiltRevisions::read(Evidence {
-            base: told,
-            index: &index,
-            revision,
-            log: &log,
-            applied: cluster.consistent_index.unwrap_or(0),
-        });
-        let Some(first) = past.first() else {
+        let losses = replayed.map().losses();
+        let wal = self.files.read()?;
+        let revision = last_revision(replayed).map_err(|e| not_applied(path, &e))?;
+        let rebuilt = RebuiltRevisions::new(
+            Database::read(replayed, &cluster, revision),
+            &Requests::read(&wal, cluster.consistent_index.unwrap_or(0)),
+        );
+        let Some(first) = rebuilt.first() else {
             return Ok(None);
         };
-        let (_, state) = with_added(&self.file, &self.base, &past, |past, base| past.edits(base))
-            .map_err(|e| copy::failed(path, &e))?;
+        let (_, state) = with_added(&self.file, &self.base, &rebuilt, |rebuilt, base| {
+            rebuilt.edits(base)
+        })
+        .map_err(|e| copy::failed(path, &e))?;
         self.files.verify()?;
-        if told.map().has_lost_since(losses) {
+        if replayed.map().has_lost_since(losses) {
             return Err(copy::failed(path, &Error::lost().into()));
         }
-        let reach = HistoryRange {
+        let range = HistoryRange {
             first,
             compacted,
-            uncertainty: past.uncertainty,
+            uncertainty: rebuilt.uncertainty,
         };
-        Ok(Some((state, Arc::new(reach))))
+        Ok(Some((state, Arc::new(range))))
     }
 }
 
@@ -164,27 +190,28 @@ impl keyspace::HistorySource for WalHistory {
             why: failure.to_string(),
             damage: None,
         };
-        let Some((state, reach)) = self.read().map_err(refused)? else {
+        let Some((state, range)) = self.read().map_err(refused)? else {
             return Ok(None);
         };
-        if revision < reach.first {
+        if revision < range.first {
             return Err(OpenError::from(IndexError::Compacted {
                 asked: revision,
-                compacted: reach.oldest(),
+                compacted: range.oldest(),
             }));
         }
-        if let Some(failure) = reach.refusal(revision) {
+        if let Some(failure) = range.refusal(revision) {
             return Err(refused(failure));
         }
-        if let Some(unknown) = reach.unknown(revision, |_| true) {
-            log::warn!("{unknown}");
+        let warnings = [range.unknown(revision, |_| true), range.unnamed(revision)];
+        for warning in warnings.into_iter().flatten() {
+            log::warn!("{warning}");
         }
         Ok(Some(state))
     }
 
     fn oldest(&self) -> Option<i64> {
         match self.read() {
-            Ok(known) => known.map(|(_, reach)| reach.oldest()),
+            Ok(known) => known.map(|(_, range)| range.oldest()),
             Err(failure) => {
                 log::warn!("{}: {}", self.file.path().maybe_quote(), failure.what());
                 None
@@ -193,9 +220,9 @@ impl keyspace::HistorySource for WalHistory {
     }
 
     fn known_oldest(&self) -> Option<i64> {
-        // Whoever reads it now will know it soon.
+        // Do not wait for a thread that is rebuilding the history.
         let known = self.known.try_lock()?;
-        let (_, reach) = known.as_ref()?.as_ref()?;
-        Some(reach.oldest())
+        let (_, range) = known.as_ref()?.as_ref()?;
+        Some(range.oldest())
     }
 }

@@ -176,6 +176,9 @@ fn say_unknown(get: &GetArgs, reach: &HistoryRange, revision: i64) -> bool {
         // Kinds of objects do not start so.
         get.keys.is_empty() || asked.any(|asked| key.starts_with(asked) || !asked.starts_with(b"/"))
     };
+    if let Some(warning) = reach.unnamed(revision) {
+        log::warn!("{warning}");
+    }
     let Some(unknown) = reach.unknown(revision, is_asked) else {
         return false;
     };

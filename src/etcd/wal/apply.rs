@@ -33,11 +33,11 @@ use super::touched::Touched;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::index::Index;
-use crate::etcd::meta::{Alarm, Cluster, SCHEDULED};
+use crate::etcd::meta::{Cluster, SCHEDULED};
 use crate::etcd::record::{KeyValue, RecordKey, Revision};
 
 /// The keys that were ever attached to a lease, for those that end.
-pub(super) type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
+type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
 
 /// The state while entries are applied.
 pub(super) struct State<'a> {
@@ -83,38 +83,6 @@ impl<'a> State<'a> {
         }
     }
 
-    /// That of an earlier time. `attached` are keys that had a lease. Clients need not log in.
-    pub fn before(
-        base: &'a Snapshot,
-        keys: Keys<'a>,
-        revision: i64,
-        alarms: &[Alarm],
-        attached: Attached<'a>,
-    ) -> State<'a> {
-        State {
-            base,
-            keys,
-            buckets: Buckets::default(),
-            alarms: Alarms::new(alarms),
-            members: Membership::default(),
-            auth: Auth::default(),
-            minor: None,
-            assumptions: Assumptions::default(),
-            ambiguities: Vec::new(),
-            records: Vec::new(),
-            revision,
-            compacted: 0,
-            attached,
-            refused: 0,
-        }
-    }
-
-    /// Says whether a lease is there.
-    pub fn set_lease(&mut self, lease: i64, is_there: bool) {
-        let value = is_there.then(Vec::new);
-        self.buckets.set(LEASE, &lease.to_be_bytes(), value);
-    }
-
     /// Collects the keys of the leases that matter to the entries after the entry `applied`.
     pub fn find_attached(&mut self, log: &Wal<'a>, applied: u64) {
         let leases = Touched::by(log, applied).leases.into_iter();
@@ -150,7 +118,7 @@ impl<'a> State<'a> {
     ///
     /// # Errors
     /// The request is not supported.
-    pub fn perform(&mut self, index: u64, request: Request<'a>) -> Result<(), ReplayError> {
+    fn perform(&mut self, index: u64, request: Request<'a>) -> Result<(), ReplayError> {
         if self.alarms.refuse(&request) {
             self.refused += 1;
             return Ok(());

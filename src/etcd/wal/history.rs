@@ -1,77 +1,139 @@
-//! What the log tells of revisions that are compacted in the database: often hours of them.
+//! Rebuilds compacted revisions from the WAL, which often reaches back for hours.
 //!
-//! An entry does not say which revision it made, nor what the keys were before the log begins. So
-//! the log is applied anew, from what its requests tell of that time (`before`), and the revisions
-//! are compared with all that is certain (`count`): what the database still has, and the conditions
-//! of later requests. Where it stays open which entry made a revision, that revision is unclear.
+//! A WAL entry holds a request. It does not say whether the request succeeded, nor which revision
+//! it created, and the state before the first entry is usually lost. So this module keeps a lower
+//! and an upper bound for the revision after each request (`timeline`), and narrows the bounds
+//! until nothing changes:
+//!
+//! - `align` finds the requests that created known revisions of a key.
+//! - `simulate` executes the requests on partly known keys, to tell which of them wrote.
+//! - `timeline` counts: a request creates one revision or none.
+//!
+//! A change is certain only if the bounds leave one revision for it. Every other possible change is
+//! kept as a guess, so that its value can still be found; `uncertainty` says what that affects.
+//!
+//! Every rule follows from etcd's semantics, except two premises about Kubernetes' form of Txn
+//! (`if mod_revision(key) == N then put or delete key, else get`). Without them nothing could be
+//! concluded, because every conditional write in the WAL might have failed:
+//!
+//! 1. N is a revision at which the key was written. The client has read it, perhaps long ago.
+//! 2. A client reads the key again after a failed Txn. So three Txns on one key with rising N are
+//!    rarely all about revisions older than the WAL: at most three times in one WAL.
+//!
+//! A WAL that begins with the cluster needs no premise. If the bounds contradict each other, a
+//! premise is false or the WAL belongs to another database, and every change is a guess.
 
-mod before;
-mod count;
-mod counted;
-mod doubt;
+mod align;
 mod evidence;
-mod guess;
+mod key_state;
+mod simulate;
+mod timeline;
 mod uncertainty;
 
 use std::collections::BTreeMap;
 
-use self::before::Before;
-use self::count::Count;
-use self::counted::Counted;
-pub use self::evidence::Evidence;
+use self::evidence::Evidence;
+pub use self::evidence::{Database, Requests};
+use self::simulate::{Change, Outcome, Start};
+use self::timeline::Timeline;
 pub use self::uncertainty::Uncertainty;
+use self::uncertainty::UncertaintyBuilder;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::compact::compacted_at;
 use crate::etcd::edit::root_edits;
-use crate::etcd::record::{KeyValue, RecordKey};
+use crate::etcd::history::rebuilt::{GUESSED_SUB, UNORDERED_SUB};
+use crate::etcd::record::{KeyValue, RecordKey, Revision};
 
-/// The records that a database had before it was compacted, as far as the log tells.
+/// Limits the time for a WAL whose bounds narrow slowly. Stopping early only leaves more guesses.
+const MAX_ROUNDS: usize = 24;
+
+/// The MVCC records that compaction has removed from a database, as far as the WAL shows them.
 #[derive(Debug, Clone, Default)]
 pub struct RebuiltRevisions<'a> {
-    /// In the order of their revisions, up to that of the last compaction: etcd 3.4 drops a
-    /// deletion that is there.
-    records: BTreeMap<RecordKey, KeyValue<'a>>,
-    /// What is not known of them.
+    /// The records up to and including the compact revision, whose tombstones etcd 3.4 drops.
+    /// Guesses have a sub revision of at least [`GUESSED_SUB`]. A `version` or `create_revision` of
+    /// 0 is unknown.
+    pub records: BTreeMap<RecordKey, KeyValue<'a>>,
+    /// The revisions and keys that could not be rebuilt exactly.
     pub uncertainty: Uncertainty,
 }
 
 impl<'a> RebuiltRevisions<'a> {
-    /// Reads the log up to the last entry that the database holds.
-    pub fn read(facts: Evidence<'a, '_>) -> RebuiltRevisions<'a> {
-        let mut before = Before::read(&facts);
-        let counted = match guess::find_start(&facts, &mut before) {
-            None => return RebuiltRevisions::default(),
-            Some(false) => Counted::attempts(&facts, before.revision),
-            Some(true) => {
-                let mut count = Count::new(facts, &before);
-                count.run(usize::MAX);
-                count.finish()
-            }
-        };
-        let compacted = facts.index.revision();
-        let mut past = RebuiltRevisions::default();
-        for &(mut key, kv) in &counted.records {
-            if key.revision.main > compacted {
-                break;
-            }
-            // Two that are unclear can have got the same number.
-            while past.records.contains_key(&key) {
-                key.revision.sub += 1;
-            }
-            past.records.insert(key, kv);
-        }
-        past.uncertainty = Uncertainty::new(counted, &before, &past.records, compacted);
-        past
+    /// Rebuilds the revisions that `requests` created and `database` has compacted.
+    pub fn new(database: Database<'a>, requests: &Requests<'a>) -> RebuiltRevisions<'a> {
+        let mut evidence = Evidence::gather(database, requests);
+        let rebuilt = [Start::Empty, Start::Unknown]
+            .into_iter()
+            .find_map(|start| {
+                if !evidence.is_complete || start == Start::Empty && !evidence.starts_empty {
+                    return None;
+                }
+                let mut timeline = solve(&evidence, start)?;
+                let rebuilt = RebuiltRevisions::collect(&evidence, start, &mut timeline, true);
+                timeline.is_consistent().then_some(rebuilt)
+            });
+        rebuilt.unwrap_or_else(|| {
+            // The database's records must not rule out any request.
+            evidence.keys.clear();
+            let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
+            RebuiltRevisions::collect(&evidence, Start::Unknown, &mut timeline, false)
+        })
     }
 
-    /// The first revision that is known; `None` if the log tells of none before the compaction.
+    /// Turns the outcome of each request into records. All are guesses unless `is_solved`.
+    fn collect(
+        evidence: &Evidence<'a>,
+        start: Start,
+        timeline: &mut Timeline,
+        is_solved: bool,
+    ) -> RebuiltRevisions<'a> {
+        let mut records = BTreeMap::new();
+        let mut guesses: Vec<(i64, Change<'a>)> = Vec::new();
+        let mut uncertainty = UncertaintyBuilder::default();
+        simulate::run(evidence, start, timeline, &mut |outcome: &Outcome<'a>| {
+            let main = outcome.revision.min;
+            if main > evidence.compacted {
+                return;
+            }
+            let is_exact = is_solved && outcome.is_exact;
+            uncertainty.add(outcome, is_exact);
+            if is_exact {
+                // No earlier request can have created this revision or a later one.
+                guesses.truncate(guesses.partition_point(|(guess, _)| *guess < main));
+            }
+            let is_ordered = outcome.is_complete();
+            for (sub, change) in (0..).zip(&outcome.changes) {
+                let is_stored = || evidence.is_stored(change, outcome.revision);
+                match (is_exact && change.is_certain, is_ordered) {
+                    (true, true) => records.extend([record(main, sub, change)]),
+                    _ if is_stored() => {}
+                    (true, false) => records.extend([record(main, UNORDERED_SUB + sub, change)]),
+                    (false, _) => guesses.push((main, *change)),
+                }
+            }
+        });
+        for (sub, (main, change)) in (GUESSED_SUB..).zip(&guesses) {
+            // A guess must not hide the record that the database has kept.
+            if *main < evidence.known_from(change.kv.key) {
+                records.extend([record(*main, sub, change)]);
+            }
+        }
+        let first = records.keys().next().map(|key| key.revision.main);
+        let uncertainty = uncertainty.finish(evidence, first.unwrap_or(evidence.compacted));
+        RebuiltRevisions {
+            records,
+            uncertainty,
+        }
+    }
+
+    /// Returns the oldest rebuilt revision, or `None` if the WAL begins after the compaction.
     pub fn first(&self) -> Option<i64> {
         let (first, _) = self.records.first_key_value()?;
         Some(first.revision.main)
     }
 
-    /// As edits of the root of `base`, which then shows revisions from the first one on.
+    /// Returns the edits that add the records to `base` and lower its compact revision.
     pub fn edits<'e>(&'e self, base: &'e Snapshot) -> Edits<'e> {
         let stored = bucket(base, KEY_BUCKET).ok().flatten();
         let is_new =
@@ -82,4 +144,42 @@ impl<'a> RebuiltRevisions<'a> {
         let first = self.first().unwrap_or(0);
         root_edits(Box::new(records), compacted_at(first))
     }
+}
+
+/// Narrows the bounds as far as possible. Returns `None` if they contradict each other.
+fn solve(evidence: &Evidence<'_>, start: Start) -> Option<Timeline> {
+    let use_premises = start == Start::Unknown;
+    let mut timeline = Timeline::new(evidence.steps.len(), evidence.revision);
+    if start == Start::Empty {
+        timeline.at_most(0, 1);
+    }
+    if let Some(revision) = evidence.created_in_wal().filter(|_| use_premises) {
+        timeline.at_most(0, revision - 1);
+    }
+    for _ in 0..MAX_ROUNDS {
+        simulate::run(evidence, start, &mut timeline, &mut |_| {});
+        timeline.count();
+        align::run(evidence, use_premises, &mut timeline);
+        timeline.count();
+        if !timeline.is_consistent() {
+            return None;
+        }
+        if !timeline.take_progress() {
+            break;
+        }
+    }
+    Some(timeline)
+}
+
+fn record<'a>(main: i64, sub: i64, change: &Change<'a>) -> (RecordKey, KeyValue<'a>) {
+    let key = RecordKey {
+        revision: Revision { main, sub },
+        is_tombstone: change.is_deletion,
+    };
+    let mod_revision = if change.is_deletion { 0 } else { main };
+    let kv = KeyValue {
+        mod_revision,
+        ..change.kv
+    };
+    (key, kv)
 }

@@ -12,8 +12,6 @@ use crate::etcd::record::KeyValue;
 pub(super) struct Keys<'a> {
     base: &'a Snapshot,
     index: &'a Index,
-    /// The database had no later revision.
-    until: i64,
     /// `None`: deleted.
     changed: BTreeMap<&'a [u8], Option<KeyValue<'a>>>,
 }
@@ -23,23 +21,7 @@ impl<'a> Keys<'a> {
         Keys {
             base,
             index,
-            until: i64::MAX,
             changed: BTreeMap::new(),
-        }
-    }
-
-    /// The keys as they were at an earlier revision: those that `index` has from then, and `known`.
-    pub fn before(
-        base: &'a Snapshot,
-        index: &'a Index,
-        until: i64,
-        known: impl Iterator<Item = (&'a [u8], Option<KeyValue<'a>>)>,
-    ) -> Keys<'a> {
-        Keys {
-            base,
-            index,
-            until,
-            changed: known.collect(),
         }
     }
 
@@ -54,8 +36,7 @@ impl<'a> Keys<'a> {
     }
 
     fn read(&self, position: usize) -> Option<KeyValue<'a>> {
-        let found = self.index.get(self.base, position);
-        found.filter(|kv| kv.mod_revision <= self.until)
+        self.index.get(self.base, position)
     }
 
     pub fn set(&mut self, key: &'a [u8], state: Option<KeyValue<'a>>) {

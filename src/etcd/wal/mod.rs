@@ -14,7 +14,7 @@
 //! | `touched` | which keys of the database it asks for |
 //! | [`replay`] | what the log adds to a database |
 //! | [`continuity`] | whether a WAL continues a snapshot |
-//! | [`history`] | what it tells of revisions that are compacted |
+//! | [`history`] | compacted revisions, rebuilt from the requests |
 //! | [`snap`], [`v2keys`] | a raft snapshot file; the keys of the v2 API |
 //! | `v2store`, [`new_cluster`] | the log that a new cluster starts from |
 //! | [`force_new_cluster`] | an edited database that goes on as a cluster of one |

@@ -196,6 +196,12 @@ impl<'a> Wal<'a> {
         Entry::read(record.data).ok()
     }
 
+    /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new
+    /// cluster elects its first leader, and takes snapshots, in later terms.
+    pub fn is_restored(&self) -> bool {
+        self.snapshots.iter().any(|record| record.term == 1)
+    }
+
     /// Returns the term of the entry with this index, which a snapshot record can also tell.
     pub fn term(&self, index: u64) -> Option<u64> {
         let recorded = self.snapshots.iter().rfind(|record| record.index == index);

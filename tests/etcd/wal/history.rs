@@ -1,4 +1,9 @@
-//! What a client was told of each change, and a log that begins in the midst of it.
+//! The history that a watching client saw, and a WAL that begins in the middle of it.
+
+mod attribution;
+mod clients;
+mod model;
+mod proved;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -37,7 +42,7 @@ impl Watch {
         Watch { client, file }
     }
 
-    /// What it was told.
+    /// Stops the client and returns the events that it received.
     pub fn end(mut self) -> History {
         let _ = self.client.kill();
         let _ = self.client.wait();
@@ -61,8 +66,8 @@ impl Watch {
     }
 }
 
-/// Replaces the log in a data directory by one that begins with this entry, as etcd itself does
-/// when it removes old files.
+/// Replaces the WAL of a data directory with one that begins at entry `first`, as if etcd had
+/// purged its old segments.
 pub fn begin_later(data: &Path, first: u64) {
     let wal = data.join("member/wal");
     let mut files: Vec<_> = fs::read_dir(&wal)

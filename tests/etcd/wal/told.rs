@@ -1,4 +1,4 @@
-//! `boltfs etcd log`, and revisions that are compacted in the database: the log tells of them.
+//! `boltfs etcd log` and `--revision` on compacted revisions, judged by a real etcd.
 
 use std::path::Path;
 use std::thread;
@@ -111,7 +111,7 @@ fn refused_alike(data: &Path, revision: i64) {
         .arg(format!(".etcd@{revision}"));
     for refused in [get, listed] {
         let refused = refused.run().expect_failure().stderr;
-        let why = format!("revision {revision} is compacted, and etcd's log does not tell");
+        let why = format!("revision {revision} is compacted, and revisions");
         assert!(refused.contains(&why), "{refused}");
     }
 }
@@ -216,4 +216,80 @@ fn what_was_deleted_before_a_compaction_is_named_and_shown() {
         let one = format!("# /registry/configmaps/shop/{name}\n{name}\n");
         assert!(shown.contains(&one), "{shown}");
     }
+}
+
+/// Returns the changes that `boltfs etcd log` calls certain, as revision, type and key.
+fn certain_changes(data: &Path) -> Vec<String> {
+    let log = boltfs().args(&["etcd", "log", "--json"]).arg(data).run();
+    let log = log.expect_success().text();
+    let changes = log.lines().rev().map(|line| line.parse::<Value>().unwrap());
+    let certain = changes.filter(|change| change["revisionIsCertain"] == true);
+    let words = |change: Value| {
+        format!(
+            "{} {} {}",
+            change["revision"], change["type"], change["key"]
+        )
+    };
+    certain
+        .map(|change| words(change).replace('"', ""))
+        .collect()
+}
+
+// Proves K29.
+#[test]
+fn deleting_a_missing_key_is_no_certain_change() {
+    let dir = TempDir::new("etcd-log-missing");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/old", "1"]);
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.kill();
+    // The commit starts a new WAL, whose first entry is not the start of the keys' history.
+    let removed = boltfs().arg("rm").arg(&data).arg(".etcd/old").run();
+    removed.expect_success();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let (_, start) = served(&etcd, None);
+    let requests = "put /a 1,put /b 1,del /c,del /c,put /a 2,del /c,del /a,put /d 1";
+    for request in requests.split(',') {
+        etcd.ask(&request.split(' ').collect::<Vec<_>>());
+    }
+    etcd.ask(&["compact", "--physical", &(start + 5).to_string()]);
+    etcd.kill();
+    let changes = ["put /a", "put /b", "put /a", "delete /a", "put /d"];
+    let changes = (start + 1..).zip(changes);
+    let expected: Vec<_> = changes.map(|(at, what)| format!("{at} {what}")).collect();
+    assert_eq!(certain_changes(&data), expected);
+}
+
+// Proves K29.
+#[test]
+fn only_a_lease_that_is_older_than_the_wal_can_hide_keys() {
+    let dir = TempDir::new("etcd-log-leases");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let grant = || {
+        let granted = etcd.ask(&["lease", "grant", "1000"]);
+        granted.split(' ').nth(1).expect("a lease ID").to_owned()
+    };
+    let old = grant();
+    etcd.ask(&["put", "/old", "1", "--lease", &old]);
+    let status = etcd.ask(&["endpoint", "status", "-w", "json"]);
+    let status: Value = serde_json::from_str(&status).expect("etcdctl prints JSON");
+    let last_old = status[0]["Status"]["raftIndex"].as_u64().expect("an index");
+    etcd.ask(&["put", "/a", "1"]); // revision 3
+    etcd.ask(&["lease", "revoke", &old]);
+    etcd.ask(&["put", "/new", "1", "--lease", &grant()]);
+    let new = grant();
+    etcd.ask(&["put", "/b", "1", "--lease", &new]); // revision 6
+    etcd.ask(&["lease", "revoke", &new]);
+    etcd.ask(&["put", "/c", "1"]);
+    etcd.ask(&["compact", "--physical", "8"]);
+    let data = etcd.data.clone();
+    etcd.kill();
+    begin_later(&data, last_old + 1);
+    let warns = |revision: &str| {
+        let get = boltfs().args(&["etcd", "get", "--revision", revision]);
+        let got = get.arg(&data).arg("/a").run().expect_success();
+        got.stderr.contains("the end of a lease")
+    };
+    assert_eq!((warns("3"), warns("6")), (true, false));
+    assert!(certain_changes(&data).contains(&"7 delete /b".to_owned()));
 }

@@ -1,46 +1,394 @@
-//! What a log is compared with.
+//! The facts from which history is rebuilt: the WAL's requests and the database's records.
 
+use std::collections::{HashMap, HashSet};
+
+use super::simulate::Change;
+use super::timeline::Interval;
 use crate::bolt::Snapshot;
-use crate::etcd::index::Index;
-use crate::etcd::record::KeyValue;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::meta::Cluster;
+use crate::etcd::record::Record;
 use crate::etcd::wal::entry::Content;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::Request;
+use crate::etcd::wal::request::{Message, Operation, Request, Side, Transaction};
 
-/// What a log is compared with.
-#[derive(Clone, Copy)]
-pub struct Evidence<'a, 'l> {
-    /// The database.
-    pub base: &'a Snapshot,
-    /// Its keys at the revision that it was compacted at.
-    pub index: &'a Index,
-    /// Its last revision.
+/// The numbers in the second premise (see the parent module).
+const RISING_GUARDS: usize = 3;
+const STALE_SERIES: usize = 3;
+/// Fields of `etcdserverpb.InternalRaftRequest`.
+const HEADER: u32 = 100;
+const AUTH_ENABLE: u32 = 1000;
+const AUTH_DISABLE: u32 = 1011;
+
+/// The contents of a compacted database.
+pub struct Database<'a> {
+    /// The current revision.
     pub revision: i64,
-    /// The log beside it.
-    pub log: &'l Wal<'a>,
-    /// The last entry that the database holds.
-    pub applied: u64,
+    /// The compact revision.
+    pub compacted: i64,
+    /// The MVCC records in revision order. `None` stands for a damaged page or record.
+    pub records: Box<dyn Iterator<Item = Option<Record<'a>>> + 'a>,
+    /// The IDs of the leases.
+    pub leases: HashSet<i64>,
+    /// The active alarms, as member ID and alarm type.
+    pub alarms: HashSet<(u64, u64)>,
+    /// Authentication is enabled.
+    pub auth: bool,
 }
 
-impl<'a> Evidence<'a, '_> {
-    /// The requests that the database holds, each with its place in the log.
-    pub fn requests(&self) -> impl Iterator<Item = (u64, Request<'a>)> + '_ {
-        let (first, last) = self.log.range().unwrap_or((1, 0));
-        let entries = first..=last.min(self.applied);
-        entries.filter_map(|index| Some((index, self.request(index)?)))
+impl<'a> Database<'a> {
+    /// Reads `base`, which is at `revision`.
+    pub fn read(base: &'a Snapshot, cluster: &Cluster, revision: i64) -> Database<'a> {
+        let elements = |name| {
+            let found = bucket(base, name).ok().flatten();
+            found.into_iter().flat_map(|bucket| bucket.iter())
+        };
+        let records = elements(KEY_BUCKET).map(|element| Record::read(&element.ok()?).ok());
+        let leases = elements(b"lease").filter_map(|element| element.ok()?.key.try_into().ok());
+        let alarms = cluster.alarms.iter();
+        Database {
+            revision,
+            compacted: cluster.compaction.lowest_shown().unwrap_or(0),
+            records: Box::new(records),
+            leases: leases.map(i64::from_be_bytes).collect(),
+            alarms: alarms.map(|on| (on.member, on.kind.number())).collect(),
+            auth: cluster.auth,
+        }
+    }
+}
+
+/// The requests in the WAL that the database has applied.
+pub struct Requests<'a> {
+    /// The encoded `InternalRaftRequest`s, in raft order.
+    pub encoded: Vec<&'a [u8]>,
+    /// The first request was applied to an empty etcd.
+    pub starts_empty: bool,
+    /// The database has applied no request after these.
+    pub is_complete: bool,
+}
+
+impl<'a> Requests<'a> {
+    /// Reads `wal` up to the entry with the index `applied`.
+    pub fn read(wal: &Wal<'a>, applied: u64) -> Requests<'a> {
+        // Entries before a snapshot from the leader may never have been committed.
+        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let entries = wal
+            .after(superseded)
+            .take_while(|entry| entry.index <= applied);
+        let encoded = entries.filter_map(|entry| match entry.content {
+            Content::Request(data) => Some(data),
+            Content::Members(_) => None,
+        });
+        let (first, last) = wal.range().unwrap_or_default();
+        Requests {
+            encoded: encoded.collect(),
+            starts_empty: first == 1 && superseded == 0 && !wal.is_restored(),
+            is_complete: last >= applied,
+        }
+    }
+}
+
+/// A request that can change keys or leases.
+pub struct Step<'a> {
+    /// The encoded request. Decoding it again is cheap, and takes far less memory than keeping it.
+    pub encoded: &'a [u8],
+    /// Authentication may have been enabled, so the request may have been denied.
+    pub may_be_denied: bool,
+    /// The number of alarm requests before this one. Steps of one period saw the same alarms.
+    pub alarm_period: usize,
+    /// True if an alarm was active; `None` if that is unknown.
+    pub has_alarm: Option<bool>,
+    /// Every alarm makes etcd refuse the request.
+    pub needs_space: bool,
+}
+
+/// A request that may have put a key.
+pub struct PutAttempt<'a> {
+    pub step: usize,
+    /// `None` with `ignore_value`.
+    pub value: Option<&'a [u8]>,
+    /// The mod revision that the key must have had; 0 if there is no such condition.
+    pub guard: i64,
+}
+
+/// A revision at which a key is known to have been put.
+pub struct KnownPut<'a> {
+    pub revision: i64,
+    pub value: Option<&'a [u8]>,
+    /// The put happened before this step.
+    pub before: usize,
+    /// The database shows the revision. Otherwise only a Txn names it (the first premise).
+    pub is_stored: bool,
+}
+
+/// The facts about one key that a request names.
+#[derive(Default)]
+pub struct KeyEvidence<'a> {
+    /// In step order.
+    pub attempts: Vec<PutAttempt<'a>>,
+    /// In revision order.
+    pub known_puts: Vec<KnownPut<'a>>,
+    /// The database's records, in revision order.
+    records: Vec<Record<'a>>,
+    /// The highest mod revision that a Txn has named so far, and how often that has risen.
+    rising: (i64, usize),
+}
+
+/// All facts, arranged by step and by key.
+#[derive(Default)]
+pub struct Evidence<'a> {
+    pub steps: Vec<Step<'a>>,
+    pub keys: HashMap<&'a [u8], KeyEvidence<'a>>,
+    /// The database's current revision and compact revision.
+    pub revision: i64,
+    pub compacted: i64,
+    /// Leases that existed before the first step and still exist.
+    pub old_leases: HashSet<i64>,
+    /// The first step was applied to an empty etcd.
+    pub starts_empty: bool,
+    /// No request and no record is missing.
+    pub is_complete: bool,
+    /// The last revision of each series of [`RISING_GUARDS`] Txns, in order.
+    series_ends: Vec<i64>,
+}
+
+impl<'a> Evidence<'a> {
+    pub fn gather(database: Database<'a>, requests: &Requests<'a>) -> Evidence<'a> {
+        // A request that cannot be decoded may have changed anything: start after it.
+        let mut unknown = requests.encoded.iter().map(|data| Request::read(data));
+        let skipped =
+            unknown.rposition(|request| matches!(request, Err(_) | Ok(Request::Other(_))));
+        let encoded = &requests.encoded[skipped.map_or(0, |last| last + 1)..];
+        let mut evidence = Evidence {
+            revision: database.revision.max(1),
+            compacted: database.compacted,
+            old_leases: database.leases,
+            starts_empty: requests.starts_empty && skipped.is_none(),
+            is_complete: requests.is_complete,
+            ..Evidence::default()
+        };
+        evidence.add_steps(encoded, database.alarms, database.auth);
+        for record in database.records {
+            match record {
+                Some(record) => evidence.add_record(record),
+                None => evidence.is_complete = false,
+            }
+        }
+        for key in evidence.keys.values_mut() {
+            key.known_puts.sort_by_key(|put| put.revision);
+            key.known_puts.dedup_by(|next, put| {
+                let is_same = next.revision == put.revision;
+                if is_same {
+                    put.value = put.value.or(next.value);
+                    put.is_stored |= next.is_stored;
+                    put.before = put.before.min(next.before);
+                }
+                is_same
+            });
+        }
+        evidence.series_ends.sort_unstable();
+        evidence
     }
 
-    /// The request at this place in the log.
-    pub fn request(&self, index: u64) -> Option<Request<'a>> {
-        match self.log.entry(index)?.content {
-            Content::Request(data) => Request::read(data).ok(),
-            Content::Members(_) => None,
+    /// Returns the lowest revision that the second premise places inside the WAL.
+    pub fn created_in_wal(&self) -> Option<i64> {
+        self.series_ends.get(STALE_SERIES).copied()
+    }
+
+    /// `alarms` and `auth` describe the state after the last request.
+    fn add_steps(&mut self, encoded: &[&'a [u8]], mut alarms: HashSet<(u64, u64)>, auth: bool) {
+        let mut uses_auth = auth;
+        for data in encoded {
+            match Request::read(data) {
+                Ok(Request::Alarm { member, kind, .. }) => drop(alarms.insert((member, kind))),
+                Ok(Request::Auth(change)) => uses_auth |= change.field == AUTH_DISABLE,
+                _ => {}
+            }
+        }
+        // `alarms` are now those that may be active, `raised` those that certainly are.
+        alarms.retain(|_| !self.starts_empty);
+        let mut raised = HashSet::new();
+        let mut may_be_denied = uses_auth && !self.starts_empty;
+        let mut alarm_period = 0;
+        for &data in encoded {
+            let needs_space = match Request::read(data) {
+                Ok(Request::Alarm { on, member, kind }) => {
+                    alarm_period += 1;
+                    for set in [&mut alarms, &mut raised] {
+                        match on {
+                            true => set.insert((member, kind)),
+                            false => set.remove(&(member, kind)),
+                        };
+                    }
+                    continue;
+                }
+                Ok(Request::Auth(change)) => {
+                    may_be_denied |= uses_auth && change.field == AUTH_ENABLE;
+                    continue;
+                }
+                Ok(Request::Put(put)) => {
+                    self.add_attempts(&[Operation::Put(put)], 0);
+                    true
+                }
+                Ok(Request::Delete(range)) => {
+                    self.add_attempts(&[Operation::Delete(range)], 0);
+                    false
+                }
+                Ok(Request::Transaction(txn)) => {
+                    self.add_txn(&txn);
+                    let mut operations = txn.success.iter().chain(&txn.failure);
+                    operations.any(|operation| matches!(operation, Operation::Put(_)))
+                }
+                Ok(Request::Grant { id, .. }) => {
+                    self.old_leases.remove(&id);
+                    true
+                }
+                Ok(Request::Revoke(_)) => false,
+                _ => continue,
+            };
+            let has_alarm = match raised.is_empty() || may_be_denied {
+                true => alarms.is_empty().then_some(false),
+                false => Some(true),
+            };
+            self.steps.push(Step {
+                encoded: data,
+                may_be_denied,
+                alarm_period,
+                has_alarm,
+                needs_space,
+            });
         }
     }
 
-    /// What the key was when the database was compacted.
-    pub fn find(&self, key: &[u8]) -> Option<KeyValue<'a>> {
-        let position = self.index.find(self.base, key).ok()?;
-        self.index.get(self.base, position)
+    fn add_txn(&mut self, txn: &Transaction<'a>) {
+        let guard = guard(txn);
+        self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
+        self.add_attempts(&txn.failure, 0);
+        let is_kubernetes = |key: &[u8]| key.starts_with(b"/") && txn.failure.len() == 1;
+        let Some((key, revision @ 2..)) = guard.filter(|(key, _)| is_kubernetes(key)) else {
+            return;
+        };
+        let key = self.keys.entry(key).or_default();
+        key.known_puts.push(KnownPut {
+            revision,
+            value: None,
+            before: self.steps.len(),
+            is_stored: false,
+        });
+        if revision > key.rising.0 {
+            key.rising = (revision, key.rising.1 + 1);
+            if key.rising.1 >= RISING_GUARDS {
+                self.series_ends.push(revision);
+            }
+        }
     }
+
+    fn add_attempts(&mut self, operations: &[Operation<'a>], guard: i64) {
+        for operation in operations {
+            match operation {
+                Operation::Put(put) => {
+                    let key = self.keys.entry(put.key).or_default();
+                    key.attempts.push(PutAttempt {
+                        step: self.steps.len(),
+                        value: (!put.keeps_value).then_some(put.value),
+                        guard,
+                    });
+                }
+                Operation::Delete(range) => drop(self.keys.entry(range.key).or_default()),
+                Operation::Transaction(nested) => {
+                    self.add_attempts(&nested.success, 0);
+                    self.add_attempts(&nested.failure, 0);
+                }
+                Operation::Read(_) => {}
+            }
+        }
+    }
+
+    fn add_record(&mut self, record: Record<'a>) {
+        let Some(key) = self.keys.get_mut(record.kv.key) else {
+            return;
+        };
+        key.records.push(record);
+        if !record.key.is_tombstone {
+            let puts = [
+                (record.key.revision.main, Some(record.kv.value)),
+                (record.kv.create_revision, None),
+            ];
+            key.known_puts
+                .extend(puts.map(|(revision, value)| KnownPut {
+                    revision,
+                    value,
+                    before: usize::MAX,
+                    is_stored: true,
+                }));
+        }
+    }
+
+    /// Returns the database's records of `key`, from `revision` on.
+    pub fn records_from(&self, key: &[u8], revision: i64) -> &[Record<'a>] {
+        let records = self.records(key);
+        &records[records.partition_point(|record| record.key.revision.main < revision)..]
+    }
+
+    fn records(&self, key: &[u8]) -> &[Record<'a>] {
+        self.keys.get(key).map_or(&[], |key| &key.records)
+    }
+
+    /// Returns the revision from which the database itself shows the state of `key`.
+    pub fn known_from(&self, key: &[u8]) -> i64 {
+        let kept = self.last_change(key, self.compacted);
+        kept.unwrap_or(self.compacted.saturating_add(1))
+    }
+
+    /// Returns the highest revision up to `limit` at which `key` can have been changed.
+    pub fn latest_write(&self, key: &[u8], limit: i64) -> i64 {
+        // Compaction removes a key's last record only if that is a tombstone.
+        match (self.last_change(key, limit), limit <= self.compacted) {
+            (Some(revision), false) => revision,
+            (Some(revision), true) if revision == self.known_from(key) => revision,
+            _ => limit.min(self.compacted),
+        }
+    }
+
+    fn last_change(&self, key: &[u8], limit: i64) -> Option<i64> {
+        let records = self.records(key);
+        let end = records.partition_point(|record| record.key.revision.main <= limit);
+        Some(records[..end].last()?.key.revision.main)
+    }
+
+    /// Returns true if the first record of the key within `revisions` equals `change`.
+    pub fn is_stored(&self, change: &Change<'_>, revisions: Interval) -> bool {
+        let records = self.records_from(change.kv.key, revisions.min);
+        records.first().is_some_and(|record| {
+            revisions.contains(record.key.revision.main)
+                && record.key.is_tombstone == change.is_deletion
+                && record.kv.value == change.kv.value
+        })
+    }
+}
+
+/// Returns the key and N if `txn` is `if mod_revision(key) == N then put or delete key`, and writes
+/// nothing otherwise.
+pub fn guard<'a>(txn: &Transaction<'a>) -> Option<(&'a [u8], i64)> {
+    let ([compare], [operation]) = (&txn.comparisons[..], &txn.success[..]) else {
+        return None;
+    };
+    let key = match operation {
+        Operation::Put(put) => put.key,
+        Operation::Delete(range) if range.end.is_empty() => range.key,
+        _ => return None,
+    };
+    let only_reads = matches!(txn.failure[..], [] | [Operation::Read(0)]);
+    let is_on_key = compare.keys.key == key && compare.keys.end.is_empty();
+    match (compare.result, compare.with) {
+        (0, Side::Modified(revision)) if is_on_key && only_reads => Some((key, revision)),
+        _ => None,
+    }
+}
+
+/// Returns true if etcd chose the ID that a LeaseGrant request grants, so that the lease is new.
+/// etcd takes the lease ID and then the request ID from the same counter.
+pub fn is_generated_lease(encoded: &[u8], lease: i64) -> bool {
+    let request = Message(Message(encoded).bytes(HEADER)).number(1);
+    (1..1 << 16).contains(&(request.cast_signed() & i64::MAX).wrapping_sub(lease))
 }

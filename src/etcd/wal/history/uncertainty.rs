@@ -1,69 +1,119 @@
-//! What is not known of the time before a compaction.
+//! The revisions and keys that could not be rebuilt exactly.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
 
-use super::before::Before;
-use super::counted::Counted;
-use crate::etcd::record::{KeyValue, RecordKey};
+use super::evidence::Evidence;
+use super::simulate::Outcome;
 
-/// What is not known of the time before the last compaction.
+/// The gaps in the rebuilt history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Uncertainty {
-    /// Revisions of which it is open which change made them.
-    unclear: Vec<RangeInclusive<i64>>,
-    /// Keys, and the revisions at which it is open what they held.
-    unknown: Vec<(Vec<u8>, Range<i64>)>,
+    /// Revisions that cannot be assigned to a request, in order.
+    revisions: Vec<RangeInclusive<i64>>,
+    /// Keys, each with revisions at which its state is unknown, in key order.
+    keys: Vec<(Vec<u8>, Range<i64>)>,
+    /// Ranges that were deleted, as first key and `range_end`. Before the revision beside each,
+    /// the range may have held keys that are older than the WAL.
+    ranges: Vec<(Vec<u8>, Vec<u8>, i64)>,
+    /// Before this revision there may have been keys whose lease is older than the WAL.
+    old_leases_until: i64,
 }
 
 impl Uncertainty {
-    pub(super) fn new(
-        counted: Counted<'_>,
-        before: &Before<'_>,
-        records: &BTreeMap<RecordKey, KeyValue<'_>>,
-        compacted: i64,
-    ) -> Uncertainty {
-        let mut doubts = Uncertainty {
-            unclear: counted.unclear,
-            unknown: Vec::new(),
-        };
-        // From a change on, up to the next one of the same key.
-        let mut next: HashMap<&[u8], i64> = HashMap::new();
-        let mut touched = counted.touched.into_iter().rev().peekable();
-        for (key, kv) in records.iter().rev() {
-            let main = key.revision.main;
-            while let Some((key, revision)) = touched.next_if(|&(_, revision)| revision >= main) {
-                let changed = next.get(key).copied().unwrap_or(compacted);
-                doubts.unknown.push((key.to_vec(), revision..changed));
-            }
-            let changed = next.insert(kv.key, main).unwrap_or(compacted);
-            if let Some(unclear) = doubts.around(main) {
-                let unknown = (kv.key.to_vec(), *unclear.start()..changed);
-                doubts.unknown.push(unknown);
+    /// Returns the run of uncertain revisions that includes `revision`; `None` if it is certain.
+    pub fn around(&self, revision: i64) -> Option<RangeInclusive<i64>> {
+        let after = self.revisions.partition_point(|run| *run.end() < revision);
+        let run = self.revisions.get(after)?;
+        run.contains(&revision).then(|| run.clone())
+    }
+
+    /// Returns the keys whose state at `revision` is unknown, in order.
+    pub fn unknown_keys(&self, revision: i64) -> impl Iterator<Item = &[u8]> + Clone {
+        let keys = self.keys.iter();
+        let keys = keys.filter(move |(_, revisions)| revisions.contains(&revision));
+        keys.map(|(key, _)| &key[..])
+    }
+
+    /// Returns the ranges, as first key and `range_end`, from which keys may be missing at
+    /// `revision`. No request names such a key, and a later one has deleted the range.
+    pub fn incomplete_ranges(&self, revision: i64) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let ranges = self.ranges.iter();
+        let ranges = ranges.filter(move |(_, _, until)| revision < *until);
+        ranges.map(|(key, end, _)| (&key[..], &end[..]))
+    }
+
+    /// Returns true if keys may be missing at `revision` because their lease ended later. No request
+    /// names such a key.
+    pub fn may_lack_leased_keys(&self, revision: i64) -> bool {
+        revision < self.old_leases_until
+    }
+}
+
+/// Collects an [`Uncertainty`] from the outcomes of the steps, in their order.
+#[derive(Default)]
+pub(super) struct UncertaintyBuilder<'a> {
+    exact: Vec<i64>,
+    /// For each key that a step has changed, the revision since which its state is unknown.
+    unknown_since: HashMap<&'a [u8], Option<i64>>,
+    keys: Vec<(&'a [u8], Range<i64>)>,
+    ranges: HashMap<(&'a [u8], &'a [u8]), i64>,
+    old_leases_until: i64,
+}
+
+impl<'a> UncertaintyBuilder<'a> {
+    pub fn add(&mut self, outcome: &Outcome<'a>, is_exact: bool) {
+        let revision = outcome.revision;
+        if is_exact {
+            self.exact.push(revision.min);
+        }
+        for change in &outcome.changes {
+            // A key that existed before its first change has a value that is older than the WAL.
+            let initially = (!change.was_absent).then_some(0);
+            let since = self.unknown_since.entry(change.kv.key).or_insert(initially);
+            if is_exact && change.is_certain {
+                let unknown = since.take().map(|since| since..revision.min);
+                self.keys.extend(unknown.map(|run| (change.kv.key, run)));
+            } else {
+                since.get_or_insert(revision.min);
             }
         }
-        // Their values are older than the log.
-        let lost = before.keys().filter(|(_, kv)| kv.is_some());
-        doubts.unknown.extend(lost.map(|(key, _)| {
-            let changed = next.get(key).copied().unwrap_or(compacted);
-            (key.to_vec(), 0..changed)
-        }));
-        doubts
-            .unknown
-            .sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        doubts
+        for range in &outcome.deleted_ranges {
+            self.ranges.insert((range.key, range.end), revision.max);
+        }
+        if outcome.revokes_old_lease {
+            self.old_leases_until = revision.max;
+        }
     }
 
-    /// The revisions around this one of which it is open what made them; `None` if it is certain.
-    pub fn around(&self, revision: i64) -> Option<RangeInclusive<i64>> {
-        let mut unclear = self.unclear.iter();
-        unclear.find(|span| span.contains(&revision)).cloned()
-    }
-
-    /// The keys of which it is open what they held at this revision, in order.
-    pub fn unknown(&self, revision: i64) -> impl Iterator<Item = &[u8]> + Clone {
-        let unknown = self.unknown.iter();
-        let unknown = unknown.filter(move |(_, span)| span.contains(&revision));
-        unknown.map(|(key, _)| &key[..])
+    /// `first` is the oldest rebuilt revision.
+    pub fn finish(self, evidence: &Evidence<'a>, first: i64) -> Uncertainty {
+        let mut revisions = Vec::new();
+        let mut next = first;
+        // The database itself shows the compact revision.
+        for exact in self.exact.into_iter().chain([evidence.compacted]) {
+            if next < exact {
+                revisions.push(next..=exact - 1);
+            }
+            next = next.max(exact.saturating_add(1));
+        }
+        let open = self.unknown_since.into_iter();
+        let open = open.filter_map(|(key, since)| Some((key, since?..i64::MAX)));
+        let keys = self.keys.into_iter().chain(open).map(|(key, run)| {
+            let end = run.end.min(evidence.known_from(key));
+            (key.to_vec(), run.start..end)
+        });
+        let mut keys: Vec<_> = keys.filter(|(_, run)| first < run.end).collect();
+        keys.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        let ranges = self.ranges.into_iter();
+        let ranges = ranges.map(|((key, end), until)| (key.to_vec(), end.to_vec(), until));
+        let mut ranges: Vec<_> = ranges.collect();
+        ranges.sort_unstable();
+        Uncertainty {
+            revisions,
+            keys,
+            ranges,
+            old_leases_until: self.old_leases_until,
+        }
     }
 }

@@ -1,0 +1,151 @@
+//! Bounds for the revision before and after each request.
+//!
+//! Step `i` is the `i`th request. Position `i` is the moment before step `i`, so position 0 is the
+//! start of the WAL and the last position is the state of the database.
+
+use std::mem;
+
+/// A number that is known to lie in `min..=max`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Interval {
+    pub min: i64,
+    pub max: i64,
+}
+
+impl Interval {
+    pub fn exactly(number: i64) -> Interval {
+        Interval {
+            min: number,
+            max: number,
+        }
+    }
+
+    pub const fn at_least(min: i64) -> Interval {
+        Interval { min, max: i64::MAX }
+    }
+
+    /// Returns the number, if only one is possible.
+    pub fn exact(self) -> Option<i64> {
+        (self.min == self.max).then_some(self.min)
+    }
+
+    pub fn contains(self, number: i64) -> bool {
+        (self.min..=self.max).contains(&number)
+    }
+
+    /// Returns the smallest interval that includes both.
+    pub fn hull(self, other: Interval) -> Interval {
+        Interval {
+            min: self.min.min(other.min),
+            max: self.max.max(other.max),
+        }
+    }
+}
+
+/// Everything that has been proved about the revisions of the steps.
+pub struct Timeline {
+    /// The revision at each position.
+    revisions: Vec<Interval>,
+    /// For each step, true if it created a revision; `None` while that is unknown.
+    wrote: Vec<Option<bool>>,
+    is_consistent: bool,
+    has_progress: bool,
+}
+
+impl Timeline {
+    /// Creates the timeline of `steps` requests that end at revision `last`.
+    pub fn new(steps: usize, last: i64) -> Timeline {
+        // An empty etcd is at revision 1.
+        let mut revisions = vec![Interval { min: 1, max: last }; steps];
+        revisions.push(Interval::exactly(last));
+        let mut timeline = Timeline {
+            revisions,
+            wrote: vec![None; steps],
+            is_consistent: true,
+            has_progress: false,
+        };
+        timeline.count();
+        timeline
+    }
+
+    /// Returns the revision at `position`.
+    pub fn at(&self, position: usize) -> Interval {
+        self.revisions[position]
+    }
+
+    /// Returns the revision that `step` created if it wrote.
+    pub fn created_by(&self, step: usize) -> Interval {
+        Interval {
+            min: self.at(step).min.saturating_add(1),
+            max: self.at(step + 1).max,
+        }
+    }
+
+    pub fn wrote(&self, step: usize) -> Option<bool> {
+        self.wrote[step]
+    }
+
+    /// Returns false once two conclusions have contradicted each other.
+    pub fn is_consistent(&self) -> bool {
+        self.is_consistent
+    }
+
+    /// Returns true if anything was learned since the last call.
+    pub fn take_progress(&mut self) -> bool {
+        mem::take(&mut self.has_progress)
+    }
+
+    pub fn at_least(&mut self, position: usize, revision: i64) {
+        let known = &mut self.revisions[position];
+        if revision > known.max {
+            self.is_consistent = false;
+        } else if revision > known.min {
+            known.min = revision;
+            self.has_progress = true;
+        }
+    }
+
+    pub fn at_most(&mut self, position: usize, revision: i64) {
+        let known = &mut self.revisions[position];
+        if revision < known.min {
+            self.is_consistent = false;
+        } else if revision < known.max {
+            known.max = revision;
+            self.has_progress = true;
+        }
+    }
+
+    pub fn set_wrote(&mut self, step: usize, wrote: bool) {
+        match self.wrote[step] {
+            Some(known) => self.is_consistent &= known == wrote,
+            None => {
+                self.wrote[step] = Some(wrote);
+                self.has_progress = true;
+            }
+        }
+    }
+
+    /// Carries the bounds forward and backward over all steps.
+    pub fn count(&mut self) {
+        let steps = 0..self.wrote.len();
+        for step in steps.clone().chain(steps.rev()) {
+            self.count_step(step);
+        }
+    }
+
+    /// Narrows the bounds on both sides of `step`, which creates at most one revision.
+    pub fn count_step(&mut self, step: usize) {
+        let (before, after) = (self.at(step), self.at(step + 1));
+        if before.max < after.min {
+            self.set_wrote(step, true);
+        } else if after.max <= before.min {
+            self.set_wrote(step, false);
+        }
+        let least = i64::from(self.wrote(step) == Some(true));
+        let most = i64::from(self.wrote(step) != Some(false));
+        self.at_least(step + 1, before.min.saturating_add(least));
+        self.at_most(step + 1, before.max.saturating_add(most));
+        self.at_least(step, after.min - most);
+        self.at_most(step, after.max - least);
+    }
+}

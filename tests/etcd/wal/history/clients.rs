@@ -1,0 +1,227 @@
+//! Clients of the model: kube-apiserver, and one that sends requests of every kind.
+
+use boltfs::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+
+use super::model::{GENERATED, Model, one};
+use crate::common::Rng;
+
+/// The keys and values that requests borrow.
+pub struct Words {
+    pub objects: Vec<Vec<u8>>,
+    plain: Vec<Vec<u8>>,
+    values: Vec<Vec<u8>>,
+}
+
+impl Words {
+    pub fn new() -> Words {
+        let words = |prefix: &str, count| {
+            let words = (0..count).map(|number| format!("{prefix}{number:02}").into_bytes());
+            words.collect()
+        };
+        Words {
+            objects: words("/registry/pods/shop/", 30),
+            plain: words("k", 8),
+            values: words("v", 1000),
+        }
+    }
+}
+
+pub struct Clients<'a, 'r> {
+    pub model: Model<'a>,
+    pub rng: &'r mut Rng,
+    pub words: &'a Words,
+}
+
+impl<'a> Clients<'a, '_> {
+    /// Applies `request`. With authentication, it is denied now and then.
+    fn send(&mut self, request: &Request<'a>) -> bool {
+        if self.model.auth && self.rng.one_in(10) {
+            self.model.deny(request);
+            return false;
+        }
+        self.model.apply(request)
+    }
+
+    /// Sends Kubernetes' form of Txn.
+    pub fn guarded(&mut self, key: &'a [u8], revision: i64, operation: Operation<'a>) -> bool {
+        let compare = Comparison {
+            keys: one(key),
+            result: 0,
+            with: Side::Modified(revision),
+        };
+        self.send(&Request::Transaction(Transaction {
+            comparisons: vec![compare],
+            success: vec![operation],
+            failure: (revision != 0)
+                .then_some(Operation::Read(0))
+                .into_iter()
+                .collect(),
+        }))
+    }
+
+    pub fn object(&mut self, key: &'a [u8], lease: i64) -> Operation<'a> {
+        Operation::Put(Put {
+            key,
+            value: &self.rng.pick(&self.words.values)[..],
+            lease,
+            ..Put::default()
+        })
+    }
+
+    /// Acts once as kube-apiserver: renews a leader lease, writes an object, or handles etcd leases.
+    pub fn kubernetes(&mut self) {
+        let newest = self.model.leases.iter().copied().max();
+        let newest = newest.filter(|&id| id >= GENERATED);
+        let key = match self.rng.below(100) {
+            0..2 => {
+                let id = GENERATED + self.model.wal.len() as i64;
+                self.send(&Request::Grant { id, ttl: 60 });
+                return;
+            }
+            2..4 => {
+                let oldest = self.model.leases.iter().copied().min();
+                self.send(&Request::Revoke(oldest.unwrap_or(1)));
+                return;
+            }
+            4..25 => &b"/registry/leases/leader"[..],
+            _ => &self.rng.pick(&self.words.objects)[..],
+        };
+        let is_object = !key.ends_with(b"leader");
+        let current = self.model.mod_revision(key);
+        let lease = newest.filter(|_| is_object && self.rng.one_in(10));
+        let operation = match is_object && current != 0 && self.rng.one_in(6) {
+            true => Operation::Delete(one(key)),
+            false => self.object(key, lease.unwrap_or(0)),
+        };
+        if self.rng.one_in(12) {
+            // The watch cache is behind, or another client has created the object.
+            let records = self.model.records.iter().rev();
+            let mut older = records.filter(|record| record.kv.key == key);
+            let stale = older.nth(self.rng.range(1, 3));
+            let stale = stale.map_or(0, |record| record.kv.mod_revision);
+            let other = self.object(key, 0);
+            if self.guarded(key, stale, other) || self.rng.one_in(3) {
+                return;
+            }
+        }
+        self.guarded(key, current, operation.clone());
+        if self.rng.one_in(30) {
+            // Two controllers had the same idea.
+            self.guarded(key, current, operation);
+        }
+    }
+
+    /// Sends one request of any kind, on few keys and values so that they collide.
+    pub fn random(&mut self) {
+        let lease = self.rng.range(1, 3) as i64;
+        let request = match self.rng.below(100) {
+            0..40 => Request::Put(self.put(true)),
+            40..52 => Request::Delete(self.range()),
+            52..88 => {
+                let has_deletions = self.rng.one_in(2);
+                Request::Transaction(self.txn(0, has_deletions))
+            }
+            88..96 => Request::Grant { id: lease, ttl: 60 },
+            _ => Request::Revoke(lease),
+        };
+        self.send(&request);
+    }
+
+    pub fn toggle_alarm(&mut self) {
+        // etcd raises an active alarm again for each refused write.
+        let on = !self.model.has_no_space || self.rng.one_in(3);
+        let (member, kind) = (1, 1);
+        self.model.apply(&Request::Alarm { on, member, kind });
+    }
+
+    fn key(&mut self) -> &'a [u8] {
+        &self.rng.pick(&self.words.plain)[..]
+    }
+
+    fn value(&mut self) -> &'a [u8] {
+        &self.rng.pick(&self.words.values[..4])[..]
+    }
+
+    fn range(&mut self) -> Span<'a> {
+        let end = match self.rng.below(20) {
+            0..3 => self.key(),
+            3 => &[0],
+            _ => &[],
+        };
+        let key = self.key();
+        Span { key, end }
+    }
+
+    fn put(&mut self, may_keep: bool) -> Put<'a> {
+        let keeps_lease = may_keep && self.rng.one_in(12);
+        let has_lease = !keeps_lease && self.rng.one_in(5);
+        Put {
+            key: self.key(),
+            value: self.value(),
+            lease: i64::from(has_lease) * self.rng.range(1, 3) as i64,
+            keeps_value: may_keep && self.rng.one_in(12),
+            keeps_lease,
+        }
+    }
+
+    fn compare(&mut self) -> Comparison<'a> {
+        let keys = self.range();
+        let any = self.rng.below(self.model.revision as usize + 5) as i64;
+        let current = self.model.mod_revision(keys.key);
+        let operand = *self.rng.pick(&[0, 1, 2, any, current, current]);
+        let sides = [
+            Side::Version,
+            Side::Created,
+            Side::Modified,
+            Side::Modified,
+            Side::Lease,
+        ];
+        let with = match self.rng.one_in(6) {
+            true => Side::Value(self.value()),
+            false => self.rng.pick(&sides)(operand),
+        };
+        let result = *self.rng.pick(&[0, 0, 0, 1, 2, 3]);
+        Comparison { keys, result, with }
+    }
+
+    /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn does only one of them.
+    fn txn(&mut self, depth: usize, has_deletions: bool) -> Transaction<'a> {
+        let count = *self.rng.pick(&[0, 1, 1, 1, 2]);
+        let comparisons = (0..count).map(|_| self.compare()).collect();
+        let mut taken = Vec::new();
+        let [success, failure] = [(); 2].map(|()| {
+            let count = *self.rng.pick(&[0, 1, 1, 2, 3]);
+            taken.clear();
+            for _ in 0..count {
+                let operation = match self.rng.below(20) {
+                    0..5 if has_deletions => Operation::Delete(self.range()),
+                    0..14 => Operation::Put(self.put(!has_deletions)),
+                    14..17 if depth < 2 => {
+                        Operation::Transaction(self.txn(depth + 1, has_deletions))
+                    }
+                    17 => Operation::Read(self.model.revision + self.rng.below(2) as i64),
+                    _ => Operation::Read(0),
+                };
+                // etcd rejects a branch that puts a key twice before it reaches the WAL.
+                let mut keys = puts(&taken);
+                keys.retain(|key| puts(std::slice::from_ref(&operation)).contains(key));
+                taken.extend(keys.is_empty().then_some(operation));
+            }
+            taken.clone()
+        });
+        Transaction {
+            comparisons,
+            success,
+            failure,
+        }
+    }
+}
+
+fn puts<'a>(operations: &[Operation<'a>]) -> Vec<&'a [u8]> {
+    let keys = operations.iter().flat_map(|operation| match operation {
+        Operation::Put(put) => vec![put.key],
+        Operation::Transaction(nested) => [puts(&nested.success), puts(&nested.failure)].concat(),
+        _ => Vec::new(),
+    });
+    keys.collect()
+}

@@ -1,0 +1,286 @@
+//! A model of etcd's MVCC store that knows everything, and the WAL encoding of its requests.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, HashSet};
+
+use boltfs::etcd::record::{KeyValue, Record, RecordKey, Revision};
+use boltfs::etcd::wal::history::Database;
+use boltfs::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use boltfs::etcd::wire::{put_bytes, put_number};
+
+/// The state of the model, and all that it has ever written.
+#[derive(Default)]
+pub struct Model<'a> {
+    pub revision: i64,
+    pub keys: BTreeMap<&'a [u8], KeyValue<'a>>,
+    pub leases: HashSet<i64>,
+    pub has_no_space: bool,
+    pub auth: bool,
+    pub records: Vec<Record<'a>>,
+    /// Each encoded request, with the revision before it.
+    pub wal: Vec<(i64, Vec<u8>)>,
+}
+
+impl<'a> Model<'a> {
+    pub fn new() -> Model<'a> {
+        Model {
+            revision: 1,
+            ..Model::default()
+        }
+    }
+
+    pub fn mod_revision(&self, key: &[u8]) -> i64 {
+        self.keys.get(key).map_or(0, |kv| kv.mod_revision)
+    }
+
+    pub fn set_auth(&mut self, is_enabled: bool) {
+        self.auth = is_enabled;
+        let request = bytes(if is_enabled { 1000 } else { 1011 }, &[]);
+        self.wal.push((self.revision, request));
+    }
+
+    /// Writes `request` to the WAL only, as for a user without permission.
+    pub fn deny(&mut self, request: &Request<'a>) {
+        self.wal.push((self.revision, encode(request)));
+    }
+
+    /// Writes `request` to the WAL and applies it. Returns true if it created a revision.
+    pub fn apply(&mut self, request: &Request<'a>) -> bool {
+        self.deny(request);
+        let mut operations = Vec::new();
+        let is_put = |operation: &Operation<'_>| matches!(operation, Operation::Put(_));
+        match *request {
+            Request::Put(_) | Request::Grant { .. } if self.has_no_space => {}
+            Request::Put(put) => operations.push(Operation::Put(put)),
+            Request::Delete(range) => operations.push(Operation::Delete(range)),
+            Request::Transaction(ref txn) => {
+                if !(self.has_no_space && txn.success.iter().chain(&txn.failure).any(is_put)) {
+                    self.choose(txn, &mut operations);
+                }
+            }
+            Request::Grant { id, .. } => drop(self.leases.insert(id)),
+            Request::Revoke(id) => {
+                self.leases.remove(&id);
+                let keys = self.keys.values().filter(|kv| kv.lease == id);
+                operations.extend(keys.map(|kv| Operation::Delete(one(kv.key))));
+            }
+            Request::Alarm { on, .. } => self.has_no_space = on,
+            _ => unreachable!("no client sends {request:?}"),
+        }
+        operations.iter().all(|one| self.allows(one)) && self.write(&operations)
+    }
+
+    fn choose(&self, txn: &Transaction<'a>, chosen: &mut Vec<Operation<'a>>) {
+        let succeeds = txn.comparisons.iter().all(|compare| self.holds(compare));
+        for operation in if succeeds { &txn.success } else { &txn.failure } {
+            match operation {
+                Operation::Transaction(nested) => self.choose(nested, chosen),
+                other => chosen.push(other.clone()),
+            }
+        }
+    }
+
+    fn holds(&self, compare: &Comparison<'_>) -> bool {
+        let found = self.keys.values().copied();
+        let mut found: Vec<_> = found.filter(|kv| compare.keys.contains(kv.key)).collect();
+        if found.is_empty() {
+            if matches!(compare.with, Side::Value(_)) {
+                return false;
+            }
+            found.push(KeyValue::default());
+        }
+        found.iter().all(|kv| {
+            let order = match compare.with {
+                Side::Version(operand) => kv.version.cmp(&operand),
+                Side::Created(operand) => kv.create_revision.cmp(&operand),
+                Side::Modified(operand) => kv.mod_revision.cmp(&operand),
+                Side::Value(operand) => kv.value.cmp(operand),
+                Side::Lease(operand) => kv.lease.cmp(&operand),
+            };
+            let results = [
+                Ordering::is_eq,
+                Ordering::is_gt,
+                Ordering::is_lt,
+                Ordering::is_ne,
+            ];
+            results[compare.result as usize](order)
+        })
+    }
+
+    fn allows(&self, operation: &Operation<'_>) -> bool {
+        match operation {
+            Operation::Put(put) => {
+                (put.lease == 0 || self.leases.contains(&put.lease))
+                    && (!put.keeps_value && !put.keeps_lease || self.keys.contains_key(put.key))
+            }
+            Operation::Read(revision) => *revision <= self.revision,
+            _ => true,
+        }
+    }
+
+    fn write(&mut self, operations: &[Operation<'a>]) -> bool {
+        let main = self.revision + 1;
+        let mut changes = Vec::new();
+        for operation in operations {
+            match operation {
+                Operation::Put(put) => {
+                    let old = self.keys.get(put.key).copied();
+                    let kept = old.unwrap_or_default();
+                    let kv = KeyValue {
+                        key: put.key,
+                        create_revision: old.map_or(main, |kv| kv.create_revision),
+                        mod_revision: main,
+                        version: kept.version + 1,
+                        value: if put.keeps_value {
+                            kept.value
+                        } else {
+                            put.value
+                        },
+                        lease: if put.keeps_lease {
+                            kept.lease
+                        } else {
+                            put.lease
+                        },
+                    };
+                    self.keys.insert(put.key, kv);
+                    changes.push(kv);
+                }
+                Operation::Delete(range) => self.keys.retain(|key, _| {
+                    changes.extend(range.contains(key).then(|| KeyValue::tombstone(key)));
+                    !range.contains(key)
+                }),
+                _ => {}
+            }
+        }
+        self.revision += i64::from(!changes.is_empty());
+        for (sub, kv) in (0..).zip(changes) {
+            let key = RecordKey {
+                revision: Revision { main, sub },
+                is_tombstone: kv.version == 0,
+            };
+            self.records.push(Record { key, kv });
+        }
+        self.revision == main
+    }
+
+    /// Returns the records that are left when a compaction at `compacted` has got as far as `done`.
+    pub fn compact(&self, compacted: i64, done: i64) -> Vec<Record<'a>> {
+        let live = state_at(self.records.iter().copied(), compacted);
+        let is_kept = |record: &Record<'_>| {
+            record.key.revision.main > done || live.get(record.kv.key) == Some(&record.kv)
+        };
+        self.records.iter().copied().filter(is_kept).collect()
+    }
+
+    pub fn database(&self, records: Vec<Record<'a>>, compacted: i64) -> Database<'a> {
+        Database {
+            revision: self.revision,
+            compacted,
+            records: Box::new(records.into_iter().map(Some)),
+            leases: self.leases.clone(),
+            alarms: self.has_no_space.then_some((1, 1)).into_iter().collect(),
+            auth: self.auth,
+        }
+    }
+}
+
+/// Returns the live keys at `revision`, given records in revision order.
+pub fn state_at<'a>(
+    records: impl Iterator<Item = Record<'a>>,
+    revision: i64,
+) -> BTreeMap<&'a [u8], KeyValue<'a>> {
+    let mut keys = BTreeMap::new();
+    for record in records.take_while(|record| record.key.revision.main <= revision) {
+        match record.key.is_tombstone {
+            true => keys.remove(record.kv.key),
+            false => keys.insert(record.kv.key, record.kv),
+        };
+    }
+    keys
+}
+
+pub fn one(key: &[u8]) -> Span<'_> {
+    Span { key, end: &[] }
+}
+
+/// Lease IDs from this one on are encoded as if etcd had generated them.
+pub const GENERATED: i64 = 1 << 40;
+
+fn bytes(field: u32, bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_bytes(&mut out, field, bytes);
+    out
+}
+
+fn number(field: u32, number: i64) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_number(&mut out, field, number as u64);
+    out
+}
+
+fn encode(request: &Request<'_>) -> Vec<u8> {
+    match *request {
+        Request::Put(put) => bytes(4, &encode_put(put)),
+        Request::Delete(range) => bytes(5, &encode_range(range)),
+        Request::Transaction(ref txn) => bytes(6, &encode_txn(txn)),
+        Request::Grant { id, ttl } => {
+            let header = number(1, if id >= GENERATED { id + 1 } else { 1 << 50 });
+            let grant = [number(1, ttl), number(2, id)].concat();
+            [bytes(8, &grant), bytes(100, &header)].concat()
+        }
+        Request::Revoke(id) => bytes(9, &number(1, id)),
+        Request::Alarm { on, .. } => {
+            let action = number(1, if on { 1 } else { 2 });
+            bytes(10, &[action, number(2, 1), number(3, 1)].concat())
+        }
+        _ => unreachable!("no client sends {request:?}"),
+    }
+}
+
+fn encode_put(put: Put<'_>) -> Vec<u8> {
+    let flags = [(5, put.keeps_value), (6, put.keeps_lease)];
+    let flags = flags.map(|(field, flag)| number(field, flag.into()));
+    let lease = number(3, put.lease);
+    [
+        bytes(1, put.key),
+        bytes(2, put.value),
+        lease,
+        flags.concat(),
+    ]
+    .concat()
+}
+
+fn encode_range(range: Span<'_>) -> Vec<u8> {
+    [bytes(1, range.key), bytes(2, range.end)].concat()
+}
+
+fn encode_txn(txn: &Transaction<'_>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for compare in &txn.comparisons {
+        let (target, operand) = match compare.with {
+            Side::Version(operand) => (0, number(4, operand)),
+            Side::Created(operand) => (1, number(5, operand)),
+            Side::Modified(operand) => (2, number(6, operand)),
+            Side::Value(operand) => (3, bytes(7, operand)),
+            Side::Lease(operand) => (4, number(8, operand)),
+        };
+        let (key, end) = (bytes(3, compare.keys.key), bytes(64, compare.keys.end));
+        let result = number(1, compare.result as i64);
+        out.extend(bytes(
+            1,
+            &[result, number(2, target), key, operand, end].concat(),
+        ));
+    }
+    for (field, branch) in [(2, &txn.success), (3, &txn.failure)] {
+        for operation in branch {
+            let operation = match operation {
+                Operation::Read(revision) => bytes(1, &number(4, *revision)),
+                Operation::Put(put) => bytes(2, &encode_put(*put)),
+                Operation::Delete(range) => bytes(3, &encode_range(*range)),
+                Operation::Transaction(nested) => bytes(4, &encode_txn(nested)),
+            };
+            out.extend(bytes(field, &operation));
+        }
+    }
+    out
+}

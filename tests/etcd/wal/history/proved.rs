@@ -1,0 +1,233 @@
+//! Whatever is rebuilt as certain equals the model, and a fair share is certain.
+
+use std::collections::BTreeMap;
+
+use boltfs::etcd::history::rebuilt::{UNORDERED_SUB, is_guess};
+use boltfs::etcd::record::{KeyValue, Record};
+use boltfs::etcd::wal::history::{RebuiltRevisions, Requests};
+use boltfs::etcd::wal::request::{Operation, Span};
+
+use super::clients::{Clients, Words};
+use super::model::{Model, one, state_at};
+use crate::common::Rng;
+use crate::common::rng::seeded;
+
+/// Counts compacted revisions in the WAL, and those of them that were rebuilt as certain.
+#[derive(Debug, Default)]
+struct Share {
+    certain: usize,
+    all: usize,
+}
+
+impl Share {
+    #[track_caller]
+    fn expect_percent(&self, least: usize) {
+        println!("{} of {} revisions are certain", self.certain, self.all);
+        assert!(self.certain * 100 >= self.all * least, "{self:?}");
+    }
+}
+
+/// Rebuilds the history from request `first` on, and compares it with the model.
+fn check<'a>(
+    model: &'a Model<'a>,
+    (first, compacted): (usize, i64),
+    rng: &mut Rng,
+    share: &mut Share,
+) -> RebuiltRevisions<'a> {
+    let start = model.wal[first].0;
+    // etcd 3.4 drops the tombstones of the compact revision. A crash interrupts a compaction.
+    let interrupted = rng.below(compacted as usize) as i64;
+    let done = *rng.pick(&[compacted, compacted, compacted - 1, interrupted]);
+    let stored = model.compact(compacted, done);
+    let requests = Requests {
+        encoded: model.wal[first..]
+            .iter()
+            .map(|(_, data)| &data[..])
+            .collect(),
+        starts_empty: first == 0,
+        is_complete: true,
+    };
+    let rebuilt = RebuiltRevisions::new(model.database(stored.clone(), compacted), &requests);
+    let mut shown: BTreeMap<_, _> = rebuilt.records.clone();
+    shown.extend(stored.iter().map(|record| (record.key, record.kv)));
+    let shown = shown.into_iter().map(|(key, kv)| Record { key, kv });
+    let shown: Vec<_> = shown.collect();
+    for record in shown.iter().filter(|record| !is_guess(record.key.revision)) {
+        let (main, sub) = (record.key.revision.main, record.key.revision.sub);
+        let is_it = |real: &Record<'_>| {
+            real.key.revision.main == main
+                && (real.key.revision.sub == sub || sub >= UNORDERED_SUB)
+                && real.key.is_tombstone == record.key.is_tombstone
+                && agrees(&record.kv, &real.kv)
+        };
+        let from = model
+            .records
+            .partition_point(|real| real.key.revision.main < main);
+        assert!(
+            model.records[from..].iter().any(is_it),
+            "never was: {record:?}"
+        );
+    }
+    share.all += (start + 1..compacted).count();
+    for revision in rebuilt.first().unwrap_or(compacted)..compacted {
+        if rebuilt.uncertainty.around(revision).is_none() {
+            share.certain += 1;
+            // Gaps are most frequent near the start of the WAL.
+            if revision < start + 30 || rng.one_in(10) {
+                check_state(model, &shown, &rebuilt, (start, revision));
+            }
+        }
+    }
+    rebuilt
+}
+
+/// Compares the keys at a certain `revision`. `start` is the revision at which the WAL begins.
+fn check_state(
+    model: &Model<'_>,
+    shown: &[Record<'_>],
+    rebuilt: &RebuiltRevisions<'_>,
+    (start, revision): (i64, i64),
+) {
+    let gaps = &rebuilt.uncertainty;
+    let mut real = state_at(model.records.iter().copied(), revision);
+    let mut shown = state_at(shown.iter().copied(), revision);
+    for key in gaps.unknown_keys(revision) {
+        real.remove(key);
+        shown.remove(key);
+    }
+    for (key, kv) in shown {
+        let real = real.remove(key);
+        let is_right = real.is_some_and(|real| agrees(&kv, &real));
+        assert!(is_right, "at {revision}: {kv:?} instead of {real:?}");
+    }
+    for kv in real.values() {
+        let mut ranges = gaps.incomplete_ranges(revision);
+        let is_announced = ranges.any(|(key, end)| Span { key, end }.contains(kv.key))
+            || kv.lease != 0 && gaps.may_lack_leased_keys(revision);
+        let is_excused = is_announced && kv.mod_revision <= start;
+        assert!(is_excused, "at {revision}: {kv:?} is missing");
+    }
+}
+
+/// A rebuilt version or create revision of 0 is unknown.
+fn agrees(rebuilt: &KeyValue<'_>, real: &KeyValue<'_>) -> bool {
+    let or = |rebuilt: i64, real: i64| if rebuilt == 0 { real } else { rebuilt };
+    let completed = KeyValue {
+        version: or(rebuilt.version, real.version),
+        create_revision: or(rebuilt.create_revision, real.create_revision),
+        ..*rebuilt
+    };
+    completed == *real
+}
+
+/// Runs `act` `length` times for each seed, and checks a few starts and compactions. With
+/// `is_whole`, the WAL begins with the cluster.
+fn run(cases: usize, length: usize, is_whole: bool, act: fn(&mut Clients<'_, '_>)) -> Share {
+    let (words, mut share) = (Words::new(), Share::default());
+    seeded(cases, |_, rng| {
+        let (model, words) = (Model::new(), &words);
+        let mut clients = Clients { model, rng, words };
+        (0..length).for_each(|_| act(&mut clients));
+        let Clients { model, rng, .. } = clients;
+        for _ in 0..3 {
+            let first = match is_whole {
+                true => 0,
+                false => rng.range(1, model.wal.len() - 1),
+            };
+            let compacted = rng.range(1, model.revision as usize) as i64;
+            let compacted = *rng.pick(&[compacted, model.revision]);
+            check(&model, (first, compacted), rng, &mut share);
+        }
+    });
+    share
+}
+
+fn anything(clients: &mut Clients<'_, '_>) {
+    match clients.rng.below(200) {
+        0 => clients.model.set_auth(!clients.model.auth),
+        1 => clients.toggle_alarm(),
+        2..20 if clients.model.has_no_space => clients.toggle_alarm(),
+        0..70 => clients.random(),
+        _ => clients.kubernetes(),
+    }
+}
+
+// Proves K29.
+#[test]
+fn kubernetes_history_is_mostly_certain() {
+    run(30, 600, false, |clients| clients.kubernetes()).expect_percent(85);
+}
+
+#[test]
+fn a_wal_that_begins_with_the_cluster_is_rebuilt_best() {
+    run(10, 400, true, |clients| clients.kubernetes()).expect_percent(100);
+    run(100, 100, true, |clients| clients.random()).expect_percent(80);
+}
+
+// Proves K29.
+#[test]
+fn random_requests_are_never_certain_and_wrong() {
+    run(800, 40, false, |clients| clients.random()).expect_percent(55);
+}
+
+#[test]
+fn alarms_and_denied_requests_are_never_certain_and_wrong() {
+    run(60, 300, false, anything).expect_percent(50);
+    run(40, 300, true, anything).expect_percent(55);
+}
+
+// Proves K29.
+#[test]
+fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
+    let words = Words::new();
+    let (mut restored, mut objects) = (0, 0);
+    seeded(40, |_, rng| {
+        let (model, words) = (Model::new(), &words);
+        let mut clients = Clients { model, rng, words };
+        (0..200).for_each(|_| clients.kubernetes());
+        let first = clients.model.wal.len();
+        // After a restore, the watch cache still has revisions of the history that was lost.
+        for key in &words.objects[..5] {
+            let (lost, put) = (clients.rng.range(300, 900), clients.object(key, 0));
+            clients.guarded(key, lost as i64, put);
+        }
+        (0..400).for_each(|_| clients.kubernetes());
+        let (before, live) = (clients.model.revision, clients.model.keys.clone());
+        for key in &words.objects {
+            let current = clients.model.mod_revision(key);
+            clients.guarded(key, current, Operation::Delete(one(key)));
+        }
+        (0..50).for_each(|_| clients.kubernetes());
+        let Clients { model, rng, .. } = clients;
+        let rebuilt = check(&model, (first, model.revision), rng, &mut Share::default());
+        objects += live.len();
+        if rebuilt.uncertainty.around(before).is_none() {
+            restored += live.len() - rebuilt.uncertainty.unknown_keys(before).count();
+        }
+    });
+    println!("{restored} of {objects} objects are certain");
+    assert!(restored * 100 >= objects * 85, "{restored} of {objects}");
+}
+
+#[test]
+fn a_wal_of_another_database_is_only_guessed() {
+    let words = Words::new();
+    seeded(20, |_, rng| {
+        let [wal, other] = [(); 2].map(|()| {
+            let (model, words) = (Model::new(), &words);
+            let mut clients = Clients { model, rng, words };
+            (0..300).for_each(|_| clients.kubernetes());
+            clients.model
+        });
+        let requests = Requests {
+            encoded: wal.wal.iter().map(|(_, data)| &data[..]).collect(),
+            starts_empty: true,
+            is_complete: true,
+        };
+        let last = other.revision;
+        let database = other.database(other.compact(last, last), last);
+        let rebuilt = RebuiltRevisions::new(database, &requests);
+        assert!(rebuilt.records.len() > 100, "{}", rebuilt.records.len());
+        assert!(rebuilt.records.keys().all(|key| is_guess(key.revision)));
+    });
+}
