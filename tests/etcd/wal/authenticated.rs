@@ -67,7 +67,7 @@ fn without_hashes(mut users: Content) -> Content {
     users
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn random_users_write_what_their_changing_roles_permit() {
     seeded(2, |_, rng| {
@@ -128,7 +128,7 @@ fn random_users_write_what_their_changing_roles_permit() {
     });
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn a_lease_needs_permission_for_its_keys() {
     let dir = TempDir::new("etcd-wal-auth-lease");

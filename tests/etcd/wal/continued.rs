@@ -34,7 +34,7 @@ fn keys(path: &Path) -> String {
 }
 
 /// A restore by etcdctl with the same peer URL has the old member ID, cluster ID and term.
-// Proves K20.
+// Proves K31.
 #[test]
 fn the_wal_of_another_generation_is_refused() {
     let dir = TempDir::new("etcd-wal-generations");
@@ -72,7 +72,7 @@ fn the_wal_of_another_generation_is_refused() {
     assert_refused(&dir.join("mixed.db"), &old);
 }
 
-// Proves K20.
+// Proves K31.
 #[test]
 fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
     let dir = TempDir::new("etcd-wal-own");
@@ -91,7 +91,7 @@ fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
     assert_eq!(keys(&dir.join("new")), "a0\nb0\n");
 }
 
-// Proves K20.
+// Proves K31.
 #[test]
 fn every_backup_is_continued_by_its_own_wal() {
     seeded(2, |_, rng| {
@@ -116,7 +116,7 @@ fn every_backup_is_continued_by_its_own_wal() {
 }
 
 /// The backup has one member, and the second one joins in the replayed range.
-// Proves K20.
+// Proves K31.
 #[test]
 fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
     let dir = TempDir::new("etcd-wal-grown");

@@ -28,7 +28,7 @@ fn reading(revision: i64) -> Value {
     json!({"success": [read, put(&format!("read {revision}"))]})
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
     let dir = TempDir::new("etcd-wal-refused-read");
@@ -49,7 +49,7 @@ fn a_transaction_that_reads_an_unavailable_revision_writes_nothing() {
 }
 
 /// After a restart, etcd up to 3.6 applies the transaction that it has refused before.
-// Proves K20.
+// Proves K30.
 #[test]
 fn the_database_next_to_the_wal_tells_what_a_restart_has_applied() {
     let dir = TempDir::new("etcd-wal-refused-restart");
@@ -68,7 +68,7 @@ fn the_database_next_to_the_wal_tells_what_a_restart_has_applied() {
     assert_eq!(bucket(&found, "key"), bucket(&wanted, "key"));
 }
 
-// Proves K20.
+// Proves K30.
 #[test]
 fn a_nested_put_without_space_is_not_guessed() {
     let dir = TempDir::new("etcd-wal-refused-nospace");
@@ -103,7 +103,7 @@ fn a_nested_put_without_space_is_not_guessed() {
     }
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn membership_changes_are_validated() {
     let dir = TempDir::new("etcd-wal-refused-members");
@@ -135,7 +135,7 @@ fn membership_changes_are_validated() {
     assert_eq!(status(&data)["members"], status(&wanted)["members"]);
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn the_members_from_before_a_restore_are_not_counted() {
     let dir = TempDir::new("etcd-wal-former-members");
@@ -166,7 +166,7 @@ fn the_members_from_before_a_restore_are_not_counted() {
     restore.arg(dir.join("third")).run().expect_success();
 }
 
-// Proves K18.
+// Proves K30.
 #[test]
 fn lease_checkpoints_are_kept() {
     let dir = TempDir::new("etcd-wal-checkpoint");
