@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use nix::fcntl::{FcntlArg, fcntl};
 use os_display::Quotable;
-use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use crate::bolt::Map;
 use crate::etcd::wal::entry::Metadata;
@@ -64,8 +64,7 @@ impl WalFiles {
                     file => file?,
                 };
                 changed = changed.max(file.metadata()?.modified().ok());
-                let holder = fcntl_getlk(&file, &Flock::from(FlockType::ReadLock));
-                is_in_use |= matches!(holder, Ok(Some(_)));
+                is_in_use |= is_locked(&file);
                 files.push((name, Map::of(&file)?));
             }
         }
@@ -128,4 +127,17 @@ impl WalFiles {
             )),
         }
     }
+}
+
+/// Returns true if a process holds a write lock (`fcntl(2)`) on `segment`.
+fn is_locked(segment: &File) -> bool {
+    let mut lock = libc::flock {
+        l_type: libc::F_RDLCK as _,
+        l_whence: libc::SEEK_SET as _,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
+    let answer = fcntl(segment, FcntlArg::F_GETLK(&mut lock));
+    answer.is_ok() && i64::from(lock.l_type) != i64::from(libc::F_UNLCK)
 }

@@ -9,7 +9,7 @@ mod edited;
 mod facts;
 #[path = "../fuzz/src/log.rs"]
 mod fuzzed;
-mod gateway;
+pub mod gateway;
 mod history;
 #[allow(dead_code)]
 #[path = "../fuzz/src/input.rs"]
@@ -18,7 +18,7 @@ mod layered;
 mod malformed;
 mod recovery;
 mod refused;
-mod replayed;
+pub mod replayed;
 mod restored;
 mod told;
 mod traffic;

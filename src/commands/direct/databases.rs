@@ -14,9 +14,11 @@ use super::trees::{differences_with_progress, is_same_entry, sequence};
 use crate::commands::diff::Printer;
 use crate::control::change::ShownChange;
 use crate::control::side::Side;
+use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::progress::{self, Doing, Progress};
 use crate::overlay::Look;
+use crate::store::database;
 use crate::store::opened::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
@@ -32,10 +34,17 @@ const KEYS: [&str; 2] = [".etcd", "key"];
 /// One of them cannot be opened or read.
 pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Duration) -> Result<u8> {
     let open = |database: PathBuf| {
+        // `--wal-dir` is for the side that has no WAL of its own.
+        let directory = DataDir::of_database(&database::find(&database, false)?);
+        let mut wal = look.wal.clone();
+        wal.dir = wal
+            .dir
+            .filter(|_| directory.is_some_and(|found| !found.has_wal()));
         let source = Source {
             database,
             look: Look {
                 raw: true,
+                wal,
                 ..look.clone()
             },
             wait,

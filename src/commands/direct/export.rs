@@ -197,10 +197,12 @@ fn export(
     let elements = write_base(store, &place, BASE, &keys, how.interrupt)?;
     // What is written as files is the copy, so that both are the same whoever writes to the
     // database now.
-    let base = Source {
+    let mut base = Source {
         database: place.path().join(BASE),
         ..how.source.clone()
     };
+    // The copy includes the writes of a WAL already.
+    base.look.wal = Default::default();
     let base = base.open_to_look()?;
     let progress = Progress::shown(store.path());
     let written = progress.each(Doing::Exporting, elements);
