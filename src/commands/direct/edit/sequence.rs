@@ -12,7 +12,9 @@ use crate::commands::direct::refused;
 use crate::commands::direct::sequence::SEQUENCE;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
+use crate::host::logging::say;
 use crate::host::terminal::print;
+use crate::store::goal::Goal;
 use crate::store::opened::Store;
 use crate::vfs::{Error, SetXattr};
 use crate::view::ids;
@@ -55,7 +57,7 @@ impl SequenceArgs {
             print(&format!("{current}\n"))?;
             return Ok(SUCCESS);
         };
-        run_edit(&self.source, &self.edit, |store| {
+        let status = run_edit(&self.source, &self.edit, |store| {
             let bucket = find_one(store, &self.bucket)?;
             let current = sequence(store, &bucket)?;
             if !self.edit.force {
@@ -65,7 +67,13 @@ impl SequenceArgs {
             let vfs = store.vfs();
             let set = vfs.setxattr(bucket.attr.ino, name, digits.as_bytes(), SetXattr::Any);
             set.map_err(|e| refused(store, &bucket.shown(), &e))
-        })
+        })?;
+        // The report of the commit counts keys and buckets only.
+        if status == SUCCESS && self.edit.goal() != Goal::Nowhere {
+            let bucket = self.bucket.maybe_quote();
+            say(&format!("the sequence of {bucket} is {number}"));
+        }
+        Ok(status)
     }
 }
 
