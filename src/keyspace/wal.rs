@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use os_display::Quotable;
+
 /// Where the WAL of a data directory is, and how much of it is replayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WalOptions {
@@ -11,4 +13,18 @@ pub struct WalOptions {
     pub include_uncommitted: bool,
     /// `--ignore-wal`: use the database file alone.
     pub ignore: bool,
+}
+
+impl WalOptions {
+    /// Returns the options as they are typed, each followed by a space.
+    pub fn typed(&self) -> String {
+        let dir = self.dir.as_ref();
+        let dir = dir.map(|dir| format!("--wal-dir {} ", dir.maybe_quote()));
+        let flags = [
+            (self.include_uncommitted, "--include-uncommitted "),
+            (self.ignore, "--ignore-wal "),
+        ];
+        let flags = flags.into_iter().filter(|(is_given, _)| *is_given);
+        flags.fold(dir.unwrap_or_default(), |typed, (_, flag)| typed + flag)
+    }
 }

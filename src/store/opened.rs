@@ -294,11 +294,12 @@ impl Store {
 
     /// Says how to recover the journal of this mount, for the middle of a sentence.
     pub fn how_to_recover(&self) -> String {
+        let wal = self.vfs.options().look.wal.typed();
         if self.vfs.committed_txid().is_some() {
             // The journal starts from the last commit, which is the current state of the target.
             return match self.goal.output() {
                 Some(file) => format!("mount {} with --recover", file.maybe_quote()),
-                None => "mount again with --recover".to_owned(),
+                None => format!("mount again with {wal}--recover"),
             };
         }
         if !self.has_base() {
@@ -320,7 +321,7 @@ impl Store {
         if base.newer().is_some() {
             options.push_str(&format!("--meta {} ", base.slot()));
         }
-        format!("{first}mount again with {options}--recover")
+        format!("{first}mount again with {options}{wal}--recover")
     }
 
     /// Refuses every further edit. When this returns, none is under way.

@@ -12,6 +12,7 @@ mod checked;
 mod commands;
 mod compacted;
 mod copied_live;
+mod datadir;
 mod edited;
 mod edited_in_mount;
 mod indexed;

@@ -389,3 +389,54 @@ fn who_edits_a_database_does_not_know_its_program() {
     }
     assert!(known.is_empty(), "{}", known.join("\n"));
 }
+
+/// The functions that open a database file without regard to a WAL next to it.
+const RAW_OPENERS: [&str; 9] = [
+    "Db::open",
+    "DbFile::open",
+    "database::lock",
+    "database::open",
+    "database::open_file",
+    "in_use::open_copy",
+    "in_use::take",
+    "salvaged::open_copy",
+    "salvaged::salvage",
+];
+
+/// The files outside of `open` that may call them: those that define them, and those that only
+/// compare meta pages with a journal.
+const MAY_OPEN: [&str; 6] = [
+    "store/database.rs",
+    "store/in_use.rs",
+    "store/salvaged.rs",
+    "store/opened.rs",
+    "store/recovery/mod.rs",
+    "store/recovery/state.rs",
+];
+
+/// A command that opened its database by itself would lose the writes in etcd's WAL.
+#[test]
+fn databases_are_opened_in_one_place() {
+    let (mut callers, mut used) = (Vec::new(), BTreeSet::new());
+    for source in Crate::read().0.values() {
+        for path in source.paths.iter().map(|path| path.join("::")) {
+            let is_opener = |opener: &&str| path.ends_with(&format!("::{opener}"));
+            let Some(opener) = RAW_OPENERS.into_iter().find(is_opener) else {
+                continue;
+            };
+            match room(&source.file) {
+                "open" => drop(used.insert(opener)),
+                "bolt" => {}
+                _ if MAY_OPEN.contains(&&*source.file) => {}
+                _ => callers.push(format!("{} calls {opener}", source.file)),
+            }
+        }
+    }
+    assert!(
+        callers.is_empty(),
+        "use open::open:\n{}",
+        callers.join("\n")
+    );
+    // The list names functions that exist, and the search finds them.
+    assert!(used.into_iter().eq(RAW_OPENERS.into_iter().skip(2)));
+}

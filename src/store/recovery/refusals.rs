@@ -75,8 +75,9 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. {with} {PARTIAL} To drop them, add --discard. See them with: \
-             boltfs journal {journal}"
+            "They are not mixed. {}{with} {PARTIAL} To drop them, add --discard. See them with: \
+             boltfs journal {journal}",
+            same_wal(store)
         ),
     )
 }
@@ -92,11 +93,20 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. {PARTIAL} See them with: boltfs journal {journal}. To mount \
+            "They are not mixed. {}{PARTIAL} See them with: boltfs journal {journal}. To mount \
              without them, move the journal away, or drop it: boltfs --discard {database} \
-             MOUNTPOINT"
+             MOUNTPOINT",
+            same_wal(store)
         ),
     )
+}
+
+/// In a data directory, the state that edits start from depends on how much of the WAL is replayed.
+fn same_wal(store: &Store) -> &'static str {
+    match store.around {
+        Some(_) => "If that mount had --include-uncommitted or --ignore-wal, give the same here. ",
+        None => "",
+    }
 }
 
 /// The database has the transaction that the edits start from, with another value at `place`.

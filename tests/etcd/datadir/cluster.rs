@@ -1,0 +1,240 @@
+//! Clusters of three members, from the crash to the cluster that runs again.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::full::{QUOTA, fill, large};
+use super::generations::ids;
+use super::{assert_says, keys, put};
+use crate::common::Etcd;
+use crate::common::case::Case;
+use crate::common::process::{free_port, wait_until};
+use crate::store::served;
+use crate::wal::gateway::{Gateway, text};
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The places of the members `m0` to `m2`, whose data directories have their names.
+struct Cluster {
+    case: Case,
+    peers: [String; 3],
+    flags: Vec<&'static str>,
+}
+
+impl Cluster {
+    fn new(flags: &[&'static str]) -> Cluster {
+        Cluster {
+            case: Case::with(|_| {}),
+            peers: [(); 3].map(|()| format!("http://127.0.0.1:{}", free_port())),
+            flags: [flags, &["--strict-reconfig-check=false"]].concat(),
+        }
+    }
+
+    /// Starts member `n` without waiting, with the flags that kubeadm gives it.
+    fn launch(&self, n: usize) -> Etcd {
+        let members = (0..=n).map(|n| format!("m{n}={}", self.peers[n]));
+        let members = format!(
+            "--initial-cluster={}",
+            members.collect::<Vec<_>>().join(",")
+        );
+        let state = if n == 0 { "new" } else { "existing" };
+        let state = format!("--initial-cluster-state={state}");
+        let flags = [&self.flags[..], &[&members, &state]].concat();
+        let name = format!("m{n}");
+        Etcd::launch(&self.case.join(&name), &name, &self.peers[n], &flags)
+    }
+
+    fn start(&self, n: usize) -> Etcd {
+        let etcd = self.launch(n);
+        etcd.wait_until_healthy();
+        etcd
+    }
+
+    /// Lets `m1` and `m2` join, one after the other.
+    fn grow(&self, first: Etcd) -> [Etcd; 3] {
+        let [second, third] = [1, 2].map(|n| {
+            let url = format!("--peer-urls={}", self.peers[n]);
+            first.ask(&["member", "add", &format!("m{n}"), &url]);
+            self.start(n)
+        });
+        [first, second, third]
+    }
+
+    #[track_caller]
+    fn sh(&self, lines: &str) -> String {
+        let lines = format!("exec 2>&1; {lines}");
+        self.case.sh(&lines).expect_success().text()
+    }
+}
+
+/// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs `then`
+/// while the writes go on. Returns the acknowledged keys.
+fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
+    let (done, stop) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let write = |client: usize| {
+        let keys = (0..).map(|number| format!("/load/{client}/{number}"));
+        let keys = keys.take_while(|_| stop.load(Ordering::Relaxed) == 0);
+        let acknowledged = keys.filter(|key| {
+            let answer = gateway.call("kv/put", &json!({"key": text(key)}));
+            matches!(answer, Ok(Some(_)))
+        });
+        let counted = acknowledged.inspect(|_| {
+            done.fetch_add(1, Ordering::Relaxed);
+        });
+        counted.collect::<Vec<_>>()
+    };
+    /// Stops the clients, also if the test fails.
+    struct Stop<'a>(&'a AtomicUsize);
+    impl Drop for Stop<'_> {
+        fn drop(&mut self) {
+            self.0.store(1, Ordering::Relaxed);
+        }
+    }
+    thread::scope(|scope| {
+        let stop = Stop(&stop);
+        let clients: Vec<_> = (0..16).map(|n| scope.spawn(move || write(n))).collect();
+        let patience = PATIENCE * 3;
+        wait_until("writes are acknowledged", patience, || {
+            done.load(Ordering::Relaxed) >= count
+        });
+        then();
+        drop(stop);
+        clients
+            .into_iter()
+            .flat_map(|client| client.join().unwrap())
+            .collect()
+    })
+}
+
+/// The operator's way, as docs/etcd.md describes it.
+// Proves K19.
+#[test]
+fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
+    let cluster = Cluster::new(&["--snapshot-count=100"]);
+    let members = cluster.grow(cluster.start(0));
+    members[0].ask(&[
+        "put",
+        "/registry/validatingwebhookconfigurations/broken",
+        "x",
+    ]);
+    let old_ids = ids(&members[0]);
+    // A member has a write in its WAL before it acknowledges it.
+    let acknowledged = under_load(&Gateway::new(&members[0]), 500, || drop(members));
+
+    let page = include_str!("../../../docs/etcd.md");
+    let recipe = page
+        .split("\n\n")
+        .find(|block| block.starts_with("    boltfs /var/lib/etcd"));
+    let said = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
+    assert_says(&said, "the only member of a new cluster");
+    let first = cluster.start(0);
+    assert_ne!(ids(&first)[0], old_ids[0]);
+    first.ask(&["put", "/after", "1"]);
+
+    // The other two have quorum among themselves, and their leader sends to m0.
+    let old = [1, 2].map(|n| cluster.launch(n));
+    old.iter().for_each(Etcd::wait_until_healthy);
+    old[0].ask(&["put", "/old-cluster", "1"]);
+    wait_until("m0 turns them away", PATIENCE, || {
+        old.iter()
+            .any(|etcd| etcd.log().contains("cluster ID mismatch"))
+    });
+    drop(old);
+    cluster.sh("rm -r m1 m2");
+    for member in cluster.grow(first) {
+        let answer = member.ask(&["get", "", "--from-key", "--keys-only", "--consistency=s"]);
+        let found: std::collections::HashSet<_> = answer.split_whitespace().collect();
+        let missing: Vec<_> = acknowledged
+            .iter()
+            .filter(|k| !found.contains(&k[..]))
+            .collect();
+        assert!(missing.is_empty(), "{} lacks {missing:?}", member.name());
+        let others: Vec<_> = found
+            .into_iter()
+            .filter(|k| !k.starts_with("/load/"))
+            .collect();
+        assert_eq!(others, ["/after"], "{}", member.name());
+    }
+}
+
+// Proves K19.
+#[test]
+fn an_edit_of_a_lagging_follower_repeats_no_revision() {
+    let cluster = Cluster::new(&[]);
+    let [first, second, lagging] = cluster.grow(cluster.start(0));
+    put(&lagging, "/a", 2);
+    lagging.stop();
+    first.wait_until_healthy();
+    put(&first, "/b", 5);
+    let seen = served(&first, None).1;
+    drop((first, second));
+    cluster.sh("echo new | boltfs put m2 .etcd/a/1");
+    let etcd = cluster.start(2);
+    assert!(served(&etcd, None).0[&b"/a/1"[..]].mod_revision > seen);
+    let stale = etcd.ctl(&["get", "/a/1", &format!("--rev={seen}")]);
+    assert_says(&stale.expect_failure().stderr, "compacted");
+}
+
+// Proves K18.
+#[test]
+fn a_database_received_from_the_leader_is_the_database() {
+    let cluster = Cluster::new(&["--snapshot-count=1000"]);
+    let [first, second, lagging] = cluster.grow(cluster.start(0));
+    lagging.stop();
+    first.wait_until_healthy();
+    // A leader keeps 5,000 entries for followers; after that it sends its database.
+    under_load(&Gateway::new(&first), 6200, || {});
+    let wanted = keys(&first);
+    // m2 is killed when it is about to rename the received file.
+    let client = format!("http://127.0.0.1:{}", free_port());
+    cluster.sh(&format!(
+        "timeout 100 strace -f -o /dev/null -P $PWD/m2/member/snap/db \
+             -e inject=?rename,?renameat,renameat2:signal=KILL \
+             etcd --name m2 --data-dir $PWD/m2 --listen-peer-urls {} \
+             --listen-client-urls {client} --advertise-client-urls {client} >log 2>&1 || true
+         ls m2/member/snap/*.snap.db",
+        cluster.peers[2]
+    ));
+    drop((first, second));
+    let count = |path| {
+        cluster.sh(&format!(
+            "boltfs etcd get {path} -o keys 2>/dev/null | wc -l"
+        ))
+    };
+    cluster.sh("boltfs snapshot m2 copy; boltfs salvage m2 salvaged; boltfs compact m2 compacted");
+    for path in ["m2", "copy", "salvaged", "compacted"] {
+        assert_eq!(count(path).trim(), wanted.len().to_string(), "{path}");
+    }
+    assert_says(&cluster.sh("echo x | boltfs put m2 cluster/x"), ".snap.db");
+    assert_eq!(keys(&cluster.start(2)), wanted);
+}
+
+/// An alarm is replicated state: a member without it would apply writes that the others refuse.
+// Proves K5.
+#[test]
+fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
+    let cluster = Cluster::new(&[QUOTA]);
+    let members = cluster.grow(cluster.start(0));
+    fill(&members[0]);
+    for member in &members {
+        assert_says(&member.ask(&["alarm", "list"]), "NOSPACE");
+    }
+    members.into_iter().for_each(Etcd::stop);
+    let said = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
+    assert_says(&said, "etcdctl alarm disarm");
+    let members = [0, 1, 2].map(|n| cluster.launch(n));
+    wait_until("the cluster has quorum", PATIENCE, || {
+        members[0].ctl(&["get", "x"]).is_success()
+    });
+    members[0].ask(&["alarm", "disarm"]);
+    for member in &members {
+        member.wait_until_healthy();
+        member.ask(&["put", member.name(), &large()]);
+    }
+    for member in &members {
+        assert_eq!(served(member, None), served(&members[0], None));
+    }
+}

@@ -1,0 +1,241 @@
+//! Every command, on the directory of a killed etcd: each includes the writes that only the WAL
+//! has, or says how many it leaves out. A new command fails this test until it has a row.
+
+use std::collections::BTreeSet;
+
+use super::{ALL, Dead, assert_says, keys};
+
+/// What a command must do about the three writes in the WAL.
+enum Expected {
+    /// The lines print these words, which are only true with the WAL.
+    Prints(&'static str),
+    /// Afterwards this database file has all keys by itself.
+    Copies(&'static str),
+    /// Afterwards etcd serves all keys from this data directory.
+    Serves(&'static str),
+    /// It says that it leaves three writes out, and etcd still serves them from `d`.
+    Leaves,
+    /// It opens no database.
+    Unconcerned,
+}
+
+use Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
+
+/// The command as `--help` lists it (`mount` for none), the lines to type, and the result.
+const TABLE: &[(&str, &str, Expected)] = &[
+    (
+        "mount",
+        "boltfs d -- sh -c 'touch $BOLTFS_MOUNT/cluster/x'",
+        Serves("d"),
+    ),
+    (
+        "mount",
+        "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd/new'",
+        Prints("3"),
+    ),
+    (
+        "mount",
+        "boltfs -r --snapshot d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'",
+        Prints("v"),
+    ),
+    (
+        "mount",
+        "boltfs -o salvage d -- sh -c 'cat $BOLTFS_MOUNT/.etcd/new/3'",
+        Prints("v"),
+    ),
+    ("mount", "boltfs d --output out -- true", Copies("out")),
+    ("mount", "boltfs -r --ignore-wal d -- true", Leaves),
+    ("ls", "boltfs ls d .etcd/new | xargs", Prints("1 2 3")),
+    (
+        "cat",
+        "boltfs cat d .etcd/new/3 | sed s/v/found/",
+        Prints("found"),
+    ),
+    ("diff", "not boltfs diff before.db d", Prints("new/3")),
+    ("stats", "boltfs stats d", Leaves),
+    (
+        "status",
+        "boltfs d mnt; boltfs status mnt; boltfs umount mnt",
+        Prints("revision 6"),
+    ),
+    ("journal", "", Unconcerned),
+    ("put", "echo x | boltfs put d cluster/x", Serves("d")),
+    (
+        "put",
+        "echo x | boltfs put d cluster/x --backup out",
+        Copies("out"),
+    ),
+    (
+        "mv",
+        "boltfs mv d cluster/clusterVersion cluster/x --output out",
+        Copies("out"),
+    ),
+    ("rm", "boltfs rm d cluster/clusterVersion", Serves("d")),
+    ("sequence", "boltfs sequence d cluster 7", Serves("d")),
+    (
+        "export",
+        "boltfs export --etcd d files; ls files/new | xargs",
+        Prints("1 2 3"),
+    ),
+    (
+        "apply",
+        "boltfs export d files; touch files/cluster/x; boltfs apply files",
+        Serves("d"),
+    ),
+    (
+        "commit",
+        "boltfs d mnt; touch mnt/cluster/x; boltfs commit mnt; boltfs umount mnt",
+        Serves("d"),
+    ),
+    (
+        "discard",
+        "boltfs d mnt; rm -r mnt/.etcd/new; boltfs discard mnt; boltfs umount mnt",
+        Serves("d"),
+    ),
+    (
+        "umount",
+        "boltfs d mnt; touch mnt/cluster/x; boltfs umount mnt",
+        Serves("d"),
+    ),
+    ("check", "boltfs check d", Leaves),
+    ("repair", "boltfs repair d", Leaves),
+    ("salvage", "boltfs salvage d out", Copies("out")),
+    ("snapshot", "boltfs snapshot d out", Copies("out")),
+    ("compact", "boltfs compact d out", Copies("out")),
+    ("compact", "boltfs compact --in-place d", Leaves),
+    ("wipe", "boltfs wipe d", Leaves),
+    ("redact", "boltfs redact d out /old", Copies("out")),
+    (
+        "etcd status",
+        "boltfs etcd status d | tr -s ' '",
+        Prints("live keys 5"),
+    ),
+    ("etcd get", "boltfs etcd get d -o keys", Prints("/new/3")),
+    ("etcd log", "boltfs etcd log d", Prints("/new/3")),
+    ("etcd du", "boltfs etcd du d", Prints("/new")),
+    ("etcd compact", "boltfs etcd compact d", Serves("d")),
+    (
+        "etcd compact",
+        "boltfs etcd compact d --output out",
+        Copies("out"),
+    ),
+    ("etcd restore", "boltfs etcd restore d new", Serves("new")),
+    ("etcd restore", "boltfs etcd restore d d", Serves("d")),
+    (
+        "etcd restore",
+        "rm d/member/snap/db; boltfs etcd restore before.db new --log d",
+        Serves("new"),
+    ),
+    ("etcd decode", "", Unconcerned),
+    ("etcd encode", "", Unconcerned),
+    ("generate", "", Unconcerned),
+    ("name", "", Unconcerned),
+    ("key", "", Unconcerned),
+    ("value", "", Unconcerned),
+];
+
+// Proves K18.
+#[test]
+fn every_command_includes_the_wal_or_counts_what_it_leaves_out() {
+    let dead = Dead::killed(&[]);
+    let help = dead.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+    let commands: BTreeSet<_> = help.lines().chain(["mount"]).collect();
+    let listed: BTreeSet<_> = TABLE.iter().map(|(command, ..)| *command).collect();
+    assert_eq!(listed, commands, "each command needs a row");
+
+    dead.sh("mv d killed");
+    for (command, lines, expected) in TABLE {
+        println!("{lines}");
+        let fresh = "rm -rf d new out files; cp -a --sparse=always killed d";
+        let said = dead.sh(&format!("{fresh}; {lines}"));
+        match expected {
+            Prints(words) => assert_says(&said, words),
+            Copies(file) => {
+                let found = dead.sh(&format!("boltfs etcd get {file} -o keys"));
+                assert!(found.lines().eq(ALL), "{lines}: {found}");
+            }
+            Serves(directory) => assert_eq!(keys(&dead.start(directory)), ALL, "{lines}"),
+            Leaves => {
+                assert_says(&said, "without the 3 writes that only the WAL");
+                assert_eq!(keys(&dead.start("d")), ALL, "{lines}");
+            }
+            Unconcerned => {
+                let help = dead.sh(&format!("boltfs {command} --help"));
+                assert!(!help.contains("--wait"), "{command} locks a database");
+            }
+        }
+    }
+}
+
+// Proves K18.
+#[test]
+fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
+    let dead = Dead::killed(&[]);
+    let etcd = dead.start_with("d", super::RARELY);
+    etcd.ask(&["put", "/running", "v"]);
+    let found = dead.sh("boltfs snapshot d out 2>/dev/null; boltfs etcd get out -o keys");
+    assert!(found.lines().eq(keys(&etcd)), "{found}");
+}
+
+// Proves K18.
+#[test]
+fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
+    let dead = Dead::killed(&[]);
+    let segment = dead
+        .case
+        .join("d/member/wal/0000000000000000-0000000000000000.wal");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at = bytes.windows(6).position(|w| w == b"/new/3").unwrap();
+    bytes[at] = b'#';
+    std::fs::write(&segment, bytes).unwrap();
+
+    // The damaged end is named, and the revision passes the lost write.
+    assert_says(
+        &dead.sh("boltfs snapshot d out"),
+        "the WAL was cut off or damaged",
+    );
+    let said = dead.sh("boltfs rm d .etcd/old/1 --ignore-wal");
+    assert_says(&said, "without the 2 writes that only the WAL");
+    let etcd = dead.start("d");
+    assert_eq!(keys(&etcd), ["/old/2"]);
+    assert!(crate::store::served(&etcd, None).1 > 1_000_000_000);
+}
+
+// Proves K33.
+#[test]
+fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
+    let dead = Dead::after(&[], |etcd| {
+        etcd.ask(&["put", "/password", "hunter2"]);
+        etcd.ask(&["del", "/password"]);
+        etcd.ask(&["put", "/a", "1"]);
+    });
+    dead.sh("boltfs rm d .etcd/a");
+    let backup = dead.backups().remove(0);
+    for command in ["etcd compact", "wipe", "compact --in-place"] {
+        let said = dead.sh(&format!("boltfs {command} d"));
+        assert_says(&said, "d/member/wal");
+        assert_says(&said, backup.to_str().unwrap());
+    }
+    // The advice, followed, removes it.
+    dead.sh("grep -rq hunter2 d; boltfs etcd restore d d; rm -r d/*.old-*; not grep -r hunter2 d");
+    assert!(keys(&dead.start("d")).is_empty());
+}
+
+// Proves K18.
+#[test]
+fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
+    let dead = Dead::killed(&[]);
+    dead.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
+    dead.case.kill();
+    let said = dead.refused("boltfs d mnt --recover");
+    assert_says(
+        &said,
+        "If that mount had --include-uncommitted or --ignore-wal",
+    );
+    assert_says(
+        &dead.refused("boltfs etcd restore before.db d"),
+        "--recover",
+    );
+    dead.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
+    assert_eq!(keys(&dead.start("d")), ["/old/2"]);
+}

@@ -1,0 +1,88 @@
+//! Each commit and each restore starts a new generation: IDs and revisions are never used twice.
+
+use std::collections::HashSet;
+
+use serde_json::Value;
+
+use super::{Dead, assert_says, put};
+use crate::common::Etcd;
+use crate::common::process::free_port;
+use crate::store::served;
+
+/// The cluster ID and the member ID that etcd answers with.
+pub fn ids(etcd: &Etcd) -> [u64; 2] {
+    let answer = etcd.ask(&["get", "x", "--consistency=s", "-w", "json"]);
+    let answer: Value = serde_json::from_str(&answer).expect("JSON");
+    ["cluster_id", "member_id"].map(|id| answer["header"][id].as_u64().expect("an ID"))
+}
+
+// Proves K19, K20.
+#[test]
+fn ids_are_new_and_revisions_rise_in_every_generation() {
+    let dead = Dead::killed(&[]);
+    let (mut known, mut seen) = (HashSet::new(), 0);
+    let (restore, edit) = (
+        "boltfs etcd restore before.db d",
+        "echo x | boltfs put d .etcd/x",
+    );
+    for line in ["true", edit, restore, restore, edit, restore] {
+        dead.sh(line);
+        let etcd = dead.start("d");
+        assert!(ids(&etcd).iter().all(|&id| known.insert(id)), "{line}");
+        let revision = served(&etcd, None).1;
+        assert!(revision > seen, "{line}: {revision} after {seen}");
+        put(&etcd, "/more", 3);
+        seen = served(&etcd, None).1;
+        etcd.stop();
+    }
+    let said = dead.sh("boltfs etcd restore before.db d --keep-revisions");
+    assert_says(&said, "the revision goes back");
+}
+
+// Proves K20.
+#[test]
+fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
+    let dead = Dead::killed(&[]);
+    let urls = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
+    let cluster = format!("a={},b={}", urls[0], urls[1]);
+    let restore = |name: &str, more: &str| {
+        let options = format!("--name {name} --initial-cluster {cluster} {more}");
+        dead.sh(&format!("boltfs etcd restore before.db {name} {options}"))
+    };
+    let (mut known, mut seen) = (HashSet::new(), 0);
+    for generation in 0..3 {
+        let said = restore("a", "");
+        // A repeated restore changes nothing.
+        restore("a", "");
+        if generation < 2 {
+            restore("b", "");
+        } else {
+            // An empty directory knows no revision: the first member's report has the option.
+            dead.sh("rm -r b");
+            let option = "--bump-revision 3000000000";
+            assert_says(&said, option);
+            restore("b", option);
+        }
+        let members = [("a", &urls[0]), ("b", &urls[1])]
+            .map(|(name, url)| Etcd::launch(&dead.case.join(name), name, url, &[]));
+        members.iter().for_each(Etcd::wait_until_healthy);
+        let [a, b] = members.each_ref().map(ids);
+        assert_eq!(a[0], b[0]);
+        assert!([a[0], a[1], b[1]].iter().all(|&id| known.insert(id)));
+        put(&members[0], "/more", 2);
+        let revision = served(&members[1], None).1;
+        assert!(revision > seen + 2, "{revision} after {seen}");
+        seen = revision;
+    }
+}
+
+// Proves K20.
+#[test]
+fn a_token_that_brings_back_an_old_id_needs_force() {
+    let dead = Dead::killed(&[]);
+    let old = ids(&dead.start("d"));
+    let line = "boltfs etcd restore before.db new --token etcd-cluster";
+    assert_says(&dead.refused(line), "again");
+    dead.sh(&format!("test ! -e new; {line} --force"));
+    assert_eq!(ids(&dead.start("new")), old);
+}

@@ -1,0 +1,143 @@
+//! A WAL or a `member` on another disk stays there, and owners and modes are kept.
+
+use super::{ALL, Dead, assert_says, keys};
+use crate::common::process::needs_root;
+
+const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
+
+// Proves K34.
+#[test]
+fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
+    let dead = Dead::killed(WAL_DIR);
+    assert_says(&dead.sh("boltfs etcd get d -o keys"), "--wal-dir");
+    assert_says(&dead.refused("boltfs rm d .etcd/old/1"), "--wal-dir");
+    assert_says(
+        &dead.refused("boltfs etcd restore before.db d"),
+        "--wal-dir",
+    );
+    assert_says(
+        &dead.refused("boltfs rm d .etcd/old/1 --wal-dir mnt"),
+        "no *.wal",
+    );
+
+    dead.sh(
+        "boltfs d mnt --wal-dir wal; rm mnt/.etcd/old/1; boltfs commit mnt; rm mnt/.etcd/old/2
+         boltfs umount mnt; test $(ls -d wal.old-* | wc -l) = 1",
+    );
+    // The backup has its WAL.
+    let old = dead.sh("boltfs etcd get d/member.old-* -o keys");
+    assert!(old.lines().eq(ALL), "{old}");
+    let etcd = dead.start("d");
+    assert_eq!(keys(&etcd), ALL[..3]);
+    for target in ["d", "elsewhere"] {
+        let line = format!("boltfs etcd restore before.db {target} --wal-dir wal");
+        assert_says(&dead.refused(&line), "in use by etcd");
+    }
+    etcd.stop();
+
+    // The WAL of an earlier generation does not belong to this database.
+    let said = dead.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
+    assert_says(&said, "is the WAL of member");
+    dead.sh("boltfs etcd restore before.db d --wal-dir wal");
+    assert_eq!(keys(&dead.start("d")), ALL[3..]);
+}
+
+// Proves K34.
+#[test]
+fn a_restore_to_another_path_takes_the_wal_dir_along() {
+    let dead = Dead::killed(WAL_DIR);
+    dead.sh("boltfs etcd restore d new --wal-dir wal");
+    assert_eq!(keys(&dead.start("new")), ALL);
+}
+
+/// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
+/// state or the new one, or does not start until the printed command is run.
+// Proves K34.
+#[test]
+fn a_kill_between_member_and_wal_dir_never_mixes_them() {
+    let dead = Dead::killed(WAL_DIR);
+    dead.sh("mv d killed; mv wal killed-wal");
+    let mut guarded = Vec::new();
+    for (call, count) in [("renameat2", 1..=5), ("?unlink,unlinkat", 1..=6)] {
+        for number in count {
+            let said = dead.sh(&format!(
+                "rm -rf d wal wal.old-* .wal.*; cp -a --sparse=always killed d
+                 cp -a --sparse=always killed-wal wal
+                 strace -f -o /dev/null -e inject={call}:signal=KILL:when={number} \
+                     boltfs rm d .etcd/old/1 --wal-dir wal >/dev/null 2>&1 || true
+                 boltfs etcd status d --wal-dir wal"
+            ));
+            let is_guarded = said.contains("was interrupted");
+            if is_guarded {
+                dead.launch("d", &[]).wait_for_exit();
+                dead.refused("boltfs rm d .etcd/old/2 --wal-dir wal");
+                let cure = said.lines().find(|line| line.starts_with("    "));
+                dead.sh(cure.expect("a command"));
+            }
+            let found = keys(&dead.start("d"));
+            let is_new = found == ["/new/1", "/new/2", "/new/3", "/old/2"];
+            assert!(is_new || found == ALL, "{call} {number}: {found:?}");
+            guarded.extend(is_guarded.then_some(is_new));
+        }
+    }
+    assert!(
+        guarded.contains(&false) && guarded.contains(&true),
+        "{guarded:?}"
+    );
+}
+
+// Proves K34.
+#[test]
+fn linked_directories_stay_on_their_disks_with_their_modes() {
+    let dead = Dead::killed(&[]);
+    dead.sh(
+        "mkdir fast faster; mv d/member fast; ln -s ../fast/member d/member
+         mv fast/member/wal faster; ln -s ../../faster/wal fast/member/wal
+         chmod 750 fast/member fast/member/snap faster/wal; chmod 640 fast/member/snap/db faster/wal/*
+         modes() { stat -Lc %a d/member d/member/{snap,snap/db,wal} d/member/wal/*.wal; }
+         modes >before
+         for command in 'rm d .etcd/old/1' 'etcd restore d d'; do
+             boltfs $command; modes | diff before -; test \"$(ls -A d)\" = member
+             test $(realpath d/member) = $PWD/fast/member
+             test $(realpath d/member/wal) = $PWD/faster/wal
+         done",
+    );
+    assert_eq!(
+        keys(&dead.start("d")),
+        ["/new/1", "/new/2", "/new/3", "/old/2"]
+    );
+}
+
+// Proves K34.
+#[test]
+fn a_linked_database_is_read_with_its_wal_and_not_edited() {
+    let dead = Dead::killed(&[]);
+    dead.sh("mv d/member/snap/db elsewhere; ln -s $PWD/elsewhere d/member/snap/db");
+    for path in ["d", "d/member/snap/db"] {
+        assert!(
+            dead.sh(&format!("boltfs etcd get {path} -o keys"))
+                .lines()
+                .eq(ALL)
+        );
+        assert_says(
+            &dead.refused(&format!("boltfs {path} mnt")),
+            "symbolic link",
+        );
+    }
+}
+
+// Proves K34.
+#[test]
+fn a_mount_point_is_refused_before_any_edit_as_root() {
+    needs_root!();
+    let dead = Dead::killed(&[]);
+    for part in ["member", "member/wal", "member/snap"] {
+        let output = dead.case.sh_in_namespace(&format!(
+            "exec 2>&1; mount --bind d/{part} d/{part}
+             not boltfs d mnt; not boltfs etcd restore before.db d"
+        ));
+        let said = output.expect_success().text();
+        assert_eq!(said.matches("is a mount point").count(), 2, "{said}");
+    }
+    assert!(dead.backups().is_empty());
+}

@@ -1,0 +1,167 @@
+//! What a new `member` cannot hold is refused before anything is replaced, and reports are true.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::Value;
+
+use super::{Dead, assert_says, keys, put};
+use crate::common::Etcd;
+use crate::common::process::free_port;
+use crate::common::rng::seeded;
+
+/// Sends a request of the v2 API. Returns the answer's JSON.
+fn v2(etcd: &Etcd, method: &str, path: &str) -> Value {
+    let mut stream = TcpStream::connect(etcd.client().trim_start_matches("http://")).unwrap();
+    let request = format!("{method} /v2/keys{path} HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    serde_json::from_str(answer.split_once("\r\n\r\n").expect("a body").1).expect("JSON")
+}
+
+fn count_keys(node: &Value) -> u64 {
+    let below = node["nodes"].as_array().into_iter().flatten();
+    below.map(count_keys).sum::<u64>() + u64::from(node["dir"] != true)
+}
+
+// Proves K35.
+#[test]
+fn v2_keys_are_counted_as_etcd_counts_them_and_not_dropped_unasked() {
+    seeded(1, |_, rng| {
+        let mut count = 0;
+        // Some keys are in a raft snapshot, and some only in the WAL.
+        let dead = Dead::after(&["--enable-v2", "--snapshot-count=70"], |etcd| {
+            put(etcd, "/v3", 2);
+            for _ in 0..200 {
+                let (directory, value) = (format!("/d{}", rng.below(6)), rng.below(2));
+                let key = format!("{directory}/k{}", rng.below(8));
+                let conditions = [
+                    "",
+                    "",
+                    "&prevExist=true",
+                    "&prevExist=false",
+                    "&prevValue=1",
+                ];
+                let condition = rng.pick(&conditions);
+                match rng.below(40) {
+                    0 => v2(etcd, "DELETE", &format!("{directory}?recursive=true")),
+                    1..4 => v2(etcd, "POST", &format!("{directory}?value=queued")),
+                    4..8 => v2(etcd, "DELETE", &key),
+                    8..12 => v2(etcd, "DELETE", &format!("{key}?prevValue={value}")),
+                    _ => v2(etcd, "PUT", &format!("{key}?value={value}{condition}")),
+                };
+            }
+            count = count_keys(&v2(etcd, "GET", "/?recursive=true")["node"]);
+        });
+        assert!(count > 5, "{count}");
+        let status = dead.sh("boltfs etcd status d --json 2>/dev/null | jq .v2Keys");
+        assert_eq!(status.trim(), count.to_string());
+        let words = format!("{count} keys in etcd's v2 store");
+        assert_says(&dead.sh("boltfs etcd get d -o keys"), &words);
+        for line in ["rm d .etcd/v3/1", "etcd restore d new", "etcd restore d d"] {
+            assert_says(&dead.refused(&format!("boltfs {line}")), "would lose");
+        }
+        dead.sh(
+            "boltfs d mnt; rm mnt/.etcd/v3/1; not boltfs umount mnt; boltfs umount --discard mnt",
+        );
+        assert!(dead.backups().is_empty());
+
+        // A compaction keeps them.
+        dead.sh("boltfs etcd compact d");
+        let etcd = dead.start("d");
+        assert_eq!(
+            count_keys(&v2(&etcd, "GET", "/?recursive=true")["node"]),
+            count
+        );
+        etcd.stop();
+        assert_says(
+            &dead.sh("boltfs rm d .etcd/v3/1 --force"),
+            "v2 store are gone",
+        );
+        assert_eq!(keys(&dead.start("d")), ["/v3/2"]);
+    });
+}
+
+/// An etcd that has lost its quorum to a member that never started.
+fn without_quorum() -> Dead {
+    Dead::after(&[], |etcd| {
+        put(etcd, "/a", 2);
+        let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
+        etcd.ask(&["member", "add", "other", &url]);
+    })
+}
+
+// Proves K36.
+#[test]
+fn an_edit_of_the_members_is_stored_or_refused() {
+    let dead = without_quorum();
+    dead.sh("boltfs d mnt");
+    let (own, other) = (
+        "$(grep -l '\"name\"' mnt/members/*)",
+        "$(grep -L '\"name\"' mnt/members/*)",
+    );
+    for edit in [
+        format!("rm {own}"),
+        format!("sed -i s/127.0.0.1/127.0.0.2/ {other}"),
+        format!("cp {other} mnt/members/1234"),
+        "printf removed > mnt/members_removed/1234".to_owned(),
+        "printf 12345678 > mnt/meta/consistent_index".to_owned(),
+    ] {
+        dead.sh(&edit);
+        assert_says(&dead.refused("boltfs umount mnt"), "it would not store");
+        dead.sh("boltfs discard mnt");
+    }
+    let said = dead.sh(&format!("rm {other}; boltfs umount mnt"));
+    assert_says(&said, "the only long history");
+    let etcd = dead.start("d");
+    etcd.ask(&["put", "/after", "1"]);
+    let members = etcd.ask(&["member", "list"]);
+    let id = members.split(',').next().expect("a member ID");
+    assert_eq!(members.lines().count(), 1, "{members}");
+    assert_says(&said, &format!("member ID {id},"));
+}
+
+// Proves K36.
+#[test]
+fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
+    let dead = without_quorum();
+    for line in [
+        "boltfs d mnt; boltfs umount mnt",
+        "boltfs --dry-run d -- true",
+        "boltfs rm -n d .etcd/a/1",
+        "boltfs etcd restore d d --dry-run",
+        "boltfs etcd restore d new",
+    ] {
+        let said = dead.sh(line);
+        let warning = "is from a cluster of 2 members. The result is a new one-member cluster, \
+                       without the other members. If they still have quorum, do not use it: \
+                       replace this member with `etcdctl member remove` and `etcdctl member add`";
+        assert_says(said.lines().next().unwrap_or_default(), warning);
+        assert!(dead.backups().is_empty(), "{line}");
+    }
+    assert!(!dead.sh("boltfs ls d").contains("warning"));
+}
+
+// Proves K20.
+#[test]
+fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
+    let dead = Dead::killed(&[]);
+    let calls = dead.sh("mv d killed; cp -a --sparse=always killed d
+         strace -f -o calls -e trace=fsync boltfs etcd restore before.db d 2>/dev/null
+         grep -c 'fsync(' calls");
+    let mut outcomes = Vec::new();
+    for number in 1..=calls.trim().parse().unwrap() {
+        let said = dead.refused(&format!(
+            "rm -r d; cp -a --sparse=always killed d
+             strace -f -o /dev/null -e inject=fsync:error=EIO:when={number} \
+                 boltfs etcd restore before.db d"
+        ));
+        let is_replaced = dead.sh("boltfs etcd get d -o keys").lines().count() == 2;
+        assert_eq!(said.contains("is unchanged"), !is_replaced, "{said}");
+        assert_eq!(said.contains("member.old-"), is_replaced, "{said}");
+        assert_eq!(dead.backups().len(), usize::from(is_replaced));
+        outcomes.push(is_replaced);
+    }
+    assert!(outcomes.contains(&true) && outcomes.contains(&false));
+}
