@@ -1,7 +1,7 @@
 //! `boltfs redact DB OUT`: a copy that can be sent to others.
 
 use std::borrow::Cow;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -11,7 +11,9 @@ use os_display::Quotable;
 
 use super::exit::SUCCESS;
 use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{self, Bucket, BucketEdit, CommitError, Edit, Edits, Element, Error, Source};
+use crate::bolt::{
+    self, Bucket, BucketEdit, CommitError, Damage, Edit, Edits, Element, Error, Source,
+};
 use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::etcd::api::Api;
@@ -125,7 +127,7 @@ impl RedactArgs {
             fill: 100,
         };
         let each = progress.each(Doing::Copying, 0);
-        let content = redaction.content(base.root(), Vec::new());
+        let content = redaction.content(base.root(), Place::root(&self.paths));
         let disk = Proved::empty(&copy, &any, &progress);
         let meta = write_whole(&disk, shape, content, &mut || each());
         let meta = disk
@@ -157,6 +159,53 @@ struct Left {
     advice: BTreeSet<String>,
 }
 
+/// The position of a bucket or key, relative to the paths that the user gave. Its size does not
+/// depend on its depth.
+struct Place<'a> {
+    /// Number of names from the root.
+    depth: u64,
+    /// The name, if this is a bucket of the root.
+    top_level: Option<&'a [u8]>,
+    /// The index of each given path that leads through here, and its remaining names; `None` if it
+    /// ends here or above.
+    paths: Vec<(usize, Option<&'a str>)>,
+}
+
+impl<'a> Place<'a> {
+    fn root(given: &'a [String]) -> Place<'a> {
+        let paths = given.iter().map(|path| Some(path.trim_end_matches('/')));
+        Place {
+            depth: 0,
+            top_level: None,
+            paths: paths.enumerate().collect(),
+        }
+    }
+
+    /// Returns the place of `key` in this bucket.
+    fn below(&self, key: &'a [u8]) -> Place<'a> {
+        let is_root = self.depth == 0;
+        let name = LazyCell::new(|| name::encode(key, is_root));
+        let follow = |&(index, rest): &(usize, Option<&'a str>)| {
+            let Some(rest) = rest else {
+                return Some((index, None));
+            };
+            let mut names = rest.splitn(2, '/');
+            (names.next()?.as_bytes() == &name[..]).then(|| (index, names.next()))
+        };
+        Place {
+            depth: self.depth + 1,
+            top_level: is_root.then_some(key),
+            paths: self.paths.iter().filter_map(follow).collect(),
+        }
+    }
+
+    /// Returns the indexes of the given paths that name this place, or a bucket around it.
+    fn named(&self) -> impl Iterator<Item = usize> {
+        let ended = self.paths.iter().filter(|(_, rest)| rest.is_none());
+        ended.map(|&(index, _)| index)
+    }
+}
+
 /// What is replaced.
 struct Redaction<'p> {
     is_etcd: bool,
@@ -171,13 +220,13 @@ struct Redaction<'p> {
 }
 
 impl Redaction<'_> {
-    /// The edits that make the content of `bucket`, which has this path, in an empty one.
-    fn content<'a>(&'a self, bucket: Bucket<'a>, path: Vec<Vec<u8>>) -> Edits<'a> {
+    /// Returns the edits that rebuild the content of `bucket`, which is at `place`.
+    fn content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
         Box::new(bucket.iter().map(move |element| {
             let element = element?;
             let edit = match element.is_bucket() {
-                true => self.bucket(bucket, &element, &path)?,
-                false => Edit::Put(self.value(&element, &path)),
+                true => self.bucket(bucket, &element, &place)?,
+                false => Edit::Put(self.value(&element, &place)),
             };
             Ok((Cow::Borrowed(element.key), edit))
         }))
@@ -187,37 +236,35 @@ impl Redaction<'_> {
         &'a self,
         bucket: Bucket<'a>,
         element: &Element<'a>,
-        path: &[Vec<u8>],
+        place: &Place<'a>,
     ) -> bolt::Result<Edit<'a>> {
         let below = bucket.sub_bucket(element)?;
-        let path = [path, &[element.key.to_vec()]].concat();
+        // Each level has a page of its own, apart from inline buckets, which cannot form a cycle.
+        let root = below.at().root;
+        if root != 0 && place.depth > bucket.snapshot().meta().hwm {
+            return Err(Error::page(root, Damage::BucketCycle));
+        }
         Ok(Edit::Bucket(BucketEdit {
             source: Source::New,
             sequence: Some(below.sequence()),
-            edits: self.content(below, path),
+            edits: self.content(below, place.below(element.key)),
         }))
     }
 
-    /// The value that the copy gets.
-    fn value<'a>(&self, element: &Element<'a>, path: &[Vec<u8>]) -> Cow<'a, [u8]> {
-        let value = match path {
-            [bucket] if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
-            [bucket] if self.is_etcd && bucket == USERS => Some(redacted::user(element.value)),
+    /// Returns the value that the copy gets for `element` of the bucket at `place`.
+    fn value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
+        let value = match place.top_level {
+            Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
+            Some(USERS) if self.is_etcd => Some(redacted::user(element.value)),
             // Without these etcd could not start.
             _ if self.is_etcd && self.all => None,
             _ => {
-                let mut names = Vec::new();
-                for (depth, key) in path
-                    .iter()
-                    .map(Vec::as_slice)
-                    .chain([element.key])
-                    .enumerate()
-                {
-                    let name = name::encode(key, depth == 0);
-                    names.push(String::from_utf8_lossy(&name).into_owned());
+                let mut is_named = self.all;
+                for index in place.below(element.key).named() {
+                    self.found[index].set(true);
+                    is_named = true;
                 }
-                self.is_named(&names.join("/"), "/")
-                    .then(|| redacted::all(element.value))
+                is_named.then(|| redacted::all(element.value))
             }
         };
         match value {
@@ -235,7 +282,7 @@ impl Redaction<'_> {
             // Nobody knows whose value it is.
             return Some(redacted::all(element.value));
         };
-        let wanted = self.is_named(&String::from_utf8_lossy(kv.key), "");
+        let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
         let value = match self.known.redact(kv.key, kv.value, wanted)? {
             Redacted::Object(value) => value,
             Redacted::Bytes(value) => {
@@ -257,13 +304,11 @@ impl Redaction<'_> {
         Some(kv.to_bytes())
     }
 
-    /// Whether this value was asked for. `end` follows the path of a bucket.
-    fn is_named(&self, path: &str, end: &str) -> bool {
+    /// Returns true if the etcd key `key` begins with one of the given paths.
+    fn is_named(&self, key: &str) -> bool {
         let mut is_named = self.all;
         for (given, found) in self.paths.iter().zip(&self.found) {
-            let given = given.trim_end_matches('/');
-            let rest = path.strip_prefix(given);
-            if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(end)) {
+            if key.starts_with(given.trim_end_matches('/')) {
                 found.set(true);
                 is_named = true;
             }

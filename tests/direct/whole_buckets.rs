@@ -1,7 +1,10 @@
-//! `rm -r`, `cat` and `diff` take shortcuts over whole buckets, which must not change the results.
+//! `rm -r`, `cat`, `diff` and `redact` take shortcuts, which must not change their results.
 
 use std::fs;
 
+use boltfs::bolt::Meta;
+
+use crate::common::build::{Build, paged};
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, database, tree, value};
 use crate::common::rng::seeded;
@@ -79,4 +82,33 @@ fn diff_names_exactly_the_keys_that_differ() {
         found.sort_unstable();
         assert_eq!(found, wanted);
     });
+}
+
+#[test]
+fn cat_prints_short_and_long_values_in_order() {
+    let length = |n: usize| if n % 300 == 7 { 3 << 19 } else { n % 500 };
+    let values = (0..1000).map(|n| vec![b'a' + (n % 26) as u8; length(n)]);
+    let (mut keys, mut wanted) = (Tree::default(), Vec::new());
+    for (n, bytes) in values.enumerate() {
+        wanted.extend_from_slice(&bytes);
+        keys.nodes.insert(format!("{n:04}").into(), value(bytes));
+    }
+    let case = with_content(&tree([("b", Node::Bucket(keys))]));
+    let printed = case.boltfs(&["cat", "db", "b/*"]).expect_success();
+    assert!(printed.text().as_bytes() == wanted);
+}
+
+#[test]
+fn redact_ends_in_a_bucket_that_contains_itself() {
+    let mut build = Build::new(4096);
+    let page = build.next();
+    build.leaf(&[paged(b"again", page)]);
+    let root = build.leaf(&[paged(b"b", page)]);
+    let meta = |txid| Meta {
+        root,
+        ..build.meta(txid)
+    };
+    let case = Case::with(|db| fs::write(db, build.file_with(meta(2), meta(3))).unwrap());
+    let output = case.sh("ulimit -v 4000000; boltfs redact --all db out");
+    assert_failed(&output, 1, "contains itself");
 }

@@ -97,3 +97,16 @@ fn apply_of_renamed_buckets_is_linear() {
     });
     assert!(many.allocations < 5 * few.allocations, "{few:?} {many:?}");
 }
+
+#[test]
+fn redact_of_nested_buckets_takes_linear_memory() {
+    let [few, many] = [1_000, 4_000].map(|depth| {
+        let (case, key) = (Case::new(), "a/".repeat(depth) + "k");
+        case.sh(&format!("printf secret | boltfs put -p db {key}"))
+            .expect_success();
+        let cost = cost(0, &[&"redact", &case.db(), &case.join("out"), &"a/a"]);
+        assert_eq!(case.boltfs(&["cat", "out", &key]).text(), "xxxxxx");
+        cost
+    });
+    assert!(many.peak_bytes < 5 * few.peak_bytes, "{few:?} {many:?}");
+}

@@ -231,6 +231,9 @@ pub(super) fn each_piece(
 /// Bytes that `cat` collects before it writes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
 
+/// Most keys that `cat` reads together.
+const BATCH: usize = 256;
+
 /// Where a mount has the values that are decoded.
 const DECODED: &str = ".boltfs/decoded";
 
@@ -297,12 +300,39 @@ struct Cat<'a> {
 impl Cat<'_> {
     /// Prints the values of the keys that `path` matches, up to the first that fails.
     fn all(&mut self, path: &OsStr) -> Result<()> {
-        let mut printed = Ok(());
-        find_each(self.store, path, &mut |entry| {
-            printed = self.value(&entry);
+        let (mut batch, mut bytes, mut printed) = (Vec::new(), 0, Ok(()));
+        let found = find_each(self.store, path, &mut |entry| {
+            bytes += entry.attr.size;
+            batch.push(entry);
+            if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
+                printed = self.values(&batch, bytes);
+                batch.clear();
+                bytes = 0;
+            }
             printed.is_ok() && self.written.is_ok()
-        })?;
-        printed
+        });
+        printed.and_then(|()| self.values(&batch, bytes)).and(found)
+    }
+
+    /// Prints the values of `entries`, which have `bytes` in all. Short values that need no message
+    /// are read together.
+    fn values(&mut self, entries: &[Entry], bytes: u64) -> Result<()> {
+        let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
+        let is_plain = !self.is_terminal && !self.decoded && bytes <= PIECE as u64;
+        let mut values = Vec::with_capacity(if is_plain { bytes as usize } else { 0 });
+        let ends = is_plain.then(|| self.vfs.read_many(&inos, &mut values));
+        let is_open = |ends: &Vec<usize>| {
+            let starts = [0].into_iter().chain(ends.iter().copied());
+            let mut each = starts.zip(ends).map(|(start, &end)| &values[start..end]);
+            each.all(|value| closed(self.vfs, value).is_none())
+        };
+        if ends.flatten().filter(is_open).is_none() {
+            return entries.iter().try_for_each(|entry| self.value(entry));
+        }
+        if self.written.is_ok() {
+            self.written = self.out.write_all(&values);
+        }
+        Ok(())
     }
 
     /// Prints a message after the values that precede it.
@@ -331,7 +361,8 @@ impl Cat<'_> {
             self.say(&note);
         }
         let path = entry.path.maybe_quote();
-        if let Some(closed) = closed(self.vfs, entry) {
+        let vfs = self.vfs;
+        if let Ok(Some(closed)) = vfs.read(entry.attr.ino, 0, PIECE, |piece| closed(vfs, piece)) {
             let next = closed.advice.clone().unwrap_or_default();
             let failure = Failure::new(format!("{path} is {closed}"), next);
             if self.is_terminal {
@@ -367,12 +398,10 @@ fn note_on_key(vfs: &Vfs, entry: &Entry) -> Option<String> {
     (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
 }
 
-/// Returns why the value is shown as it is stored, if it is encrypted.
-fn closed(vfs: &Vfs, entry: &Entry) -> Option<Closed> {
+/// Returns why a value that is `shown` so could not be decrypted, if it is encrypted.
+fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Closed> {
     let look = &vfs.options().look;
-    let secrets = look.secrets.as_ref().filter(|_| !look.raw)?;
-    let closed = |piece: &[u8]| secrets.closed(piece);
-    vfs.read(entry.attr.ino, 0, PIECE, closed).ok()?
+    look.secrets.as_ref().filter(|_| !look.raw)?.closed(shown)
 }
 
 /// Returns true if the whole value is text, so that a terminal can take it.

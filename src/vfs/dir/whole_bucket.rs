@@ -1,5 +1,5 @@
-//! Operations on a whole bucket that need no work for each of its keys. The kernel has no request
-//! for them; the commands without a mount use them.
+//! Operations on a whole bucket that save work for each of its keys. The kernel has no request for
+//! them; the commands without a mount use them.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -104,6 +104,32 @@ impl Vfs {
         }
         let is_sound = !olds.is_disordered() && !news.is_disordered() && losses() == losses_before;
         is_sound.then_some([in_old, in_new])
+    }
+
+    /// Replaces `out` by the contents of the unedited files `inos`, one after the other. Returns the
+    /// end of each in `out`. Unlike [`read`](Self::read), this asks the operating system only once
+    /// whether the database was truncated meanwhile.
+    ///
+    /// Returns `None` if the files have to be read one by one, which also gives the reason for an
+    /// error.
+    pub fn read_many(&self, inos: &[Ino], out: &mut Vec<u8>) -> Option<Vec<usize>> {
+        if !self.read_staged().is_empty() {
+            return None;
+        }
+        let append = |ino: Ino, out: &mut Vec<u8>| {
+            if ino.undecoded().is_some() || fixed::is_fixed(ino) {
+                return None;
+            }
+            let element = self.base.element(ino).ok()?.filter(|e| !e.is_bucket())?;
+            let keep = |bytes: &[u8]| out.extend_from_slice(bytes);
+            self.shown
+                .read(&element, self.form(ino), 0, usize::MAX, keep);
+            Some(out.len())
+        };
+        self.steady(|| {
+            out.clear();
+            inos.iter().map(|&ino| append(ino, out)).collect()
+        })
     }
 
     /// Returns true if the directory `ino` shows exactly the elements of a stored bucket.
