@@ -100,6 +100,14 @@ impl WalArgs {
     }
 }
 
+// For the commands that rewrite a database in place.
+#[derive(Debug, Args)]
+pub struct ForceArgs {
+    /// Write even if that destroys a commit whose meta page is damaged
+    #[arg(long, hide_short_help = true)]
+    pub force: bool,
+}
+
 // What every command has that opens a database.
 #[derive(Debug, Args)]
 pub struct Lock {

@@ -20,6 +20,7 @@ use crate::host::progress::Progress;
 use crate::host::terminal::print;
 use crate::open;
 use crate::store::advice::{COPY_AGAIN, look};
+use crate::store::lost_commit::damaged_newer_meta;
 use crate::store::recovery::warn_of_edits;
 use crate::store::trailer;
 use crate::view::plural::count;
@@ -181,8 +182,17 @@ fn advice(path: &Path, snapshot: &Snapshot, report: &Report) -> Vec<String> {
             Some(newer) => format!(" (gives up transaction {}, which is newer)", newer.txid),
             None => String::new(),
         };
+        let mut force = "";
+        if let Some(slot) = damaged_newer_meta(snapshot) {
+            lines.push(format!(
+                "Meta page {slot} may belong to a newer commit, which any write destroys. Save its \
+                 pages first: boltfs salvage {} OUT",
+                path.maybe_quote()
+            ));
+            force = " --force";
+        }
         lines.push(format!(
-            "Mend it, with no change of content: {}{lost}",
+            "Mend it, with no change of content: {}{force}{lost}",
             command(path, older_slot(snapshot))
         ));
     }

@@ -9,7 +9,7 @@ use super::size::size;
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
@@ -56,6 +56,9 @@ pub struct CompactArgs {
     fill: u8,
 
     #[command(flatten)]
+    overwrite: ForceArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -74,7 +77,10 @@ impl CompactArgs {
         let output = output
             .map(|output| goal::resolve_new(output, NewFileOption::Output, &path, None))
             .transpose()?;
-        let options = self.wal.opening(&self.lock);
+        let options = open::Options {
+            overwrite_lost_commit: self.overwrite.force,
+            ..self.wal.opening(&self.lock)
+        };
         let opened = match output {
             Some(_) => open::open(&path, Access::Copy, Wal::Replay, &options)?,
             None => open::open(&path, Access::Rewrite, Wal::Leave, &options)?,

@@ -9,7 +9,7 @@ use os_display::Quotable;
 use crate::bolt::Committed;
 use crate::bolt::check::{Kind, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
@@ -58,6 +58,9 @@ pub struct RepairArgs {
     dry_run: bool,
 
     #[command(flatten)]
+    overwrite: ForceArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -76,6 +79,7 @@ impl RepairArgs {
             backup: self.backup,
             output: self.output,
             dry_run: self.dry_run,
+            force: self.overwrite.force,
             wait: self.lock.wait,
         };
         run_repair(&request, self.wal.options()).map(|()| SUCCESS)

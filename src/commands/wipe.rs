@@ -10,7 +10,7 @@ use super::size::size;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::bolt::{Disk, Error};
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
@@ -46,6 +46,9 @@ pub struct WipeArgs {
     dry_run: bool,
 
     #[command(flatten)]
+    overwrite: ForceArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -65,6 +68,7 @@ impl WipeArgs {
             backup: self.backup,
             output: None,
             dry_run: self.dry_run,
+            force: self.overwrite.force,
             wait: self.lock.wait,
         };
         run_wipe(&request, &self.wal.options()).map(|()| SUCCESS)
@@ -78,6 +82,7 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
     if report.findings.count(Severity::Error) > 0 {
         return Err(refused(path, report));
     }
+    remove_leftover(path, transaction.is_dry_run())?;
     let progress = &transaction.progress;
     let trailer = match trailer::is_there(base) {
         true => trailer::LEN as u64,
@@ -134,6 +139,29 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
     notes.extend(remaining_values(path, base, Some(wal)));
     say(&Message { text, notes });
     slack(path, &unused)
+}
+
+/// Removes the old or new version of the database that a killed command has left beside it under a
+/// hidden name. That file has deleted content too.
+fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
+    let hidden = newfile::hidden_name(path).ok();
+    let Some(hidden) = hidden.filter(|hidden| hidden.symlink_metadata().is_ok()) else {
+        return Ok(());
+    };
+    let leftover = format!(
+        "{}, a copy that an interrupted command left behind",
+        hidden.maybe_quote()
+    );
+    if dry_run {
+        say(&format!("dry run: would remove {leftover}"));
+        return Ok(());
+    }
+    newfile::remove_stale(path).map_err(|e| {
+        let next = "Nothing was written. Remove that file, then wipe again.";
+        Failure::new(format!("cannot remove {leftover}: {e}"), next)
+    })?;
+    say(&format!("removed {leftover}"));
+    Ok(())
 }
 
 /// Something is damaged: what is lost may lie where zeros would go.

@@ -434,7 +434,8 @@ fn directory(place: &Path) -> &Path {
     }
 }
 
-fn hidden_name(place: &Path) -> io::Result<PathBuf> {
+/// Returns the name that a new file for `place`, and then the replaced file, has for a moment.
+pub fn hidden_name(place: &Path) -> io::Result<PathBuf> {
     let name = place.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let hidden = side_file::name(".", name, ".boltfs-new");
     Ok(place.with_file_name(hidden))

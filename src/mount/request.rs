@@ -146,6 +146,7 @@ fn open(
         },
         wait: request.wait,
         wal: request.look.wal.clone(),
+        ..open::Options::default()
     };
     if request.salvage {
         let _patience = say_if_it_takes_long(source);

@@ -31,7 +31,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::lock;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
-use crate::store::database;
+use crate::store::{database, lost_commit};
 use crate::view::plural;
 
 pub use copies::{in_use, salvage, salvaged, snapshot};
@@ -71,6 +71,9 @@ pub struct Options {
     pub wait: Duration,
     /// Where the WAL is, and how much of it to replay.
     pub wal: WalOptions,
+    /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
+    /// it, or the command keeps the old file. See [`lost_commit`].
+    pub overwrite_lost_commit: bool,
 }
 
 /// An open, locked database.
@@ -96,6 +99,10 @@ pub struct Opened {
 pub fn open(path: &Path, access: Access, wal: Wal, options: &Options) -> Result<Opened> {
     let exclusive = matches!(access, Access::Rewrite | Access::Edit);
     let (file, snapshot) = database::open(path, exclusive, options.state, options.wait)?;
+    // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
+    if access == Access::Rewrite && !options.overwrite_lost_commit {
+        lost_commit::refuse_overwriting(path, &snapshot)?;
+    }
     Opened::alone(file, snapshot).with_data_dir(access, wal, options)
 }
 

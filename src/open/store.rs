@@ -57,13 +57,18 @@ impl Opened {
 /// As [`Transaction::open`].
 pub fn transaction(request: &Request, wal: WalOptions) -> Result<Transaction> {
     Transaction::open(request, |path, writes, state| {
-        let wait = request.wait;
+        let options = Options {
+            state,
+            wait: request.wait,
+            wal,
+            overwrite_lost_commit: request.force || request.backup.is_some(),
+        };
         let access = if writes {
             Access::Rewrite
         } else {
             Access::Read
         };
-        let opened = open(path, access, Wal::Leave, &Options { state, wait, wal })?;
+        let opened = open(path, access, Wal::Leave, &options)?;
         Ok((opened.file, opened.snapshot))
     })
 }

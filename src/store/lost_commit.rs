@@ -17,7 +17,7 @@ const TXID: usize = 48;
 const CHECKSUM: usize = 56;
 
 /// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
-/// Every command that writes a database in place calls this, unless it keeps a backup or is forced.
+/// `open` asks this for every command that rewrites a file, and `Store` before its first commit.
 ///
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
@@ -41,7 +41,7 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
 
 /// Returns the slot of the other meta page if that page is damaged and is not known to be older
 /// than `base`.
-fn damaged_newer_meta(base: &Snapshot) -> Option<u8> {
+pub fn damaged_newer_meta(base: &Snapshot) -> Option<u8> {
     let slot = 1 - base.slot().min(1);
     if base.metas().get(slot).is_some() {
         return None;

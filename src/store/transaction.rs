@@ -38,6 +38,8 @@ pub struct Request {
     pub output: Option<PathBuf>,
     /// Only say what would be done.
     pub dry_run: bool,
+    /// Write even if that destroys a newer commit whose meta page is damaged.
+    pub force: bool,
     /// How long to wait for the database's lock.
     pub wait: Duration,
 }

@@ -9,6 +9,7 @@ mod damaged;
 mod failing_calls;
 mod journal;
 mod kill;
+mod lost_commit;
 mod misreported;
 mod no_room;
 mod panic;

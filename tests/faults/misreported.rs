@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 use crate::common::Oracle;
 use crate::common::case::{Case, assert_failed};
 use crate::common::fs::{bucket, database, tree, value};
+use crate::common::steps::at_each_step;
 
 /// Makes the database an etcd snapshot: a file that ends in its SHA-256.
 fn append_hash(case: &Case) {
@@ -71,4 +72,22 @@ fn messages_name_lost_content_before_a_wrong_freelist() {
         assert!(!said.contains("No content is lost"), "{command}: {said}");
         assert!(command != mount || said.contains("No bucket can"), "{said}");
     }
+}
+
+// Proves R9.
+#[test]
+fn the_next_wipe_finishes_one_that_was_interrupted() {
+    let case = Case::new();
+    case.sh("seq -f TOPSECRET%g 1000 | boltfs put db b/secret; boltfs rm db b/secret")
+        .expect_success();
+    append_hash(&case);
+    let (db, before) = (case.db(), fs::read(case.db()).unwrap());
+    let command = [env!("CARGO_BIN_EXE_boltfs"), "wipe", db.to_str().unwrap()];
+    let steps = at_each_step(&command, |step| {
+        let output = case.sh("boltfs wipe db; not grep -rl TOPSECRET .");
+        assert!(output.is_success(), "{step:?}: {output}");
+        assert_eq!(case.value("b", "k").as_deref(), Some("value"));
+        fs::write(&db, &before).unwrap();
+    });
+    assert!(steps > 8, "{steps}");
 }

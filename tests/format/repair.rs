@@ -90,7 +90,12 @@ fn everything_but_content_is_repaired() {
     for name in MENDED {
         let (_directory, path) = Fixture::named(name).copy();
         let before = content(&path, None);
-        assert_said(&repair(&path, &[]), 0, "boltfs: repaired ");
+        let mut options = Vec::new();
+        if name.starts_with("meta-active") {
+            assert_said(&repair(&path, &[]), 1, "boltfs salvage");
+            options.push("--force");
+        }
+        assert_said(&repair(&path, &options), 0, "boltfs: repaired ");
         assert_bbolt_takes(&path, &before, name);
         let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
         assert!(check.text().contains(": sound. Transaction "), "{check}");

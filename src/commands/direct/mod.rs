@@ -105,6 +105,7 @@ impl Source {
             },
             wait: self.wait,
             wal: look.wal.clone(),
+            ..open::Options::default()
         };
         let access = Access::of(&look, &goal);
         let mut opened = open::open(&self.find()?, access, Wal::Replay, &options)?;

@@ -9,6 +9,7 @@ use os_display::Quotable;
 use super::opened::{DatabaseArgs, no_index};
 use crate::bolt::check::Severity;
 use crate::bolt::{CommitError, Error, Snapshot};
+use crate::commands::args::ForceArgs;
 use crate::commands::exit::SUCCESS;
 use crate::commands::size::size;
 use crate::datadir::notices::deleted_values_remain;
@@ -56,6 +57,9 @@ pub struct CompactArgs {
     /// Only show what would be done
     #[arg(long)]
     dry_run: bool,
+
+    #[command(flatten)]
+    overwrite: ForceArgs,
 }
 
 impl CompactArgs {
@@ -68,7 +72,8 @@ impl CompactArgs {
         let path = database::find(&self.file.database, false)?;
         let goal = crate::commands::args::goal(self.output, self.backup, self.dry_run);
         let goal = goal.resolve(&path, None)?;
-        let (opened, keeps_alarm) = open_to_compact(&path, &goal, &self.file)?;
+        let (opened, keeps_alarm) =
+            open_to_compact(&path, &goal, &self.file, self.overwrite.force)?;
         let (file, base) = (&opened.file, &opened.snapshot);
         let progress = Progress::shown(&path);
         refuse_damaged(&path, base, &progress)?;
@@ -116,7 +121,12 @@ impl CompactArgs {
 ///
 /// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
 /// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
-fn open_to_compact(path: &Path, goal: &Goal, args: &DatabaseArgs) -> Result<(Opened, bool)> {
+fn open_to_compact(
+    path: &Path,
+    goal: &Goal,
+    args: &DatabaseArgs,
+    force: bool,
+) -> Result<(Opened, bool)> {
     let access = match goal.writes_database() {
         true => Access::Rewrite,
         false => Access::Copy,
@@ -129,7 +139,11 @@ fn open_to_compact(path: &Path, goal: &Goal, args: &DatabaseArgs) -> Result<(Ope
         true => Wal::Leave,
         false => Wal::Replay,
     };
-    let opened = open::open(path, access, wal, &args.options())?;
+    let options = open::Options {
+        overwrite_lost_commit: force || goal.backup().is_some(),
+        ..args.options()
+    };
+    let opened = open::open(path, access, wal, &options)?;
     match goal {
         Goal::Nowhere => warn_of_edits(path),
         Goal::Database { .. } => refuse_beside_journal(path)?,

@@ -190,6 +190,8 @@ impl Restore {
                 dir,
                 ..self.wal.clone()
             },
+            // The old `member` is kept.
+            overwrite_lost_commit: true,
             ..open::Options::default()
         };
         let access = if is_own {

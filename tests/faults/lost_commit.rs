@@ -1,0 +1,110 @@
+//! The newer meta page is damaged. The pages of the last commit are intact and look free.
+
+use std::fs;
+
+use boltfs::bolt::meta::Metas;
+use boltfs::bolt::page::HEADER;
+
+use crate::common::Oracle;
+use crate::common::case::{Case, assert_failed};
+
+const LAST_WRITE: &str = "the last write";
+
+/// Every command that writes to the database itself.
+const WRITERS: [&str; 8] = [
+    "put db notes/new /dev/null",
+    "mv db notes/old notes/moved",
+    "rm db notes/old",
+    "apply out",
+    "wipe db",
+    "repair db",
+    "compact --in-place db",
+    "etcd compact db",
+];
+
+/// Makes an etcd database with an export that has an edit, and flips a bit in the checksum of the
+/// newer or of the older meta page.
+fn with_damaged_meta(is_newer: bool) -> Case {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    let case = Case::with(|db| {
+        // Without the hash at its end, so that commands write in place.
+        let bytes = fs::read(sample).unwrap();
+        fs::write(db, &bytes[..bytes.len() / 512 * 512]).unwrap();
+    });
+    case.sh(&format!(
+        "printf old | boltfs put -p db notes/old; printf '{LAST_WRITE}' | boltfs put db notes/last"
+    ))
+    .expect_success();
+    let mut bytes = fs::read(case.db()).unwrap();
+    let metas = Metas::find(&bytes).unwrap();
+    let slot = metas.current().unwrap() ^ u8::from(!is_newer);
+    bytes[usize::from(slot) * metas.page_size as usize + HEADER + 56] ^= 1;
+    fs::write(case.db(), bytes).unwrap();
+    case.sh("boltfs export db out notes; echo new > out/notes/new")
+        .expect_success();
+    case
+}
+
+fn assert_salvaged(case: &Case, file: &str) {
+    let lines = format!("boltfs salvage {file} saved || true; grep -q '{LAST_WRITE}' saved");
+    case.sh(&lines).expect_success();
+}
+
+// Proves D20.
+#[test]
+fn every_writer_refuses_until_it_is_forced() {
+    for writer in WRITERS {
+        let case = with_damaged_meta(true);
+        let before = fs::read(case.db()).unwrap();
+        assert_failed(&case.sh(&format!("boltfs {writer}")), 1, "boltfs salvage");
+        assert!(fs::read(case.db()).unwrap() == before, "{writer}");
+        assert_salvaged(&case, "db");
+        case.sh(&format!("boltfs {writer} --force"))
+            .expect_success();
+        assert!(fs::read(case.db()).unwrap() != before, "{writer}");
+        Oracle::shared().assert_sound(&case.db());
+    }
+}
+
+// Proves D20.
+#[test]
+fn a_damaged_older_meta_stops_no_writer() {
+    for writer in WRITERS {
+        let case = with_damaged_meta(false);
+        case.sh(&format!("boltfs {writer}")).expect_success();
+        assert_eq!(case.value("notes", "last").as_deref(), Some(LAST_WRITE));
+    }
+}
+
+// Proves D20.
+#[test]
+fn a_backup_or_an_output_keeps_the_commit() {
+    for writer in ["put db notes/new /dev/null", "repair db"] {
+        for (option, kept) in [("--backup", "copy"), ("--output", "db")] {
+            let case = with_damaged_meta(true);
+            case.sh(&format!("boltfs {writer} {option} copy"))
+                .expect_success();
+            assert_salvaged(&case, kept);
+        }
+    }
+}
+
+// Proves D20.
+#[test]
+fn a_mount_warns_at_once_and_keeps_its_edits() {
+    let case = with_damaged_meta(true);
+    let said = case.boltfs(&["db", "mnt"]).expect_success().stderr;
+    assert!(said.contains("a commit will be refused"), "{said}");
+    case.sh("printf new > mnt/notes/new").expect_success();
+    case.refuses(&["commit", "mnt"]);
+    case.refuses(&["umount", "mnt"]);
+    case.boltfs(&["umount", "--force", "mnt"]).expect_success();
+    assert_eq!(case.value("notes", "new").as_deref(), Some("new"));
+}
+
+#[test]
+fn a_check_advises_salvage_before_repair() {
+    let text = with_damaged_meta(true).boltfs(&["check", "db"]).text();
+    let (salvage, repair) = (text.find("boltfs salvage"), text.find("boltfs repair"));
+    assert!(salvage.is_some() && salvage < repair, "{text}");
+}
