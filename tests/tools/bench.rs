@@ -108,7 +108,9 @@ impl Bench {
             expected: content.clone(),
             before: content,
         };
-        for name in ["mnt", "out", "home"] {
+        // vim puts a swap file into ~/tmp if it cannot lie beside the file. Its next choice is
+        // /var/tmp, which all tests share.
+        for name in ["mnt", "out", "home", "home/tmp"] {
             fs::create_dir(bench.directory.join(name)).expect("a directory can be made");
         }
         create(&bench.database(), &bench.before)
@@ -122,7 +124,7 @@ impl Bench {
         file.set_modified(an_hour_ago).expect("its time can be set");
         fs::set_permissions(bench.database(), fs::Permissions::from_mode(0o644)).expect("chmod");
         if bench.is_other() {
-            for name in ["", "db", "mnt", "out", "home"] {
+            for name in ["", "db", "mnt", "out", "home", "home/tmp"] {
                 let path = bench.directory.join(name);
                 chown(&path, Some(NOBODY), Some(NOBODY))
                     .unwrap_or_else(|e| panic!("chown {}: {e}", path.display()));

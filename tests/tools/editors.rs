@@ -232,12 +232,13 @@ as_everybody! {
     // Proves C8.
     fn vim_that_is_killed(user) {
         let mut bench = Bench::new(user);
-        let mut vim = Terminal::start(&bench, &format!("vim {A}"));
+        let mut vim = Terminal::start(&bench, &format!("echo $$ >\"$OUT\"/pid; exec vim {A}"));
         vim.wait_for("6L, 82B")
             .keys("x:pre\r")
             .wait_for("preserved");
+        bench.sh("kill -9 $(cat \"$OUT\"/pid)");
         drop(vim);
-        bench.sh("pkill -9 -f '^vim members/80020537c70f3495$' -u $(id -u) || true; sleep 0.1");
+        bench.wait_until_nobody_is_there();
         let pending = bench.pending();
         assert_eq!(pending.len(), 1, "{pending:?}");
         let expected = "added members/.80020537c70f3495.swp";

@@ -57,7 +57,12 @@ as_everybody! {
             "cd long; for f in *; do sed -i 's/\"number\"/\"n\"/' \"$f\"; perl -pi -e 's/: \
              /: 7/' \"$f\"; done",
         );
-        bench.sh("cd long; for f in *; do vim -es -c '%s/7/8/' -c wq \"$f\"; done");
+        let swap_files = bench.sh(
+            "cd long; for f in *; do vim -es -c '%s/7/8/' \
+             -c 'call writefile([swapname(bufnr())], $OUT . \"/swap\", \"a\")' -c wq \"$f\"; done
+             cat \"$OUT\"/swap",
+        );
+        assert!(!swap_files.contains("/var/tmp/"), "shared: {swap_files}");
         bench.sh("mv long moved; rm moved/ü*");
         // Under a new name they can live only if that is short enough.
         bench.fails("cp -r moved copy", "File name too long");
