@@ -31,6 +31,9 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
         secret.contains("\nkind: Secret\n") && secret.contains(": eHh4"),
         "{output}"
     );
+    // Nor is the Secret's data left anywhere else in the file, such as a free page.
+    let found = case.sh("grep -la bm90IGEgcmVhbCBrZXk db out");
+    assert_eq!(found.expect_success().text(), "db\n");
     let changed = text.lines().filter(|line| line.contains(" | "));
     let secrets = changed.filter(|line| line.starts_with(" .etcd/registry/secrets/"));
     assert!(secrets.count() > 0, "{output}");

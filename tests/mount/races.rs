@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::case::Case;
 use crate::common::fs::{bucket, tree, value};
-use crate::common::process::is_root;
+use crate::common::process::needs_root;
 use crate::common::{Node, Options, Oracle, Tree};
 
 fn one_file() -> Case {
@@ -198,9 +198,7 @@ for round in range(rounds):
 // Proves C7.
 #[test]
 fn an_open_unlinked_file_survives_short_memory_as_root() {
-    if !is_root() {
-        return;
-    }
+    needs_root!();
     let (case, _) = many(3000);
     fs::write(case.join("open.py"), OPEN_AND_UNLINK).unwrap();
     case.sh(

@@ -315,16 +315,19 @@ fn every_damaged_fixture_can_be_walked_and_cleared() {
             }
         }
     }
+    let mut opened = 0;
     for fixture in crate::common::Fixture::of_class("corrupt") {
         let (_directory, file) = fixture.copy();
         if crate::common::read::open(&file).is_err() {
-            continue; // refused as a whole: tests/mount/refusals.rs
+            continue; // refused as a whole
         }
+        opened += 1;
         let fs = Fs::of_fixture(fixture.name());
         clear(&fs, "", 0);
         let _ = fs.vfs.pending(Selection::All, &mut |_| ());
         let _ = fs.list(fs.at("").unwrap(), 3);
     }
+    assert!(opened >= 20, "only {opened} damaged fixtures were tried");
 }
 
 // Proves D7.

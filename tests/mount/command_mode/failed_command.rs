@@ -18,21 +18,28 @@ fn at_a_terminal(case: &Case, answer: &str) -> Output {
 fn a_person_at_a_terminal_is_asked() {
     let case = Case::new();
     let output = at_a_terminal(&case, "c");
-    // The only place with this question.
-    let names = "2 changes to ";
-    assert!(output.text().contains(names), "{output}");
+    // tests/messages has no terminal, so the question and its outcomes are checked here.
+    for said in [
+        "the command ended with exit status 3, and 2 changes to ",
+        " are pending: deleted b/k, added b/new.",
+        "committed transaction 3",
+    ] {
+        assert!(output.text().contains(said), "{said}: {output}");
+    }
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "new").as_deref(), Some("new"));
     assert_eq!(case.value("b", "k"), None);
 
     let case = Case::new();
     let output = at_a_terminal(&case, "d");
+    assert!(output.text().contains("discarded 2 changes"), "{output}");
     assert_eq!(output.code(), Some(3), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     assert!(!case.join("db.boltfs-journal").exists());
 
     let case = Case::new();
     let output = at_a_terminal(&case, "k");
+    assert!(output.text().contains("nothing was committed"), "{output}");
     assert_eq!(output.code(), Some(125), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh("boltfs --recover db mnt; cat mnt/b/new; boltfs umount mnt")
@@ -56,6 +63,8 @@ fn a_closed_terminal_keeps_the_edits() {
     let (status, said) = running.end();
     assert_eq!(status, 125, "{said}");
     let journal = case.join("db.boltfs-journal");
+    let kept = format!("safe in {}: mount again with --recover", journal.display());
+    assert!(said.contains(&kept), "{said}");
     assert!(case.line().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh("boltfs --recover db mnt; boltfs umount mnt")

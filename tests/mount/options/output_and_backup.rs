@@ -104,6 +104,7 @@ fn an_existing_file_is_never_replaced() {
         let output = output.expect_success();
         let text = output.text();
         assert!(text.starts_with("NOT COMMITTED: "), "{output}");
+        assert!(text.contains("still pending, and kept in "), "{output}");
         assert!(text.contains("\nchanged\tb/text\t9\t1\t"), "{output}");
         if option == "--output" {
             assert!(
@@ -283,11 +284,21 @@ fn a_full_disk_leaves_the_edits_safe_as_root() {
             text.starts_with("NOT COMMITTED: ") && text.contains(said),
             "{text}"
         );
+        assert!(text.contains("Make room on its disk."), "{text}");
+        assert!(text.contains("Your edits are still pending"), "{text}");
         assert!(text.contains("changed\tb/text\t9\t3\t"), "{text}");
         assert!(fs::read(case.db()).unwrap() == before);
-        let output = case.sh("rm full/filler; boltfs umount mnt; ls -A full; $as_root umount full");
-        let output = output.expect_success();
-        assert_eq!(output.text().lines().count(), 1, "{output}");
+        // The edit arrives: in the database with --backup, in the copy with --output.
+        let edited = if said == "the backup" {
+            "db"
+        } else {
+            "full/out"
+        };
+        let output = case.sh(&format!(
+            "rm full/filler; boltfs umount mnt; ls -A full | wc -l; boltfs cat {edited} b/text
+             $as_root umount full"
+        ));
+        assert_eq!(output.expect_success().text(), "1\nnew");
     }
 }
 
