@@ -118,7 +118,7 @@ pub struct WalHistory {
 }
 
 impl WalHistory {
-    /// Prepares to rebuild the history that led to `replayed`, on top of the state `base` of `file`.
+    /// Prepares to rebuild the history of `replayed`, on top of the state `base` of `file`.
     pub fn new(
         files: WalFiles,
         replayed: Snapshot,

@@ -96,8 +96,8 @@ impl Default for Trees {
 impl Trees {
     /// Opens the tree that `program` has under this name in `parent`, if it is not open yet, with
     /// its segments and values shown as `look` says. `past` knows of older revisions than the
-    /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that others need
-    /// may be held.
+    /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that
+    /// others need may be held.
     ///
     /// # Errors
     /// Why there is none.

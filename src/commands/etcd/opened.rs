@@ -77,9 +77,7 @@ pub(super) fn open_at(
     if let Some(failure) = reach.refusal(asked) {
         return Err(failure);
     }
-    log::warn!(
-        "revision {asked} is compacted in the database: this is what etcd's log tells of that time"
-    );
+    log::warn!("revision {asked} is compacted in the database: it was rebuilt from the WAL");
     Ok((snapshot, Some(reach)))
 }
 

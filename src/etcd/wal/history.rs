@@ -104,7 +104,8 @@ impl<'a> RebuiltRevisions<'a> {
             }
             let is_ordered = outcome.is_complete();
             for (sub, change) in (0..).zip(&outcome.changes) {
-                let is_stored = || evidence.is_stored(change, outcome.revision);
+                let is_stored =
+                    || evidence.is_stored(&change.kv, change.is_deletion, outcome.revision);
                 match (is_exact && change.is_certain, is_ordered) {
                     (true, true) => records.extend([record(main, sub, change)]),
                     _ if is_stored() => {}

@@ -2,12 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::simulate::Change;
 use super::timeline::Interval;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
-use crate::etcd::record::Record;
+use crate::etcd::record::{KeyValue, Record};
 use crate::etcd::wal::entry::Content;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Message, Operation, Request, Side, Transaction};
@@ -356,13 +355,13 @@ impl<'a> Evidence<'a> {
         Some(records[..end].last()?.key.revision.main)
     }
 
-    /// Returns true if the first record of the key within `revisions` equals `change`.
-    pub fn is_stored(&self, change: &Change<'_>, revisions: Interval) -> bool {
-        let records = self.records_from(change.kv.key, revisions.min);
+    /// Returns true if the first record of the key within `revisions` is the same change as `kv`.
+    pub fn is_stored(&self, kv: &KeyValue<'_>, is_deletion: bool, revisions: Interval) -> bool {
+        let records = self.records_from(kv.key, revisions.min);
         records.first().is_some_and(|record| {
             revisions.contains(record.key.revision.main)
-                && record.key.is_tombstone == change.is_deletion
-                && record.kv.value == change.kv.value
+                && record.key.is_tombstone == is_deletion
+                && record.kv.value == kv.value
         })
     }
 }

@@ -43,8 +43,8 @@ impl Uncertainty {
         ranges.map(|(key, end, _)| (&key[..], &end[..]))
     }
 
-    /// Returns true if keys may be missing at `revision` because their lease ended later. No request
-    /// names such a key.
+    /// Returns true if keys may be missing at `revision` because their lease ended later. No
+    /// request names such a key.
     pub fn may_lack_leased_keys(&self, revision: i64) -> bool {
         revision < self.old_leases_until
     }

@@ -68,7 +68,7 @@ impl<'a> Clients<'a, '_> {
         })
     }
 
-    /// Acts once as kube-apiserver: renews a leader lease, writes an object, or handles etcd leases.
+    /// Acts once as kube-apiserver: renews a leader lease, writes an object, or manages a lease.
     pub fn kubernetes(&mut self) {
         let newest = self.model.leases.iter().copied().max();
         let newest = newest.filter(|&id| id >= GENERATED);
@@ -184,7 +184,7 @@ impl<'a> Clients<'a, '_> {
         Comparison { keys, result, with }
     }
 
-    /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn does only one of them.
+    /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn never does both.
     fn txn(&mut self, depth: usize, has_deletions: bool) -> Transaction<'a> {
         let count = *self.rng.pick(&[0, 1, 1, 1, 2]);
         let comparisons = (0..count).map(|_| self.compare()).collect();
