@@ -2,7 +2,8 @@
 //!
 //! It is built under a hidden name and exchanged for the old one in one step, so a process that is
 //! killed leaves the old `member` or the new one. A WAL outside of `member` takes a second
-//! exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new database.
+//! exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new
+//! database.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};

@@ -162,23 +162,25 @@ impl Options {
             }
             (b"wal-dir", _) => return Err(wrong("give etcd's WAL directory: wal-dir=DIR")),
             (b"backup", _) => return Err(wrong("give the file: backup=FILE")),
-            (b"uid", _) => {
-                let uid = text().and_then(user);
-                self.look.owner.uid = Some(uid.ok_or_else(|| wrong("there is no such user"))?);
-            }
-            (b"gid", _) => {
-                let gid = text().and_then(group);
-                self.look.owner.gid = Some(gid.ok_or_else(|| wrong("there is no such group"))?);
-            }
-            (b"umask", _) => {
-                let mask = text().and_then(|text| u16::from_str_radix(text, 8).ok());
-                let mask = mask.filter(|&mask| mask <= 0o777);
-                let mask = mask.ok_or_else(|| wrong("give three octal digits, such as 022"))?;
-                self.look.owner.umask = Some(mask);
-            }
+            (b"uid" | b"gid" | b"umask", _) => self.set_owner(name, text()).map_err(wrong)?,
             (b"remount", None) => return Err(OptionError::Remount),
             (name, _) if is_for_mount(name) => {}
             _ => return Err(OptionError::Unknown(shown())),
+        }
+        Ok(())
+    }
+
+    /// Sets `uid`, `gid` or `umask`. The error says what the value should be.
+    fn set_owner(&mut self, name: &[u8], value: Option<&str>) -> Result<(), &'static str> {
+        let owner = &mut self.look.owner;
+        match name {
+            b"uid" => owner.uid = Some(value.and_then(user).ok_or("there is no such user")?),
+            b"gid" => owner.gid = Some(value.and_then(group).ok_or("there is no such group")?),
+            _ => {
+                let mask = value.and_then(|text| u16::from_str_radix(text, 8).ok());
+                let mask = mask.filter(|&mask| mask <= 0o777);
+                owner.umask = Some(mask.ok_or("give three octal digits, such as 022")?);
+            }
         }
         Ok(())
     }

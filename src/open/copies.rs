@@ -4,10 +4,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::{
-    Access, Opened, Options, Wal, data_dir, included, replay_options, unapplied, waiting_database,
-    wal_files, warn_of_losses, warn_of_v2_keys,
+use super::data_dir::{
+    data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
+    warn_of_v2_keys,
 };
+use super::{Access, Opened, Options, Wal};
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::datadir::added::{commit_to, state_of};

@@ -173,9 +173,16 @@ pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
         let new = NewFile::start(place)?;
         Layered::new(source, base, new.file().try_clone()?)
     };
-    // Whoever may only read the database cannot make a file beside it.
-    start(source.path())
-        .or_else(|_| start(&temporary()))
+    // On a nearly full disk the remaining room is left to the result.
+    let disk = rustix::fs::fstatvfs(source.file());
+    let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    let mut places = [source.path().to_owned(), temporary()];
+    if free / 2 < base.file_len() {
+        places.reverse();
+    }
+    // A user who may only read the database cannot make a file next to it.
+    start(&places[0])
+        .or_else(|_| start(&places[1]))
         .map_err(cannot("make a file for what is to be added"))
 }
 

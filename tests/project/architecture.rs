@@ -410,7 +410,7 @@ const MAY_OPEN: [&str; 6] = [
     "store/in_use.rs",
     "store/salvaged.rs",
     "store/opened.rs",
-    "store/recovery/mod.rs",
+    "store/recovery/uncommitted.rs",
     "store/recovery/state.rs",
 ];
 

@@ -310,8 +310,8 @@ impl Findings {
         &mut self.kept
     }
 
-    /// Sorts the worst first, and otherwise keeps the order found. Messages quote the first finding,
-    /// so among the errors a wrong freelist, which loses no content, comes last.
+    /// Sorts the worst first, and otherwise keeps the order found. Messages quote the first
+    /// finding, so among the errors a wrong freelist, which loses no content, comes last.
     pub(super) fn sort(&mut self) {
         let rank = |f: &Finding| (std::cmp::Reverse(f.severity()), f.kind.condemns_freelist());
         self.kept.sort_by_key(rank);

@@ -202,19 +202,21 @@ fn write(
         ));
     }
     let target = goal.output().unwrap_or(path);
-    job.write(goal.output(), trailer, progress).map_err(|e| match &e {
-        CommitError::NotCommitted(Error::Io { source, .. }) if room_for(source).is_some() => {
-            let needed = job.size().map_or("more".to_owned(), size);
-            Failure::new(
-                format!("the compacted database needs {needed} of free room: {source}"),
-                format!(
-                    "{} is unchanged. Make room, or write the result to another disk: --output FILE",
-                    path.maybe_quote()
-                ),
-            )
-        }
-        e => copy::failed(target, e),
-    })
+    job.write(goal.output(), trailer, progress)
+        .map_err(|e| match &e {
+            CommitError::NotCommitted(Error::Io { source, .. }) if room_for(source).is_some() => {
+                let needed = job.size().map_or("more".to_owned(), size);
+                Failure::new(
+                    format!("the compacted database needs {needed} of free room: {source}"),
+                    format!(
+                        "{} is unchanged. Make room, or write the result to another disk: \
+ --output FILE",
+                        path.maybe_quote()
+                    ),
+                )
+            }
+            e => copy::failed(target, e),
+        })
 }
 
 fn summary(what: &str, job: &Defragmentation<'_>, (before, after): (u64, Option<u64>)) -> String {

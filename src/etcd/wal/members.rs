@@ -125,7 +125,12 @@ impl Membership {
         for (id, node) in children("members") {
             let json = node["Children"]["raftAttributes"]["Value"].as_str()?;
             let member = Member::from_json(id?, json.as_bytes())?;
-            membership.members.insert(member.id, member);
+            let id = member.id;
+            membership.members.insert(id, member);
+            let attributes = node["Children"]["attributes"]["Value"].as_str();
+            if let Some(own) = attributes.and_then(|json| Member::from_json(id, json.as_bytes())) {
+                membership.set_attributes(id, own.name, own.client_urls);
+            }
         }
         membership.removed = children("removed_members")
             .filter_map(|(id, _)| id)
@@ -144,14 +149,14 @@ impl Membership {
         voters.map(|member| member.id).eq([id])
     }
 
-    /// Takes the names and client URLs of the members that `other` has, too.
+    /// Takes the names and client URLs of the members that have a name in `other`.
     pub(super) fn copy_attributes(&mut self, other: &Membership) {
         for Member {
             id,
             name,
             client_urls,
             ..
-        } in other.iter().cloned()
+        } in other.iter().filter(|m| !m.name.is_empty()).cloned()
         {
             self.set_attributes(id, name, client_urls);
         }

@@ -112,52 +112,29 @@ impl Restore {
         };
         let cluster = self.members.new_cluster(&path, &restored, source.own)?;
         if !self.force {
-            let ids = old.members.iter().map(|member| member.id);
-            refuse_earlier_ids(
-                &cluster,
-                &ids.chain(replaced.member_ids.clone()).collect::<Vec<_>>(),
-            )?;
+            let ids = old.members.iter().map(|member| &member.id);
+            refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
         }
         // With --initial-cluster the operator rebuilds all members.
-        let left_out = if cluster.members().len() == 1 {
-            old.members.len()
-        } else {
-            0
-        };
+        let is_alone = cluster.members().len() == 1;
+        let left_out = if is_alone { old.members.len() } else { 0 };
         notices::warn_of_split(&self.source, left_out);
-        source
-            .notes
-            .extend(notes_on_revision(&restored, &replaced, &cluster));
-        let shown = target
-            .member()
-            .parent()
-            .unwrap_or(target.member())
-            .maybe_quote();
+        let mut notes = std::mem::take(&mut source.notes);
+        notes.extend(notes_on_revision(&restored, &replaced, &cluster));
+        let member = target.member();
+        let shown = member.parent().unwrap_or(member).maybe_quote();
         let identity = notices::identity(&cluster);
         if self.dry_run {
             let text = format!("dry run: {shown} would be the data directory of {identity}");
-            return Ok(Message {
-                text,
-                notes: source.notes,
-            });
+            return Ok(Message { text, notes });
         }
 
-        let _created = Created::around(&layout.member, source.opened.file.file())?;
-        let own = source
-            .opened
-            .original
-            .as_ref()
-            .unwrap_or(&source.opened.file);
-        let locked = other.as_ref().or(is_own.then_some(own));
-        let kept = write(
-            &source,
-            (&layout, locked),
-            &cluster,
-            restored.bump,
-            &progress,
-        );
+        let opened = &source.opened;
+        let _created = Created::around(&layout.member, opened.file.file())?;
+        let own = opened.original.as_ref().unwrap_or(&opened.file);
+        let place = (&layout, other.as_ref().or(is_own.then_some(own)));
+        let kept = write(&source, place, &cluster, restored.bump, &progress);
         let kept = kept.map_err(|e| failed(&e))?;
-        let mut notes = source.notes;
         notes.extend(notices::after_replacement(&layout, &kept, left_out));
         notes.push(next_step(&layout, &kept));
         let text = format!("{shown} is the data directory of {identity}");
@@ -285,7 +262,8 @@ impl Restore {
                      the restored data",
                     target.member().maybe_quote()
                 ),
-                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add --force.",
+                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add \
+                 --force.",
             ));
         }
         Ok(())

@@ -106,9 +106,9 @@ impl Vfs {
         is_sound.then_some([in_old, in_new])
     }
 
-    /// Replaces `out` by the contents of the unedited files `inos`, one after the other. Returns the
-    /// end of each in `out`. Unlike [`read`](Self::read), this asks the operating system only once
-    /// whether the database was truncated meanwhile.
+    /// Replaces `out` by the contents of the unedited files `inos`, one after the other. Returns
+    /// the end of each in `out`. Unlike [`read`](Self::read), this asks the operating system only
+    /// once whether the database was truncated meanwhile.
     ///
     /// Returns `None` if the files have to be read one by one, which also gives the reason for an
     /// error.

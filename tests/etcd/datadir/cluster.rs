@@ -70,8 +70,8 @@ impl Cluster {
     }
 }
 
-/// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs `then`
-/// while the writes go on. Returns the acknowledged keys.
+/// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs
+/// `then` while the writes go on. Returns the acknowledged keys.
 fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
     let (done, stop) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let write = |client: usize| {
@@ -171,6 +171,11 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     put(&first, "/b", 5);
     let seen = served(&first, None).1;
     drop((first, second));
+    assert!(
+        !cluster
+            .sh("boltfs etcd status m2")
+            .contains("never started")
+    );
     cluster.sh("echo new | boltfs put m2 .etcd/a/1");
     let etcd = cluster.start(2);
     assert!(served(&etcd, None).0[&b"/a/1"[..]].mod_revision > seen);

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{ALL, Dead, assert_says, keys};
+use crate::common::case::signal;
 
 /// What a command must do about the three writes in the WAL.
 enum Expected {
@@ -45,7 +46,7 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("mount", "boltfs d --output out -- true", Copies("out")),
     ("mount", "boltfs -r --ignore-wal d -- true", Leaves),
-    ("ls", "boltfs ls d .etcd/new | xargs", Prints("1 2 3")),
+    ("ls", "boltfs ls d .etcd/new", Prints("new/3")),
     (
         "cat",
         "boltfs cat d .etcd/new/3 | sed s/v/found/",
@@ -226,7 +227,8 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
 fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     let dead = Dead::killed(&[]);
     dead.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
-    dead.case.kill();
+    signal("KILL", &dead.case.server().to_string());
+    dead.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
     let said = dead.refused("boltfs d mnt --recover");
     assert_says(
         &said,

@@ -93,7 +93,8 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
     dead.sh(
         "mkdir fast faster; mv d/member fast; ln -s ../fast/member d/member
          mv fast/member/wal faster; ln -s ../../faster/wal fast/member/wal
-         chmod 750 fast/member fast/member/snap faster/wal; chmod 640 fast/member/snap/db faster/wal/*
+         chmod 750 fast/member fast/member/snap faster/wal
+         chmod 640 fast/member/snap/db faster/wal/*
          modes() { stat -Lc %a d/member d/member/{snap,snap/db,wal} d/member/wal/*.wal; }
          modes >before
          for command in 'rm d .etcd/old/1' 'etcd restore d d'; do

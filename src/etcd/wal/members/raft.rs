@@ -9,10 +9,11 @@ use crate::etcd::meta::Cluster;
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::Content;
 use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
 use crate::etcd::wal::snap::RaftSnapshot;
 
 /// Returns the membership after the entry `index`, from the WAL and its `.snap` file alone. `None`
-/// if they do not reach back far enough. The members have no names.
+/// if they do not reach back far enough.
 pub(in crate::etcd::wal) fn from_wal(
     log: &Wal<'_>,
     index: u64,
@@ -54,6 +55,28 @@ pub(in crate::etcd::wal) fn correct(
         known.copy_attributes(members);
         *members = known;
     }
+    if members.iter().any(|member| member.name.is_empty()) {
+        add_published_names(members, log);
+    }
+}
+
+/// Names the members that have started but have no name in the database. Some releases of etcd 3.5
+/// store the attributes of a member that joins in the v2 store only.
+fn add_published_names(members: &mut Membership, log: &Wal<'_>) {
+    let snapshot = log.snap_file.and_then(RaftSnapshot::read);
+    let mut published = members.clone();
+    if let Some(stored) = snapshot.and_then(|snapshot| Membership::of_v2_store(snapshot.v2_store)) {
+        published.copy_attributes(&stored);
+    }
+    for entry in log.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
+        if let Content::Request(data) = entry.content
+            && let Ok(Request::V2 { path, value }) = Request::read(data)
+        {
+            published.publish_v2(path, value);
+        }
+    }
+    published.copy_attributes(members);
+    *members = published;
 }
 
 /// Returns true if raft has other members than the database, at its `consistent_index`.

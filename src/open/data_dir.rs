@@ -1,0 +1,169 @@
+//! Finds the data directory and the WAL of a database, and reports what replay leaves out.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
+use crate::datadir::notices;
+use crate::datadir::replay::ReplayOptions;
+use crate::datadir::state::{self, WalSummary};
+use crate::datadir::wal_files::WalFiles;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::directory::DataDir;
+use crate::etcd::is_etcd;
+use crate::etcd::meta::Cluster;
+use crate::etcd::wal::read;
+use crate::host::failure::{Failure, Result};
+use crate::keyspace::wal::WalOptions;
+use crate::store::database;
+use crate::view::plural;
+
+use super::options::{Access, Wal};
+
+/// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
+/// `consistent_index` or revision. Returns `None` if it is unreadable.
+pub fn peek(path: &Path) -> Option<Snapshot> {
+    let map = database::open_file(path, false).ok()?.map().ok()?;
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    Snapshot::open(map, options).ok()
+}
+
+/// Returns the file that etcd will rename to the database at `path` when it starts, if any.
+pub(super) fn waiting_database(path: &Path, options: &WalOptions) -> Option<PathBuf> {
+    let directory = DataDir::of_database(path)?.with_wal_dir(options.dir.as_deref());
+    if options.ignore || directory.received_databases().is_empty() {
+        return None;
+    }
+    let applied = peek(path).and_then(|db| Cluster::read(&db).consistent_index);
+    let files = WalFiles::open(directory.wal()).ok()?;
+    let waiting = directory.waiting_database(&files.read().ok()?, applied.unwrap_or(0))?;
+    log::warn!(
+        "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
+         file is used here too",
+        path.maybe_quote(),
+        waiting.maybe_quote()
+    );
+    Some(waiting)
+}
+
+/// Finds the data directory of `base`, which was read from `path`. Returns `None` if there is none,
+/// or if it has no WAL.
+pub(super) fn data_dir(
+    (path, base): (&Path, &Snapshot),
+    (access, wal): (Access, Wal),
+    options: &WalOptions,
+) -> Result<Option<DataDir>> {
+    let directory = DataDir::of_database(path);
+    let Some(directory) = directory.filter(|_| !matches!(bucket(base, KEY_BUCKET), Ok(None)))
+    else {
+        if options.dir.is_some() {
+            let path = path.maybe_quote();
+            log::warn!("--wal-dir is not used for {path}, which is not in an etcd data directory");
+        }
+        return Ok(None);
+    };
+    let directory = directory.with_wal_dir(options.dir.as_deref());
+    if directory.has_wal() || options.dir.is_some() {
+        return Ok(Some(directory));
+    }
+    if options.ignore || wal == Wal::Given || !is_etcd(base) {
+        return Ok(None);
+    }
+    let what = format!(
+        "{} has no WAL, and etcd's last writes may be only there",
+        directory.member().maybe_quote()
+    );
+    let next = "If etcd runs with --wal-dir, give boltfs the same --wal-dir DIR";
+    if access == Access::Edit {
+        let lost = "If the WAL is lost, make a new one first: boltfs etcd restore DIR DIR --force";
+        return Err(Failure::new(what, format!("{next}. {lost}")));
+    }
+    log::warn!("{what}. {next}");
+    Ok(None)
+}
+
+/// Maps the WAL of `directory`, and refuses a `--wal-dir` of another member than that of `base`.
+pub(super) fn wal_files(
+    directory: &DataDir,
+    base: &Snapshot,
+    options: &WalOptions,
+) -> Result<WalFiles> {
+    let files = state::open_wal(directory, base)?;
+    let id = files.metadata().member;
+    // A member that has just joined has no members in its database yet.
+    let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
+    if options.dir.is_some() && (files.is_empty() || is_foreign()) {
+        let (wal, member) = (directory.wal(), directory.member().maybe_quote());
+        let what = match files.is_empty() {
+            true => "has no *.wal file".to_owned(),
+            false => format!("is the WAL of member {id:x}, which the database in {member} lacks"),
+        };
+        return Err(Failure::new(
+            format!("{} {what}", wal.maybe_quote()),
+            "Give the --wal-dir that etcd was started with.",
+        ));
+    }
+    Ok(files)
+}
+
+pub(super) fn replay_options(options: &WalOptions) -> ReplayOptions {
+    ReplayOptions {
+        include_uncommitted: options.include_uncommitted,
+        ..ReplayOptions::default()
+    }
+}
+
+/// Warns of damage in `wal` and of entries that replay has skipped.
+pub(super) fn warn_of_losses(files: &WalFiles, wal: &read::Wal<'_>, summary: Option<&WalSummary>) {
+    // A running etcd is in the middle of a record now and then.
+    let damage = wal.damage.iter();
+    let damage = damage.filter(|damage| !(damage.is_last && files.is_in_use));
+    damage.for_each(state::warn_of_damage);
+    state::warn_of_uncommitted(summary.map_or(0, |summary| summary.left_out));
+}
+
+/// Counts what `wal` has beyond `database`: "3 writes". Returns `None` if it has nothing.
+pub(super) fn unapplied(
+    database: (&DbFile, &Snapshot),
+    wal: &read::Wal<'_>,
+    options: &WalOptions,
+    summary: &mut WalSummary,
+) -> Option<String> {
+    match state::replay(database, wal, replay_options(options), summary, |_| Ok(())) {
+        Ok(_) if summary.writes == 0 => None,
+        Ok(_) => Some(plural::count(summary.writes, "write")),
+        Err(_) => {
+            let entries = summary.entries.1.saturating_sub(summary.applied);
+            Some(format!("up to {}", plural::count(entries, "request")))
+        }
+    }
+}
+
+/// Says which writes were replayed into a copy, if any.
+pub(super) fn included(wal: &WalSummary) -> Option<String> {
+    (wal.writes > 0).then(|| {
+        format!(
+            "it includes {} that only etcd's WAL had, up to revision {}",
+            plural::count(wal.writes, "write"),
+            wal.revisions.1
+        )
+    })
+}
+
+pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
+    log::warn!(
+        "this is the database file alone, without the {writes} that only the WAL in {} has",
+        directory.wal().maybe_quote()
+    );
+}
+
+pub(super) fn warn_of_v2_keys(directory: &DataDir, count: u64) {
+    if count > 0 {
+        let keys = notices::v2_keys(directory.member(), count);
+        log::warn!("{keys}, which boltfs does not show, copy or keep in a commit");
+    }
+}

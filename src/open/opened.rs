@@ -1,0 +1,226 @@
+//! Opens and locks a database, and replays its WAL.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::bolt::{DbFile, Snapshot};
+use crate::datadir::history::WalHistory;
+use crate::datadir::state::{self, WalSummary};
+use crate::datadir::target::MemberFacts;
+use crate::datadir::wal_files::WalFiles;
+use crate::etcd::directory::DataDir;
+use crate::etcd::wal::replay::Replayed;
+use crate::host::failure::{Failure, Result};
+use crate::host::lock;
+use crate::keyspace::wal::WalOptions;
+use crate::store::advice::unusable;
+use crate::store::{database, lost_commit};
+use crate::view::plural;
+
+use super::data_dir::{
+    data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
+    warn_of_unapplied, warn_of_v2_keys,
+};
+use super::options::{Access, Options, Wal};
+
+/// An open, locked database.
+pub struct Opened {
+    /// The file that `snapshot` was read from, with the WAL's writes in a layer over it.
+    pub file: DbFile,
+    /// The state to work on.
+    pub snapshot: Snapshot,
+    /// The file at the database's path, if `file` is a copy or has a layer.
+    pub original: Option<DbFile>,
+    /// The etcd member, if the database is in a data directory with a WAL.
+    pub member: Option<MemberFacts>,
+    /// What the WAL holds, if it has entries.
+    pub wal: Option<WalSummary>,
+    /// Compacted revisions, as far as the replayed WAL has them.
+    pub history: Option<Arc<WalHistory>>,
+}
+
+/// Opens and locks the database at `path`, as [`database::find`] returns it.
+///
+/// # Errors
+/// The database cannot be opened, locked or read; or a WAL that is needed cannot be replayed.
+pub fn open(path: &Path, access: Access, wal: Wal, options: &Options) -> Result<Opened> {
+    let exclusive = matches!(access, Access::Rewrite | Access::Edit);
+    let (file, snapshot) = database::open(path, exclusive, options.state, options.wait)?;
+    // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
+    if access == Access::Rewrite && !options.overwrite_lost_commit {
+        lost_commit::refuse_overwriting(path, &snapshot)?;
+    }
+    Opened::alone(file, snapshot).with_data_dir(access, wal, options)
+}
+
+/// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
+/// the path as it was `given`.
+///
+/// # Errors
+/// The database cannot be opened, locked or read.
+pub fn to_check(given: &Path, options: &Options) -> Result<Opened> {
+    let file = database::open_file(&database::find(given, false)?, false)?;
+    lock::take(&file, options.wait)?;
+    let map = database::map(&file)?;
+    let snapshot = Snapshot::open(map.clone(), options.state);
+    let snapshot = snapshot.map_err(|e| unusable(given, &map, options.state.meta, &e))?;
+    Opened::alone(file, snapshot).with_data_dir(Access::Read, Wal::Leave, options)
+}
+
+/// Locks the database at `path`, which is about to be replaced and may be unreadable.
+///
+/// # Errors
+/// The file cannot be opened, or another process has the lock.
+pub fn to_replace(path: &Path, wait: Duration) -> Result<DbFile> {
+    database::lock(path, true, wait)
+}
+
+impl Opened {
+    /// Wraps a database without a data directory.
+    pub fn alone(file: DbFile, snapshot: Snapshot) -> Opened {
+        Opened {
+            file,
+            snapshot,
+            original: None,
+            member: None,
+            wal: None,
+            history: None,
+        }
+    }
+
+    /// Adds what the data directory around the database has.
+    pub(super) fn with_data_dir(
+        mut self,
+        access: Access,
+        wal: Wal,
+        options: &Options,
+    ) -> Result<Opened> {
+        let path = self.file.path().to_owned();
+        let directory = data_dir((&path, &self.snapshot), (access, wal), &options.wal)?;
+        let Some(directory) = directory else {
+            return Ok(self);
+        };
+        let is_older = options.state.meta.is_some();
+        if !is_older && let Some(waiting) = waiting_database(&path, &options.wal) {
+            self.take_waiting(&waiting, (access, wal), options)?;
+        }
+        let wal = match wal {
+            Wal::Given => return Ok(self),
+            Wal::Replay if is_older || options.wal.ignore => Wal::Leave,
+            wal => wal,
+        };
+        match self.read_wal(directory, (access, wal), &options.wal) {
+            Err(failure) if access == Access::Edit => return Err(failure),
+            Err(failure) if access != Access::Read && wal == Wal::Replay => return Err(failure),
+            Err(failure) => log::warn!("this is the database without its WAL: {failure}"),
+            Ok(()) => {}
+        }
+        Ok(self)
+    }
+
+    /// Continues with the database at `waiting`, and keeps the lock of the one that it replaces.
+    fn take_waiting(
+        &mut self,
+        waiting: &Path,
+        (access, wal): (Access, Wal),
+        options: &Options,
+    ) -> Result<()> {
+        let exclusive = access == Access::Rewrite;
+        let (mut file, snapshot) = database::open(waiting, exclusive, options.state, options.wait)?;
+        if wal != Wal::Leave {
+            // Commits and their journal belong to the path of the database.
+            let same = file.file().try_clone().map_err(|e| {
+                let what = format!("cannot open {}: {e}", waiting.maybe_quote());
+                Failure::new(what, "Try again.")
+            })?;
+            file = DbFile::from_file(same, self.file.path());
+        }
+        self.continue_with((file, snapshot));
+        Ok(())
+    }
+
+    /// Continues with a later state of the same database, whose file stays locked.
+    pub fn continue_with(&mut self, (file, snapshot): (DbFile, Snapshot)) {
+        let before = std::mem::replace(&mut self.file, file);
+        self.original.get_or_insert(before);
+        self.snapshot = snapshot;
+    }
+
+    /// Replays the WAL of `directory`, or says how many of its writes are left out.
+    fn read_wal(
+        &mut self,
+        directory: DataDir,
+        (access, mode): (Access, Wal),
+        options: &WalOptions,
+    ) -> Result<()> {
+        let files = wal_files(&directory, &self.snapshot, options)?;
+        let wal = files.read()?;
+        let database = (&self.file, &self.snapshot);
+        let mut summary = state::summarize(&files, &wal, &self.snapshot);
+        let (mut replayed, mut lacks_writes) = (None, false);
+        match (&mut summary, mode) {
+            (None, _) => {}
+            (Some(summary), Wal::Replay) => {
+                let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
+                replayed =
+                    state::replay(database, &wal, replay_options(options), summary, layered)?;
+            }
+            (Some(summary), _) => {
+                let writes = unapplied(database, &wal, options, summary);
+                lacks_writes = writes.is_some() || summary.is_cut;
+                writes.inspect(|writes| warn_of_unapplied(&directory, writes));
+            }
+        }
+        let v2_keys = directory.count_v2_keys(&wal);
+        if mode == Wal::Replay {
+            warn_of_losses(&files, &wal, summary.as_ref());
+            warn_of_v2_keys(&directory, v2_keys);
+        }
+        let id = wal.metadata.member;
+        drop(wal);
+        files.verify()?;
+        if let Some(replayed) = replayed {
+            self.continue_with(replayed);
+        }
+        self.member = Some(MemberFacts {
+            directory,
+            id,
+            v2_keys,
+            lacks_writes,
+        });
+        self.wal = summary;
+        if let (Some(summary), Wal::Replay) = (summary, mode) {
+            self.finish_replay(files, &summary, access)?;
+        }
+        Ok(())
+    }
+
+    fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary, access: Access) -> Result<()> {
+        let (from, to) = wal.revisions;
+        if from != to {
+            log::info!(
+                "{} ends at revision {from}; the WAL adds {}, up to revision {to}",
+                self.file.path().maybe_quote(),
+                plural::count(wal.writes, "write")
+            );
+        }
+        let replayed = self.snapshot.clone();
+        if access == Access::Edit && wal.is_cut {
+            self.continue_with(state::bumped((&self.file, &self.snapshot))?);
+        }
+        let now = (self.file.clone(), self.snapshot.clone());
+        self.history = Some(Arc::new(WalHistory::new(files, replayed, now)));
+        Ok(())
+    }
+
+    /// Says which writes of the WAL a copy of this database includes, if any.
+    pub fn note_on_copy(&self) -> Option<String> {
+        self.history
+            .as_ref()
+            .and(self.wal.as_ref())
+            .and_then(included)
+    }
+}
