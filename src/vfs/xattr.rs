@@ -143,6 +143,10 @@ impl Vfs {
 
     /// Attaches the new key `ino` to a lease, given in hex.
     fn set_lease(&self, ino: Ino, value: &[u8]) -> Result<()> {
+        // A directory is not stored, so a journal could not name it after a commit.
+        if self.getattr(ino)?.kind == Kind::Directory {
+            return Err(Error::NotSupported);
+        }
         let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
         let lease = u64::from_str_radix(text, 16).map_err(|_| Error::Invalid)?;
         self.set_sequence(ino, lease)

@@ -221,3 +221,11 @@ fn a_directory_is_not_found_below_another_prefix() {
     assert!(matches!(fs.at(".etcd/a/shop"), Err(Error::NotFound)));
     assert_eq!(fs.ls(".etcd/b/shop"), ["key"]);
 }
+
+#[test]
+fn a_directory_takes_no_lease() {
+    let fs = Fs::new(&with_keys(&[("/a".to_owned(), vec![])].into(), || 0));
+    let dir = fs.mkdir(".etcd/new").unwrap();
+    let set = (fs.vfs).setxattr(dir, b"user.etcd.lease", b"11", SetXattr::Any);
+    assert!(matches!(set, Err(Error::NotSupported)));
+}
