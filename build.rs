@@ -30,7 +30,7 @@ fn main() {
 fn compress_types() {
     let mut text = Vec::new();
     for table in ["kubernetes", "openshift"] {
-        let path = format!("src/etcd/k8s/types/{table}.txt");
+        let path = format!("src/k8s/types/{table}.txt");
         println!("cargo::rerun-if-changed={path}");
         text.extend(fs::read(&path).unwrap_or_else(|e| panic!("cannot read {path}: {e}")));
     }

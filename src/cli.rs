@@ -1,18 +1,18 @@
 //! The command line.
 
+mod aliases;
 mod args;
+mod command_fallback;
 mod generate;
 mod help;
-#[cfg(mounts)]
-mod helper;
 mod manual;
-mod meant;
-mod mistakes;
 #[cfg(mounts)]
 mod mount;
 #[cfg(mounts)]
+mod mount_helper;
+#[cfg(mounts)]
 mod mounted;
-mod no_mount;
+mod suggestions;
 mod version;
 #[cfg(not(mounts))]
 mod without_mounts;
@@ -25,13 +25,13 @@ use os_display::Quotable;
 
 use crate::bolt::survive_lost_bytes;
 use crate::commands::exit::{FAILURE, USAGE, usage};
-use crate::host::command::{self, EXECUTE};
 use crate::host::failure::Result;
-use crate::host::logging::{self, say};
+use crate::host::process::command::{self, EXECUTE};
+use crate::host::terminal::logging::{self, say};
 use args::{Cli, Word};
+use command_fallback::{NotMounted, Process};
 use help::definition;
-use mistakes::Meaning;
-use no_mount::{NotMounted, Process};
+use suggestions::Meaning;
 #[cfg(not(mounts))]
 use without_mounts as mounted;
 
@@ -51,7 +51,7 @@ pub fn run() -> ExitCode {
 /// tests that count the allocations of a command.
 #[doc(hidden)]
 pub fn run_first(args: &[OsString]) -> u8 {
-    match mistakes::meaning(args, &definition()) {
+    match suggestions::meaning(args, &definition()) {
         Meaning::Run(args) => run_with(&args, Process::Caller),
         Meaning::Mistake(message) => {
             say(&message);

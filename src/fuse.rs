@@ -9,22 +9,22 @@
 mod answer;
 mod busypoll;
 mod convert;
-mod guard;
 mod handler;
-mod lanes;
+mod kernel_allowlist;
 mod notify;
+mod panic_guard;
 mod panics;
 mod prefetch;
 mod readers;
+mod ready_barrier;
 mod requests;
-mod rollcall;
-mod verified;
+mod workers;
 
 pub use busypoll::BusyPoll;
-pub use guard::Guarded;
 pub use handler::{Control, Fuse, forget, forget_content, write_out};
+pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;
-pub use rollcall::RollCall;
+pub use ready_barrier::RollCall;
 
 /// Number of threads that answer the kernel.
 pub const EVENT_LOOPS: usize = 4;

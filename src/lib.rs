@@ -19,6 +19,9 @@ pub mod bolt;
 #[doc(hidden)]
 pub mod cli;
 #[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod codec;
+#[cfg(feature = "cli")]
 mod commands;
 #[cfg(feature = "cli")]
 mod control;
@@ -34,12 +37,13 @@ pub mod etcd;
 #[doc(hidden)]
 pub mod fuse;
 #[cfg(feature = "cli")]
-mod hex;
-#[cfg(feature = "cli")]
 mod host;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod journal;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod k8s;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod keyspace;
@@ -60,8 +64,6 @@ mod programs;
 mod store;
 #[cfg(feature = "cli")]
 mod sync;
-#[cfg(feature = "cli")]
-mod varint;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod vfs;

@@ -12,7 +12,7 @@ use super::manual;
 use super::version::VERSION;
 use crate::commands::exit::{SUCCESS, usage};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printed;
+use crate::host::terminal::stdout::printed;
 
 /// What can be printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

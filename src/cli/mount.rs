@@ -6,16 +6,16 @@ use clap::CommandFactory;
 use clap::error::ErrorKind;
 
 use crate::cli::args::Cli;
-use crate::cli::no_mount::{self, NotMounted, Process};
+use crate::cli::command_fallback::{self, NotMounted, Process};
 use crate::commands::args::goal;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::host::background;
 use crate::host::failure::Failure;
-use crate::host::logging::say;
+use crate::host::process::background;
+use crate::host::terminal::logging::say;
 use crate::mount::options::Options;
 use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::Mode;
-use crate::store::recovery::ask::Decision;
+use crate::store::recovery::prompt::Decision;
 
 /// Mounts a database. `args` is what `cli` was made from. Returns the exit status.
 ///
@@ -33,11 +33,11 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
         return background::start(args, cli.point.as_deref()).map_err(NotMounted::Failed);
     };
     let with_command = matches!(mode, Mode::Command(_));
-    let without_mount = no_mount::request(&cli);
+    let without_mount = command_fallback::request(&cli);
     let request = request(cli, options, mode).map_err(NotMounted::Failed)?;
     match request::run(&request) {
         Err(failure) if with_command => Ok(match without_mount {
-            Some(request) if failure.needs_fuse() => no_mount::run(&request),
+            Some(request) if failure.needs_fuse() => command_fallback::run(&request),
             _ => {
                 say(&failure);
                 FAILURE_WITH_COMMAND
@@ -95,7 +95,7 @@ fn contradiction(cli: &Cli, options: &Options) -> Option<&'static str> {
 }
 
 fn request(cli: Cli, options: Options, mode: Mode) -> Result<MountRequest, Failure> {
-    let mut look = no_mount::look(&cli, options.look);
+    let mut look = command_fallback::look(&cli, options.look);
     look.read_only |= options.salvage;
     let backup = cli.backup.or(options.backup);
     Ok(MountRequest {

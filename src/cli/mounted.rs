@@ -3,16 +3,16 @@
 
 use std::ffi::{OsStr, OsString};
 
-use crate::cli::helper::{self, Helper};
-use crate::cli::no_mount::Process;
+use crate::cli::command_fallback::Process;
+use crate::cli::mount_helper::{self, Helper};
 use crate::cli::run_with;
 use crate::commands::exit::{FAILURE, SUCCESS, reported};
 use crate::commands::mounted::umount;
 use crate::control::identity;
-use crate::host::background;
 use crate::host::failure::Failure;
-use crate::host::logging::{self, say};
-use crate::host::process::LEARN;
+use crate::host::process::background;
+use crate::host::process::procfs::LEARN;
+use crate::host::terminal::logging::{self, say};
 use crate::mount::ready;
 
 pub use super::mount::mount;
@@ -38,19 +38,19 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
 fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
     let misused = |message: String| {
         say(&message);
-        helper::USAGE
+        mount_helper::USAGE
     };
     match helper {
-        Helper::Mount => match helper::mount_args(args) {
-            Ok(Some(args)) => helper::status(run_with(&args, Process::Caller)),
-            Ok(None) => helper::SUCCESS,
+        Helper::Mount => match mount_helper::mount_args(args) {
+            Ok(Some(args)) => mount_helper::status(run_with(&args, Process::Caller)),
+            Ok(None) => mount_helper::SUCCESS,
             Err(message) => misused(message),
         },
-        Helper::Umount => match helper::umount_request(args) {
+        Helper::Umount => match mount_helper::umount_request(args) {
             Ok((point, how)) => {
                 logging::start(0);
                 let report = umount::umount(&point, how);
-                helper::status(report.map_or_else(failed, reported))
+                mount_helper::status(report.map_or_else(failed, reported))
             }
             Err(message) => misused(message),
         },

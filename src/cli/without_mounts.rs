@@ -4,7 +4,7 @@
 use std::ffi::{OsStr, OsString};
 
 use crate::cli::args::Cli;
-use crate::cli::no_mount::{NotMounted, Process, request, run};
+use crate::cli::command_fallback::{NotMounted, Process, request, run};
 use crate::commands::without_mounts::cannot_mount;
 
 /// Nothing is typed for a mount here.

@@ -9,7 +9,7 @@ use clap::Args;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::overlay::Look;
-use crate::store::goal::Goal;
+use crate::store::commit::destination::Goal;
 
 // Doc comments of these types would become the help of the commands.
 

@@ -16,13 +16,13 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
-use crate::host::progress::Progress;
-use crate::host::terminal::print;
+use crate::host::terminal::progress::Progress;
+use crate::host::terminal::stdout::print;
 use crate::open;
 use crate::store::advice::{COPY_AGAIN, look};
-use crate::store::lost_commit::damaged_newer_meta;
+use crate::store::commit::lost_commit::damaged_newer_meta;
+use crate::store::copy::snapshot_hash;
 use crate::store::recovery::warn_of_edits;
-use crate::store::trailer;
 use crate::view::plural::count;
 
 /// No errors were found; warnings do not count.
@@ -75,7 +75,7 @@ impl CheckArgs {
         let opened = open::to_check(path, &options)?;
         let (file, snapshot) = (opened.file, opened.snapshot);
         warn_of_edits(file.path());
-        let report = trailer::check(&snapshot, &Progress::shown(path));
+        let report = snapshot_hash::check(&snapshot, &Progress::shown(path));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
             let what = format!("{} was made shorter by another program", path.maybe_quote());
             return Err(Failure::new(

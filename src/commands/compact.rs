@@ -13,18 +13,19 @@ use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::message::Message;
-use crate::host::newfile;
-use crate::host::progress::{Doing, Progress};
-use crate::host::signals;
+use crate::host::file::new_file;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::{Doing, Progress};
 use crate::open::{self, Access, Wal};
-use crate::store::goal::{self, NewFileOption};
-use crate::store::not_committed::room_for;
+use crate::store::commit::destination::{self, NewFileOption};
+use crate::store::commit::errors::room_for;
+use crate::store::commit::output_lock;
+use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
 use crate::store::proof::Proved;
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
-use crate::store::trailer::{self, Trailer, WRONG_HASH};
-use crate::store::{copy, database, output};
+use crate::store::{copy, database};
 
 /// Make a smaller copy, without free pages
 ///
@@ -75,7 +76,7 @@ impl CompactArgs {
         let path = database::find(&self.database, false)?;
         let output = self.output.as_deref();
         let output = output
-            .map(|output| goal::resolve_new(output, NewFileOption::Output, &path, None))
+            .map(|output| destination::resolve_new(output, NewFileOption::Output, &path, None))
             .transpose()?;
         let options = open::Options {
             overwrite_lost_commit: self.overwrite.force,
@@ -89,14 +90,14 @@ impl CompactArgs {
         let target = output.as_deref().unwrap_or(file.path());
         refuse_beside_journal(target)?;
         warn_of_edits(&path);
-        let _claim = output.as_deref().map(output::claim).transpose()?;
+        let _claim = output.as_deref().map(output_lock::claim).transpose()?;
         if output.is_none() {
             // What a process that was killed may have left. We have the lock.
-            newfile::remove_stale(target)
+            new_file::remove_stale(target)
                 .map_err(|e| failed(target, &Error::io("begin", e).into()))?;
         }
         let progress = Progress::shown(&path);
-        let report = trailer::check(&base, &progress);
+        let report = snapshot_hash::check(&base, &progress);
         if base.map().has_lost_since(0) {
             return Err(failed(&path, &Error::lost().into()));
         }
@@ -111,7 +112,7 @@ impl CompactArgs {
             fill: self.fill,
         };
         let old = remaining_values(&path, &base, output.is_none().then_some(&options.wal));
-        let names = match output.is_none() && trailer::is_there(&base) {
+        let names = match output.is_none() && snapshot_hash::is_there(&base) {
             true => copy::note_other_names(file.file(), &path),
             false => None,
         };
@@ -167,7 +168,7 @@ impl Job<'_> {
     /// Writes what is to be written; returns the length of the file, and what else there is to
     /// know.
     fn write(&self, replace: bool, progress: &Progress) -> Result<(u64, Vec<String>)> {
-        let trailer = trailer::of(self.base, progress);
+        let trailer = snapshot_hash::of(self.base, progress);
         let written = match (replace, trailer) {
             (true, Trailer::None) => self.rewrite(progress),
             _ => self.write_new(trailer, replace, progress),

@@ -4,7 +4,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::control::report::Report;
 use crate::host::failure::Result;
-use crate::host::logging::say;
+use crate::host::terminal::logging::say;
 
 /// All is done. If there was anything to commit, it is committed.
 pub const SUCCESS: u8 = 0;

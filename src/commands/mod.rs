@@ -4,21 +4,24 @@ pub mod args;
 pub mod check;
 mod commit;
 pub mod compact;
-mod diff;
-pub mod direct;
+pub mod diff;
 mod discard;
 pub mod etcd;
 pub mod exit;
 mod journal;
+pub mod ls;
 #[cfg(mounts)]
 pub mod mounted;
 mod names;
+pub mod put;
 mod redact;
 pub mod repair;
 mod rows;
 mod salvage;
+pub mod sequence;
 mod size;
 mod snapshot;
+pub mod source_args;
 mod stats;
 mod status;
 mod table;
@@ -34,20 +37,20 @@ use without_mounts as mounted;
 
 table::commands!(Command {
     "Look" {
-        Ls(direct::look::LsArgs),
-        Cat(direct::look::CatArgs),
-        Diff(diff::command::DiffArgs) or_trouble,
+        Ls(ls::LsArgs),
+        Cat(ls::CatArgs),
+        Diff(diff::DiffArgs) or_trouble,
         Stats(stats::StatsArgs) or_trouble,
         Status(status::StatusArgs),
         Journal(journal::JournalArgs),
     }
     "Change" {
-        Put(direct::edit::PutArgs),
-        Mv(direct::edit::MvArgs),
-        Rm(direct::edit::RmArgs),
-        Sequence(direct::edit::sequence::SequenceArgs),
-        Export(direct::export::ExportArgs),
-        Apply(direct::apply::ApplyArgs),
+        Put(put::PutArgs),
+        Mv(put::MvArgs),
+        Rm(put::RmArgs),
+        Sequence(sequence::SequenceArgs),
+        Export(crate::ops::worktree::export::ExportArgs),
+        Apply(crate::ops::worktree::apply::ApplyArgs),
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),

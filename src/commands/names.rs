@@ -6,11 +6,11 @@ use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
 
+use crate::codec::hex;
 use crate::commands::exit::SUCCESS;
 use crate::decoded::decoded_key;
-use crate::hex;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printed;
+use crate::host::terminal::stdout::printed;
 use crate::view::name::{Decoded, decode, encode};
 use crate::view::plural::count;
 use crate::view::text::is_text;

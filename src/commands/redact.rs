@@ -16,24 +16,26 @@ use crate::bolt::{
 };
 use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
 use crate::datadir::key_files::read_keys;
-use crate::etcd::api::Api;
 use crate::etcd::buckets::KEY_BUCKET;
-use crate::etcd::index::Index;
+use crate::etcd::cluster::discovery::Api;
+use crate::etcd::cluster::redact::{self, Known, Redacted};
 use crate::etcd::is_etcd;
-use crate::etcd::k8s::object::MAGIC;
-use crate::etcd::kinds::ROOTS;
-use crate::etcd::record::{KeyValue, Record};
-use crate::etcd::redacted::{self, Known, Redacted};
-use crate::etcd::sealed::Closed;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::progress::{Doing, Progress};
-use crate::host::signals;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::{Doing, Progress};
+use crate::k8s::encryption::Closed;
+use crate::k8s::object::MAGIC;
+use crate::k8s::resources::ROOTS;
 use crate::open::{self, Access, Wal};
-use crate::store::goal::{NewFileOption, resolve_new};
+use crate::store::commit::destination::{NewFileOption, resolve_new};
+use crate::store::commit::output_lock;
+use crate::store::copy::{self, snapshot_hash};
+use crate::store::database;
 use crate::store::proof::{Proved, any};
 use crate::store::recovery::warn_of_edits;
-use crate::store::{copy, database, output, trailer};
 use crate::view::{name, plural};
 
 /// The bucket where etcd has its users.
@@ -96,7 +98,7 @@ impl RedactArgs {
         let opened = open::open(&path, Access::Copy, Wal::Replay, &options)?;
         let (file, base) = (opened.file, opened.snapshot);
         warn_of_edits(&path);
-        let _claim = output::claim(&target)?;
+        let _claim = output_lock::claim(&target)?;
         let shown = path.maybe_quote();
         let index = Index::latest(&base).ok();
         let api = index.map(|index| Api::read(&base, &index, ROOTS[0].as_bytes()));
@@ -137,7 +139,7 @@ impl RedactArgs {
         if base.map().has_lost_since(0) {
             return Err(failed(Error::lost().into()));
         }
-        let hash = trailer::of(&base, &progress);
+        let hash = snapshot_hash::of(&base, &progress);
         copy::finish((new, &copy), file.file(), &meta, hash, false, &progress).map_err(failed)?;
         redaction.say_left();
         say(&format!(
@@ -255,7 +257,7 @@ impl Redaction<'_> {
     fn value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
         let value = match place.top_level {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
-            Some(USERS) if self.is_etcd => Some(redacted::user(element.value)),
+            Some(USERS) if self.is_etcd => Some(redact::user(element.value)),
             // Without these etcd could not start.
             _ if self.is_etcd && self.all => None,
             _ => {
@@ -264,7 +266,7 @@ impl Redaction<'_> {
                     self.found[index].set(true);
                     is_named = true;
                 }
-                is_named.then(|| redacted::all(element.value))
+                is_named.then(|| redact::all(element.value))
             }
         };
         match value {
@@ -280,7 +282,7 @@ impl Redaction<'_> {
     fn record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         let Ok(Record { kv, .. }) = Record::read(element) else {
             // Nobody knows whose value it is.
-            return Some(redacted::all(element.value));
+            return Some(redact::all(element.value));
         };
         let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
         let value = match self.known.redact(kv.key, kv.value, wanted)? {

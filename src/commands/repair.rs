@@ -13,13 +13,13 @@ use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::message::Message;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::store::advice::look;
-use crate::store::survey::unlisted_pages;
-use crate::store::transaction::{Request, Transaction};
+use crate::store::commit::notes::unlisted_pages;
+use crate::store::commit::transaction::{Request, Transaction};
 use crate::view::plural::subject;
 
 /// Returns the command line that repairs the database at `path`. With `meta` it makes the state of

@@ -14,17 +14,18 @@ use crate::bolt::salvage::{Doubt, Missing, Options, Start, Stray};
 use crate::bolt::{DbFile, Disk, Meta};
 use crate::commands::args::{Lock, WalArgs};
 use crate::host::failure::{Failure, Result};
-use crate::host::newfile::{NewFile, Over, PutError};
-use crate::host::progress::Progress;
-use crate::host::signals;
-use crate::host::terminal::print;
+use crate::host::file::new_file::{NewFile, Over, PutError};
+use crate::host::process::signals;
+use crate::host::terminal::progress::Progress;
+use crate::host::terminal::stdout::print;
 use crate::open;
-use crate::store::goal::{self, NewFileOption};
-use crate::store::not_committed::room_for;
+use crate::store::commit::destination::{self, NewFileOption};
+use crate::store::commit::errors::room_for;
+use crate::store::commit::output_lock;
+use crate::store::copy::salvaged::{Lost, Salvaged};
+use crate::store::copy::snapshot_hash::Trailer;
 use crate::store::recovery::warn_of_edits;
-use crate::store::salvaged::{Lost, Salvaged};
-use crate::store::trailer::Trailer;
-use crate::store::{copy, database, output};
+use crate::store::{copy, database};
 use crate::view::name;
 use crate::view::plural::count;
 
@@ -83,7 +84,7 @@ impl SalvageArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.database, false)?;
-        let place = |file: &Path, what| goal::resolve_new(file, what, &path, None);
+        let place = |file: &Path, what| destination::resolve_new(file, what, &path, None);
         let target = place(&self.output, NewFileOption::Output)?;
         let report = self.report.as_deref();
         let report = report
@@ -93,7 +94,7 @@ impl SalvageArgs {
             let what = format!("{} is the output and the report", target.maybe_quote());
             return Err(Failure::new(what, "Give two names."));
         }
-        let _claim = output::claim(&target)?;
+        let _claim = output_lock::claim(&target)?;
         warn_of_edits(&path);
         let progress = Progress::shown(&path);
         let state = Options {

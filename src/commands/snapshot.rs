@@ -12,16 +12,17 @@ use crate::bolt::Disk;
 use crate::commands::args::{WalArgs, seconds};
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::Result;
-use crate::host::logging::say;
-use crate::host::progress::Progress;
-use crate::host::signals;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Progress;
 use crate::open;
-use crate::store::goal::{self, NewFileOption};
-use crate::store::in_use::Taken;
-use crate::store::live::Copied;
+use crate::store::commit::destination::{self, NewFileOption};
+use crate::store::commit::output_lock;
+use crate::store::copy::in_use::Taken;
+use crate::store::copy::live::Copied;
+use crate::store::copy::snapshot_hash::{Trailer, WRONG_HASH};
 use crate::store::recovery::warn_of_edits;
-use crate::store::trailer::{Trailer, WRONG_HASH};
-use crate::store::{copy, database, output};
+use crate::store::{copy, database};
 
 /// Copy a database that is in use
 ///
@@ -60,8 +61,8 @@ impl SnapshotArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.database, false)?;
-        let target = goal::resolve_new(&self.output, NewFileOption::Output, &path, None)?;
-        let _claim = output::claim(&target)?;
+        let target = destination::resolve_new(&self.output, NewFileOption::Output, &path, None)?;
+        let _claim = output_lock::claim(&target)?;
         warn_of_edits(&path);
         let wal = self.wal.options();
         let (taken, note) = open::snapshot((&path, &target), self.wait, self.freeze, &wal)?;

@@ -13,13 +13,14 @@ use crate::bolt::{Bucket, Snapshot};
 use crate::commands::args::{Lock, WalArgs};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::is_etcd;
-use crate::etcd::record::{Record, Revision};
+use crate::etcd::mvcc::record::{Record, Revision};
 use crate::host::failure::{Failure, Result};
-use crate::host::progress::{Doing, Progress};
-use crate::host::terminal::print;
+use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::stdout::print;
 use crate::open::{self, Access, Wal};
+use crate::store::copy::snapshot_hash;
+use crate::store::database;
 use crate::store::recovery::warn_of_edits;
-use crate::store::{database, trailer};
 use crate::view::name::{self, Decoded};
 use crate::view::plural::count;
 use crate::view::visible::line;
@@ -196,8 +197,8 @@ impl Told<'_> {
     /// Length of the file after a compaction, in bytes.
     fn compacted(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
-        let trailer = match trailer::is_there(self.snapshot) {
-            true => trailer::LEN as u64,
+        let trailer = match snapshot_hash::is_there(self.snapshot) {
+            true => snapshot_hash::LEN as u64,
             false => 0,
         };
         Some(len + trailer).filter(|_| self.is_whole_file())

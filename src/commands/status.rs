@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::direct::directory;
 use super::mounted;
 use crate::host::failure::Result;
+use crate::ops::worktree::status;
 
 /// Show what is mounted and what is pending
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ impl StatusArgs {
     /// Nothing is mounted there, or not all can be told.
     pub fn run(self) -> Result<u8> {
         match &self.point {
-            Some(point) if directory::is_exported(point) => directory::run_status(point, self.json),
+            Some(point) if status::is_exported(point) => status::run_status(point, self.json),
             point => mounted::run_status(point.as_deref(), self.json),
         }
     }

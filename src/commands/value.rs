@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printed;
+use crate::host::terminal::stdout::printed;
 use crate::view::binary_number::ByteOrder;
 use crate::view::plural::count;
 

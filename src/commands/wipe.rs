@@ -14,15 +14,15 @@ use crate::commands::args::{ForceArgs, Lock, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::message::Message;
-use crate::host::newfile;
-use crate::host::progress::Doing;
+use crate::host::file::new_file;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Doing;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::store::not_committed::room_for;
-use crate::store::trailer;
-use crate::store::transaction::Request;
+use crate::store::commit::errors::room_for;
+use crate::store::commit::transaction::Request;
+use crate::store::copy::snapshot_hash;
 use crate::view::plural::count;
 
 /// Overwrite what was deleted: free pages get zeros
@@ -84,8 +84,8 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
     }
     remove_leftover(path, transaction.is_dry_run())?;
     let progress = &transaction.progress;
-    let trailer = match trailer::is_there(base) {
-        true => trailer::LEN as u64,
+    let trailer = match snapshot_hash::is_there(base) {
+        true => snapshot_hash::LEN as u64,
         false => 0,
     };
     let all = base.file_len().saturating_sub(trailer);
@@ -112,7 +112,7 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
     }
     // A new file takes the place of a snapshot.
     if trailer > 0 && transaction.output().is_none() {
-        refuse_other_names(path, newfile::other_names(transaction.file().file()))?;
+        refuse_other_names(path, new_file::other_names(transaction.file().file()))?;
     }
     let overwritten = RefCell::new(Ok(0));
     let write = |disk: &dyn Disk| {
@@ -144,7 +144,7 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
 /// Removes the old or new version of the database that a killed command has left beside it under a
 /// hidden name. That file has deleted content too.
 fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
-    let hidden = newfile::hidden_name(path).ok();
+    let hidden = new_file::hidden_name(path).ok();
     let Some(hidden) = hidden.filter(|hidden| hidden.symlink_metadata().is_ok()) else {
         return Ok(());
     };
@@ -156,7 +156,7 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
         say(&format!("dry run: would remove {leftover}"));
         return Ok(());
     }
-    newfile::remove_stale(path).map_err(|e| {
+    new_file::remove_stale(path).map_err(|e| {
         let next = "Nothing was written. Remove that file, then wipe again.";
         Failure::new(format!("cannot remove {leftover}: {e}"), next)
     })?;

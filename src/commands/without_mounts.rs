@@ -5,9 +5,9 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::direct::directory;
 use crate::control::report::{Order, Report};
 use crate::host::failure::{Failure, Result};
+use crate::ops::worktree::status;
 
 /// Refuses to unmount.
 ///
@@ -55,7 +55,7 @@ pub fn cannot_mount() -> Failure {
 }
 
 fn no_mount_at(given: &Path) -> Failure {
-    match directory::instead_of_mount(given) {
+    match status::instead_of_mount(given) {
         Some(next) => Failure::new(
             format!("nothing is mounted on {}", given.maybe_quote()),
             next,

@@ -10,12 +10,12 @@ use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde_json::{Value, json};
 
+use crate::codec::hex;
+use crate::control::change_values::Side;
 use crate::control::identity::{self, Secret, Unreachable};
 use crate::control::protocol::{LONGEST_ANSWER, Phase, Refusal, receive, send, texts};
 use crate::control::report::{Order, Report};
-use crate::control::side::Side;
-use crate::hex;
-use crate::host::mountinfo::Mount;
+use crate::host::mount::mountinfo::Mount;
 use crate::view::visible::{line, visible};
 
 /// Takes one change as JSON, with its old and its new value.

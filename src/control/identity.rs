@@ -27,10 +27,10 @@ use rustix::fs::{Mode, OFlags};
 use rustix::rand::{GetRandomFlags, getrandom};
 use sha2::Sha256;
 
+use crate::codec::hex;
 use crate::fuse::SECRET;
-use crate::hex;
-use crate::host::mountinfo::{self, Mount};
-use crate::host::process::{self, LEARN};
+use crate::host::mount::mountinfo::{self, Mount};
+use crate::host::process::procfs::{self, LEARN};
 
 /// How often to check whether a killed process is gone, and how long to wait in between.
 const CHECKS: u32 = 50;
@@ -244,14 +244,14 @@ fn asked(arguments: &[OsString]) -> Result<String, Errno> {
     let flags = OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW;
     let root = rustix::fs::open(Path::new(point), flags, Mode::empty()).map_err(errno)?;
     // This comes first, since the mount need not answer it.
-    let there = process::mount_of(&root).map(|id| id.to_string());
+    let there = procfs::mount_of(&root).map(|id| id.to_string());
     if let Some(there) = there.filter(|there| id != there.as_str()) {
         return Ok(format!("covered {there}"));
     }
     become_owner(user, group)?;
     // The process that started this one may be killed meanwhile.
     let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
-    let path = process::path_of_descriptor(&root);
+    let path = procfs::path_of_descriptor(&root);
     let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::EINVAL)?;
     let mut value = [0; BYTES + 1];
     let length = rustix::fs::getxattr(path, SECRET, &mut value[..]).map_err(errno)?;

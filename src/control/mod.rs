@@ -1,10 +1,9 @@
 //! How commands such as `boltfs umount` talk to the process that serves a mount.
 
 pub mod change;
+pub mod change_values;
 #[cfg(mounts)]
 pub mod client;
-#[cfg(mounts)]
-pub mod ending;
 #[cfg(mounts)]
 pub mod identity;
 #[cfg(mounts)]
@@ -12,6 +11,7 @@ pub mod protocol;
 pub mod report;
 #[cfg(mounts)]
 pub mod server;
-pub mod side;
+#[cfg(mounts)]
+pub mod shutdown;
 #[cfg(all(test, mounts))]
 mod tests;

@@ -32,7 +32,7 @@ use nix::sys::socket::{self, MsgFlags};
 use serde_json::{Value, json};
 
 use crate::control::report::Report;
-use crate::host::progress::Doing;
+use crate::host::terminal::progress::Doing;
 
 /// Longest request, in bytes.
 pub const LONGEST_REQUEST: u64 = 64 * 1024;

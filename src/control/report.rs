@@ -1,6 +1,6 @@
 //! What a command orders of a mount, and the report of what became of the edits.
 
-use crate::host::message::Message;
+use crate::host::terminal::message::Message;
 
 /// What a command wants to be done while the database stays mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,17 +13,17 @@ use std::time::Duration;
 use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt::PeerCredentials};
 use serde_json::{Value, json};
 
-use crate::control::ending::{Decided, Ending, Waiter, Wish};
+use crate::codec::hex;
+use crate::control::change_values::Side;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
     LONGEST_REQUEST, Phase, Refusal, mention, receive, report_to_json, send,
 };
 use crate::control::report::{Order, Report};
-use crate::control::side::Side;
-use crate::hex;
-use crate::host::process::is_connected;
-use crate::host::progress::Listener;
-use crate::host::reserve::Reserve;
+use crate::control::shutdown::{Decided, Ending, Waiter, Wish};
+use crate::host::process::fd_reserve::Reserve;
+use crate::host::process::procfs::is_connected;
+use crate::host::terminal::progress::Listener;
 
 /// How long a command that does not read its answer can delay the end of this process.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);

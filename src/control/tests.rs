@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::client::{Answer, Client, Unmount};
-use super::ending::Wish;
 use super::identity::{self, Secret, Unreachable};
 use super::protocol::{Phase, Refusal, mention};
 use super::report::{Order, Report};
 use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
-use crate::hex;
-use crate::host::progress::{Doing, Listener};
+use super::shutdown::Wish;
+use crate::codec::hex;
+use crate::host::terminal::progress::{Doing, Listener};
 
 /// A mount that ends when it is unmounted, or is in use.
 #[derive(Default)]

@@ -12,7 +12,7 @@ use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
 use crate::host::failure::Failure;
 use crate::store::copy;
-use crate::store::opened::{Around, Store, Written};
+use crate::store::open_store::{Around, Store, Written};
 use crate::vfs::{Committing, Moment, Vfs};
 
 impl Around for DataDirTarget {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use super::added::{not_applied, with_added};
+use super::layer::{not_applied, with_added};
 use super::wal_files::WalFiles;
 
 use crate::bolt::{DbFile, Error, Snapshot};
-use crate::etcd::edit::last_revision;
-use crate::etcd::index::IndexError;
 use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::history::{Database, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::{self, OpenError};

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use os_display::Quotable;
 
-use crate::etcd::sealed::Keys;
 use crate::host::failure::{Failure, Result};
+use crate::k8s::encryption::Keys;
 
 /// Names them where no option does, divided by colons.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";

@@ -10,7 +10,7 @@ use os_display::Quotable;
 use super::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
-use crate::host::mountinfo;
+use crate::host::mount::mountinfo;
 
 const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory, or \
                          add --output FILE.";

@@ -20,9 +20,9 @@ use super::layout::Layout;
 use super::waiters;
 use super::wal_files::GUARD;
 use crate::bolt::{CommitError, DbFile, Error, Meta};
-use crate::etcd::wal::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
-use crate::host::newfile::{self, NewFile, Over, PutError};
-use crate::host::progress::Progress;
+use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
+use crate::host::file::new_file::{self, NewFile, Over, PutError};
+use crate::host::terminal::progress::Progress;
 use crate::journal;
 use crate::store::copy;
 
@@ -184,7 +184,7 @@ impl Staged {
         let name = place.file_name().unwrap_or_default().to_string_lossy();
         let path = place.with_file_name(format!(".{name}.boltfs-new"));
         Ok(Staged {
-            _lock: newfile::directory_to_fill(&path)?,
+            _lock: new_file::directory_to_fill(&path)?,
             place: place.to_owned(),
             path,
             is_needed: false,

@@ -1,10 +1,10 @@
 //! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
 //! a restore, and the key files of encrypted objects.
 
-pub mod added;
 mod commit;
 pub mod history;
 pub mod key_files;
+pub mod layer;
 pub mod layout;
 pub mod member;
 pub mod notices;

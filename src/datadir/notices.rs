@@ -8,7 +8,7 @@ use os_display::Quotable;
 use super::layout::Layout;
 use super::member::{Kept, backups_of};
 use crate::etcd::directory::DataDir;
-use crate::etcd::wal::new_cluster::NewCluster;
+use crate::etcd::membership::new_cluster::NewCluster;
 use crate::host::failure::Failure;
 use crate::view::plural;
 use crate::view::visible::line;

@@ -5,10 +5,10 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::bolt::Snapshot;
-use crate::etcd::index::Index;
+use crate::etcd::membership::members::raft::membership;
 use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::continuity::{self, Continuity};
-use crate::etcd::wal::members::raft::membership;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{
     Ambiguity, Assumptions, Patch, ReplayError, Replayed, Until, replay_assuming,

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::etcd::directory::DataDir;
+use crate::etcd::membership::v2keys;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::RaftSnapshot;
-use crate::etcd::wal::v2keys;
 
 impl DataDir {
     /// Lists the files whose name ends in a hexadecimal raft index and `suffix`, newest first.

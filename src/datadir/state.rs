@@ -10,15 +10,15 @@ use std::time::SystemTime;
 
 use os_display::Quotable;
 
-use super::added::{not_applied, with_added};
+use super::layer::{not_applied, with_added};
 use super::replay::{ReplayOptions, committed_limit, warn_of_ambiguities};
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{DbFile, Snapshot};
 use crate::etcd::directory::DataDir;
-use crate::etcd::edit::{self, Appended, EditError, append, last_revision};
-use crate::etcd::index::Index;
+use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
-use crate::etcd::wal::members::raft;
+use crate::etcd::mvcc::append::{self, Appended, EditError, append, last_revision};
+use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::read::{Damage, Wal};
 use crate::etcd::wal::replay::{self, Replayed};
 use crate::host::failure::{Failure, Result};
@@ -149,7 +149,7 @@ pub fn layered(
 pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, EditError> {
     // No key changes, so none needs to be looked up.
     let index = Index::latest_of(base, &mut |_| false).map_err(|_| EditError::NotEtcd)?;
-    let options = edit::Options { bump: Some(by) };
+    let options = append::Options { bump: Some(by) };
     append(
         base,
         &index,

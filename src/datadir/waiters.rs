@@ -11,10 +11,10 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
-use crate::host::progress::Progress;
-use crate::host::{newfile, openers};
+use crate::host::file::{new_file, openers};
+use crate::host::terminal::progress::Progress;
 use crate::store::copy;
-use crate::store::trailer::Trailer;
+use crate::store::copy::snapshot_hash::Trailer;
 
 /// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
 /// open. Returns the copy, locked. `meta` is that of the new database.
@@ -33,7 +33,7 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
         );
         CommitError::NotCommitted(Error::io(doing, io::Error::other(why.to_string())))
     };
-    if newfile::other_names(old.file()) > 0 {
+    if new_file::other_names(old.file()) > 0 {
         return Err(refused(&"the file has hard links"));
     }
     let file = old.file().try_clone().map_err(|e| refused(&e))?;

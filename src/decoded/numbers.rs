@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use super::out::Out;
+use crate::codec::{hex, varint};
 use crate::view::binary_number::{ByteOrder, Layout, timestamp_unit};
-use crate::{hex, varint};
 
 /// Seconds from the year 1, where Go counts from, to 1970.
 const YEAR_1_TO_1970: i64 = 62_135_596_800;

@@ -4,7 +4,7 @@
 use std::fmt::{Arguments, Write};
 use std::ops::Range;
 
-use crate::hex;
+use crate::codec::hex;
 
 /// Most bytes that are written; what comes later is left out.
 pub(super) const MOST: usize = 4 << 20;

@@ -2,7 +2,7 @@
 
 use super::numbers;
 use super::out::{DEEPEST, Inner, Out};
-use crate::etcd::wire::{Fields, Payload};
+use crate::codec::protobuf::{Fields, Payload};
 use crate::view::text::is_text;
 
 /// Messages have fewer fields than this; other bytes are messages by chance.

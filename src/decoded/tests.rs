@@ -37,7 +37,7 @@ fn numbers_and_times() {
         "{shown}"
     );
     check(
-        &crate::hex::decode("9b2e6f3c1a4b4c5d8e7f001122334455").unwrap(),
+        &crate::codec::hex::decode("9b2e6f3c1a4b4c5d8e7f001122334455").unwrap(),
         "can be a UUID: 9b2e6f3c-1a4b-4c5d-8e7f-001122334455\n",
     );
     check(
@@ -220,5 +220,5 @@ fn hostile_values_end() {
 }
 
 fn varint_put(out: &mut Vec<u8>, number: u64) {
-    crate::varint::put(out, number);
+    crate::codec::varint::put(out, number);
 }

@@ -10,13 +10,13 @@ use std::hash::{BuildHasher, RandomState};
 use hashbrown::HashTable;
 
 use super::buckets::{KEY_BUCKET, META_BUCKET, bucket};
-use super::k8s::object::MAGIC;
-use super::k8s::table::Table;
-use super::k8s::verify::{Unreadable, verify};
 use super::meta::{self, CONSISTENT_INDEX, FINISHED, SCHEDULED, TERM};
-use super::record::{KeyError, Record, RecordError, Revision};
-use super::wire::{Fields, WireError};
+use super::mvcc::record::{KeyError, Record, RecordError, Revision};
 use crate::bolt::{Element, Error, Snapshot};
+use crate::codec::protobuf::{Fields, WireError};
+use crate::k8s::object::MAGIC;
+use crate::k8s::schema::Table;
+use crate::k8s::verify::{Unreadable, verify};
 
 const LEASES: &[u8] = b"lease";
 const MEMBERS: &[u8] = b"members";
@@ -424,7 +424,7 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
             let is_revision = match Revision::from_bytes(value) {
                 Ok(_) => true,
                 // etcd takes the mark of a tombstone along.
-                Err(KeyError::Length(len)) => len > super::record::KEY_LEN,
+                Err(KeyError::Length(len)) => len > super::mvcc::record::KEY_LEN,
                 Err(_) => false,
             };
             (is_revision, "it must be a revision of 17 bytes")

@@ -6,9 +6,9 @@
 use serde_json::Value;
 
 use super::buckets::{META_BUCKET, bucket};
-use super::record::{KEY_LEN, Revision};
-use super::wire::Fields;
+use super::mvcc::record::{KEY_LEN, Revision};
 use crate::bolt::{Element, Snapshot};
+use crate::codec::protobuf::Fields;
 
 /// In bucket `meta`: the last entry of the log that the database holds.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";

@@ -8,19 +8,19 @@ use serde_json::{Value, json};
 
 use super::check::{self, Finding};
 use super::directory::DataDir;
-use super::edit::last_revision;
-use super::index::{Index, IndexError};
-use super::k8s::apply;
-use super::k8s::object::{self, ENCRYPTED};
-use super::k8s::shown::{self, Form, Shown};
 use super::meta::Cluster;
-use super::mounted::Mounted;
-use super::sealed::Keys;
+use super::mvcc::append::last_revision;
+use super::mvcc::index::{Index, IndexError};
+use super::tree::mounted::Mounted;
 use super::{is_etcd, salvage};
 use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Snapshot};
+use crate::k8s::apply_form;
+use crate::k8s::display::{self, Form, Shown};
+use crate::k8s::encryption::Keys;
+use crate::k8s::object::{self, ENCRYPTED};
+use crate::keyspace::keyring::Secrets;
 use crate::keyspace::objects::{Objects, Saved};
-use crate::keyspace::secrets::Secrets;
 use crate::keyspace::tree::Tree;
 use crate::keyspace::{About, End, Names, OpenError, Program};
 use crate::view::name::Style;
@@ -90,7 +90,7 @@ impl Program for Etcd {
     fn shown(&self, value: &[u8], objects: Objects) -> Option<Vec<u8>> {
         let form = match objects {
             Objects::Raw => return None,
-            Objects::Apply => return apply::shown(value),
+            Objects::Apply => return apply_form::shown(value),
             Objects::Yaml => Form::Yaml,
             Objects::Json => Form::Json,
         };
@@ -101,7 +101,7 @@ impl Program for Etcd {
     }
 
     fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
-        shown::save(content, stored).ok()
+        display::save(content, stored).ok()
     }
 
     fn reviews(&self, old: Option<&[u8]>, new: &[u8]) -> bool {

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use super::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use super::meta::{Compaction, FINISHED, SCHEDULED};
-use super::record::{KEY_LEN, Record, Revision};
+use super::mvcc::record::{KEY_LEN, Record, Revision};
 use crate::bolt::salvage::{About, Log};
 use crate::bolt::{Element, Snapshot};
 

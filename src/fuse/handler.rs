@@ -2,10 +2,10 @@
 
 use super::answer;
 use super::convert::ino;
-use super::lanes::Lanes;
 use super::notify;
 use super::prefetch::Prefetch;
 use super::readers::Readers;
+use super::workers::Lanes;
 use crate::vfs::{Error, Forgotten, Result, Vfs, is_fixed};
 use fuser::{INodeNo, InitFlags, KernelConfig, Notifier, ReplyEmpty};
 use std::ffi::OsStr;

@@ -34,7 +34,7 @@
 //! 5. a store extends an inode that is shorter. Only SETATTR shortens one, and its caller holds no
 //!    folio: so that, and that alone, waits until the store is over.
 //!
-//! All this was verified for the kernels in `verified.rs`. On a read-only mount nobody writes, so
+//! All this was verified for the kernels in `kernel_allowlist.rs`. On a read-only mount nobody writes, so
 //! there every kernel will do.
 //!
 //! # Why it cannot deadlock
@@ -43,7 +43,7 @@
 //! answer requests never wait for it: who must (5) does so on a thread of its own, and what the
 //! store waits for, a READ or WRITE of the same file, is answered meanwhile.
 
-use super::{notify, verified};
+use super::{kernel_allowlist, notify};
 use crate::bolt::{Map, PageSet};
 use crate::overlay::Ino;
 use crate::vfs::Vfs;
@@ -183,7 +183,7 @@ impl Prefetch {
     /// without it.
     pub fn start(self: &Arc<Prefetch>, device: Arc<OwnedFd>, has_writers: bool) -> io::Result<()> {
         let protocol = self.protocol.get().copied().unwrap_or_default();
-        if has_writers && let Some(doubt) = verified::doubt(protocol) {
+        if has_writers && let Some(doubt) = kernel_allowlist::doubt(protocol) {
             return Err(io::Error::other(doubt));
         }
         let memory = Memory::new()?;

@@ -1,7 +1,7 @@
 //! The bytes of a journal: its header, and one record for each operation.
 
 use crate::bolt::Meta;
-use crate::varint;
+use crate::codec::varint;
 use std::borrow::Cow;
 
 const MAGIC: &[u8; 16] = b"boltfs journal 2";

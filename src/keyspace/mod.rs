@@ -7,15 +7,15 @@
 //! - [`Program`]: what a database is to it, how its keys are opened, and what it could not live
 //!   with.
 //! - [`tree`]: its keys, as a mount shows and edits them.
-//! - [`objects`], [`secrets`]: objects that it stores in a form of its own, or encrypted.
+//! - [`objects`], [`keyring`]: objects that it stores in a form of its own, or encrypted.
 //! - [`HistorySource`]: revisions that its database has dropped.
 //! - [`names`]: keys as paths, and back; each key has one path.
 //! - [`step`]: what leads from a directory to an entry in it: part of the key, and a name.
 
 mod history;
+pub mod keyring;
 pub mod names;
 pub mod objects;
-pub mod secrets;
 pub mod step;
 pub mod tree;
 pub mod wal;
@@ -31,8 +31,8 @@ use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Error, Snapshot};
 use crate::view::name::Style;
 pub use history::HistorySource;
+use keyring::Secrets;
 use objects::{Objects, Saved};
-use secrets::Secrets;
 use tree::Tree;
 
 /// A program with keys of its own in its database.

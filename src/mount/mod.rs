@@ -8,10 +8,10 @@
 //! 3. The database stays locked until the commit is done.
 //! 4. Commands that wait for the outcome get it after the lock is released.
 
-pub mod answers;
-pub mod fate;
+pub mod commit_discard;
+pub mod control_handler;
+pub mod on_command_exit;
 pub mod options;
-pub mod orders;
 pub mod ready;
 pub mod request;
 pub mod serve;

@@ -9,8 +9,8 @@ use std::fmt;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use crate::host::accounts::{group, user};
-use crate::host::mount::Allow;
+use crate::host::mount::syscall::Allow;
+use crate::host::process::accounts::{group, user};
 use crate::keyspace::objects::Objects;
 use crate::overlay::Look;
 use crate::view::name::Style;

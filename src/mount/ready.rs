@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 use os_display::Quotable;
 
 use crate::fuse::{EVENT_LOOPS, RollCall};
-use crate::host::mount::{self, Manner, Refused};
-use crate::host::mountinfo::{self, Mount};
-use crate::host::mountpoint;
-use crate::host::process;
+use crate::host::mount::mountinfo::{self, Mount};
+use crate::host::mount::mountpoint;
+use crate::host::mount::syscall::{self, Manner, Refused};
+use crate::host::process::procfs;
 use crate::mount::watch::{Event, SessionEnd};
 
 /// How long they may take to answer for the first time.
@@ -132,11 +132,7 @@ pub fn ask(args: &[OsString]) -> u8 {
 
 fn ask_at(point: &Path, number: &str) -> io::Result<()> {
     let place = mountpoint::open_place(point)?;
-    if process::mount_of(&place)
-        .map(|id| id.to_string())
-        .as_deref()
-        != Some(number)
-    {
+    if procfs::mount_of(&place).map(|id| id.to_string()).as_deref() != Some(number) {
         return Err(io::Error::other("another mount was put over it"));
     }
     thread::scope(|scope| {
@@ -164,12 +160,12 @@ fn ask_at(point: &Path, number: &str) -> io::Result<()> {
 /// to it when our threads have ended, and says so.
 pub fn undone(mount: &Mount, in_background: bool) -> String {
     let refused = match mountpoint::open_place(&mount.point) {
-        Ok(place) => match process::mount_of(&place) {
+        Ok(place) => match procfs::mount_of(&place) {
             Some(id) if id != mount.id => Err(Refused::Covered(None)),
-            _ => mount::detach(place.as_fd(), &mount.point),
+            _ => syscall::detach(place.as_fd(), &mount.point),
         },
         // No more files may be open.
-        Err(_) => mount::unmount(&mount.point, Manner::Lazy),
+        Err(_) => syscall::unmount(&mount.point, Manner::Lazy),
     };
     if !mountinfo::is_there(mount) {
         return "Nothing is mounted; the database is unchanged.".to_owned();

@@ -9,19 +9,20 @@ use os_display::Quotable;
 
 use crate::bolt::OpenOptions;
 use crate::host::failure::Result;
-use crate::host::mount::{self, Allow, Manner, Plan};
-use crate::host::patience::Patience;
-use crate::host::signals;
-use crate::host::{mountinfo, mountpoint, tree};
+use crate::host::mount::syscall::{self, Allow, Manner, Plan};
+use crate::host::mount::{mountinfo, mountpoint};
+use crate::host::process::root_fs;
+use crate::host::process::signals;
+use crate::host::process::timeout::Patience;
 use crate::mount::serve::{Ended, Mode, serve};
 use crate::open::{self, Access, Opened, Wal};
 use crate::overlay::Look;
+use crate::store::commit::destination::Goal;
+use crate::store::copy::salvaged::Lost;
 use crate::store::damage;
 use crate::store::database::{self, Created};
-use crate::store::goal::Goal;
 use crate::store::recovery;
-use crate::store::recovery::ask::Decision;
-use crate::store::salvaged::Lost;
+use crate::store::recovery::prompt::Decision;
 
 /// What `boltfs [OPTIONS] DB MOUNTPOINT` asks for.
 #[derive(Debug, Clone)]
@@ -62,7 +63,7 @@ pub struct MountRequest {
 /// Nothing was mounted.
 pub fn run(request: &MountRequest) -> Result<Ended> {
     signals::survive_limits();
-    tree::check()?;
+    root_fs::check()?;
     if !request.create {
         return mount_and_serve(request, None);
     }
@@ -124,7 +125,7 @@ fn take_away_dead(given: &Path) {
         && let Ok(Some(dead)) = mountinfo::at(&point)
         && dead.is_ours()
         && mountpoint::is_dead(&point)
-        && mount::unmount(&point, Manner::Lazy).is_ok()
+        && syscall::unmount(&point, Manner::Lazy).is_ok()
     {
         let shown = given.maybe_quote();
         log::warn!("took a mount away from {shown} whose process had died");

@@ -11,25 +11,25 @@ use os_display::Quotable;
 use crate::control::protocol::Phase;
 use crate::control::report::Report;
 use crate::control::server::{Server, Socket, Waiters};
-use crate::host::background;
-use crate::host::command::{self, Exit, Running};
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::{self, say};
-use crate::host::mount::Plan;
-use crate::host::mountpoint;
-use crate::host::ours::Ours;
-use crate::host::patience::{self, Patience};
-use crate::host::progress::Listener;
-use crate::host::signals::{self, Blocked};
-use crate::mount::answers::Answers;
-use crate::mount::fate;
-use crate::mount::orders::Orders;
+use crate::host::mount::mountpoint;
+use crate::host::mount::own_mount::Ours;
+use crate::host::mount::syscall::Plan;
+use crate::host::process::background;
+use crate::host::process::command::{self, Exit, Running};
+use crate::host::process::signals::{self, Blocked};
+use crate::host::process::timeout::{self, Patience};
+use crate::host::terminal::logging::{self, say};
+use crate::host::terminal::progress::Listener;
+use crate::mount::commit_discard::Orders;
+use crate::mount::control_handler::Answers;
+use crate::mount::on_command_exit;
 use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
 use crate::mount::watch::{Event, SessionEnd, until_end};
+use crate::store::commit::finish::{self, End};
 use crate::store::damage;
-use crate::store::end::{self, End};
-use crate::store::opened::Store;
+use crate::store::open_store::Store;
 
 /// Which process serves a mount, and until when.
 #[derive(Debug, Clone)]
@@ -106,7 +106,8 @@ pub fn serve(mode: &Mode, plan: &Plan, store: &Arc<Store>) -> Result<Ended> {
     {
         say(&not_looked_at(store));
     }
-    let decided = exit.and_then(|exit| fate::decide(exit, can_ask, store, &live.happened));
+    let decided =
+        exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.happened));
     let report = conclude(end, live, store, decided, in_background);
     Ok(Ended {
         report,
@@ -267,7 +268,7 @@ fn conclude(
     let waiting = Patience::new();
     if !in_background && matches!(end, End::Commit { .. }) {
         let target = store.target().to_owned();
-        waiting.wait_for(move || Some(patience::committing(&target, reads_all)));
+        waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     }
     let (here, there) = (waiting.listener(store.target()), waiters.clone());
     let listener: Listener = Arc::new(move |doing, percent| {
@@ -278,7 +279,9 @@ fn conclude(
             here(doing, percent);
         }
     });
-    let report = store.progress.during(listener, || end::finish(store, end));
+    let report = store
+        .progress
+        .during(listener, || finish::finish(store, end));
     drop(waiting);
     let heard = waiters.is_some_and(|waiters| waiters.tell(&report));
     if !(heard && in_background) {

@@ -14,14 +14,14 @@ use crate::control::identity::Secret;
 use crate::control::server::Socket;
 use crate::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, RollCall};
 use crate::host::failure::{Failure, Result};
-use crate::host::limits;
-use crate::host::mount::{self, Allow, Plan};
-use crate::host::mountinfo::Mount;
-use crate::host::ours::Ours;
-use crate::mount::orders::Orders;
+use crate::host::mount::mountinfo::Mount;
+use crate::host::mount::own_mount::Ours;
+use crate::host::mount::syscall::{self, Allow, Plan};
+use crate::host::process::limits;
+use crate::mount::commit_discard::Orders;
 use crate::mount::ready;
 use crate::mount::watch::{Event, SessionEnd};
-use crate::store::opened::Store;
+use crate::store::open_store::Store;
 
 /// A session whose threads have all answered a request.
 pub struct Session {
@@ -81,9 +81,9 @@ pub fn begin(plan: &Plan, store: &Arc<Store>, in_background: bool) -> Result<(Mo
         let what = format!("cannot mount: {}", ready::in_words(&e));
         Failure::new(what, "Allow more of them: ulimit -n 1024")
     })?);
-    let mut own_queues = mount::device_opens();
+    let mut own_queues = syscall::device_opens();
     loop {
-        let (device, mount) = mount::mount(plan)?;
+        let (device, mount) = syscall::mount(plan)?;
         let undo = Undo {
             mount: &mount,
             in_background,
@@ -129,7 +129,7 @@ fn start(
     let config = config(plan, own_queues);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
         .map_err(undo.after("the kernel's FUSE does not talk to us"))?;
-    mount::read_ahead(mount.device, MAX_TRANSFER);
+    syscall::read_ahead(mount.device, MAX_TRANSFER);
     orders.live(session.notifier());
 
     let (events, happened) = mpsc::channel();

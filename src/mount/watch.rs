@@ -8,12 +8,12 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use os_display::Quotable;
 
-use crate::host::command::{Exit, Running};
-use crate::host::mount::Refused;
-use crate::host::mountinfo::Mount;
-use crate::host::ours::Ours;
-use crate::host::users::users;
-use crate::store::opened::Store;
+use crate::host::mount::busy::users;
+use crate::host::mount::mountinfo::Mount;
+use crate::host::mount::own_mount::Ours;
+use crate::host::mount::syscall::Refused;
+use crate::host::process::command::{Exit, Running};
+use crate::store::open_store::Store;
 
 /// How long the kernel may take to end the session after an unmount. It takes longer only if
 /// another mount namespace still has the mount.

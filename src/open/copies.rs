@@ -11,15 +11,15 @@ use super::data_dir::{
 use super::{Access, Opened, Options, Wal};
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
-use crate::datadir::added::{commit_to, state_of};
+use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::state;
 use crate::host::failure::Result;
-use crate::host::progress::Progress;
+use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::copy;
-use crate::store::in_use::{self, Taken};
-use crate::store::live;
-use crate::store::salvaged::{self, Lost, Salvaged};
+use crate::store::copy::in_use::{self, Taken};
+use crate::store::copy::live;
+use crate::store::copy::salvaged::{self, Lost, Salvaged};
 
 /// Opens a temporary copy of the database at `path`, which may be in use.
 ///

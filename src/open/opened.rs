@@ -14,10 +14,11 @@ use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
-use crate::host::lock;
+use crate::host::file::lock;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
-use crate::store::{database, lost_commit};
+use crate::store::commit::lost_commit;
+use crate::store::database;
 use crate::view::plural;
 
 use super::data_dir::{

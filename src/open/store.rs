@@ -9,9 +9,9 @@ use crate::etcd::is_etcd;
 use crate::host::failure::Result;
 use crate::keyspace::wal::WalOptions;
 use crate::overlay::Look;
-use crate::store::goal::Goal;
-use crate::store::opened::{Around, Store};
-use crate::store::transaction::{Request, Transaction};
+use crate::store::commit::destination::Goal;
+use crate::store::commit::transaction::{Request, Transaction};
+use crate::store::open_store::{Around, Store};
 
 impl Access {
     /// Returns the access that a file system with these options needs.

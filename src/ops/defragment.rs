@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Snapshot};
-use crate::etcd::compact::Plan;
-use crate::etcd::index::Index;
-use crate::host::progress::{Doing, Progress};
+use crate::etcd::mvcc::compact::Plan;
+use crate::etcd::mvcc::index::Index;
+use crate::host::terminal::progress::{Doing, Progress};
 use crate::store::copy;
+use crate::store::copy::snapshot_hash::Trailer;
 use crate::store::proof::Proved;
-use crate::store::trailer::Trailer;
 
 /// One compaction of an etcd database.
 pub struct Defragmentation<'a> {

@@ -2,4 +2,7 @@
 //! of these, and prints the result.
 
 pub mod defragment;
+pub mod diff;
+pub mod direct;
 pub mod restore;
+pub mod worktree;

@@ -1,11 +1,16 @@
 //! The base: the mounted snapshot, by inode number.
 
-use super::displaced::Displaced;
+pub mod dir_cache;
+pub mod key_sample;
+pub mod listing_order;
+pub mod misplaced_keys;
+
+use super::base::dir_cache::{Dirs, LongNames};
+use super::base::listing_order::{Elements, Order};
+use super::base::misplaced_keys::Displaced;
 use super::ino::Ino;
-use super::look::Look;
-use super::order::{Elements, Order};
-use super::trees::{KeyDir, Trees};
-use super::visited::{Dirs, LongNames};
+use super::key_tree::open_trees::{KeyDir, Trees};
+use super::options::Look;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
 use crate::keyspace::{HistorySource, Program};
 use crate::programs;

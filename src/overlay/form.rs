@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::saved::SavedObjects;
+use super::key_tree::object_cache::SavedObjects;
 use crate::decoded::{broken, decoded};
 use crate::keyspace::objects::{Objects, Saved};
 use crate::programs;

@@ -1,10 +1,10 @@
 //! The tree as it stands: the base with what is staged over it.
 
+use super::base::listing_order::Elements;
 use super::base::{Base, BaseDir};
-use super::content::Content;
 use super::ino::Ino;
 use super::naming;
-use super::order::Elements;
+use super::staged::content::Content;
 use super::staged::{Entry, Key, Kind, Staged};
 use crate::bolt::{Element, Error, Result};
 use crate::journal::ReadError;

@@ -11,52 +11,34 @@
 //!
 //! Nodes are known by their inode number alone. That of a base node carries the place of its
 //! element in the file ([`ino`]), so nothing is kept for what is only looked at. A file whose
-//! content was discarded gets another number for the kernel ([`numbers`]).
+//! content was discarded gets another number for the kernel ([`staged::inode_remap`]).
 //!
 //! Renames move entries, never bytes: a bucket is moved, or removed, by touching one entry.
 
 pub mod base;
-pub mod base_trees;
-pub mod changes;
-pub mod compare;
-pub mod content;
-pub mod count;
-pub mod displaced;
-mod finished;
+pub mod commit;
+pub mod diff;
 pub mod form;
 pub mod ino;
-pub mod key_changes;
-mod key_sample;
-pub mod last_commit;
-pub mod look;
+pub mod key_tree;
 pub mod merged;
-pub mod named;
 pub mod naming;
-pub mod new_keys;
-pub mod numbers;
-pub mod order;
-pub mod pending;
-pub mod program;
-pub mod saved;
+pub mod options;
 pub mod staged;
-pub mod stored;
-pub mod trees;
-mod visited;
-pub mod whiteouts;
 
 pub use base::Base;
-pub use changes::changes;
-pub use compare::compare;
-pub use content::Content;
-pub use count::count;
+pub use commit::changes::changes;
+pub use commit::last_commit::LastCommit;
+pub use commit::stored_value::{FileSet, StoreRules, value_to_store};
+pub use diff::compare::compare;
+pub use diff::count::count;
+pub use diff::pending::{Change, Kind as PendingKind, Pending, Selection};
 pub use form::Form;
 pub use ino::Ino;
-pub use key_changes::appended;
-pub use last_commit::LastCommit;
-pub use look::{Look, Owner};
+pub use key_tree::key_changes::appended;
+pub use key_tree::object_cache::SavedObjects;
 pub use merged::{Found, Merged, Position};
 pub use naming::Naming;
-pub use pending::{Change, Kind as PendingKind, Pending, Selection};
-pub use saved::SavedObjects;
+pub use options::{Look, Owner};
+pub use staged::content::Content;
 pub use staged::{Attrs, Entry, Key, Kind, Node, Staged};
-pub use stored::{FileSet, StoreRules, value_to_store};

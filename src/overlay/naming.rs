@@ -1,7 +1,7 @@
 //! How the entries of a directory are called: keys by the rules of `view::name`, steps of a tree
 //! of keys by those of [`keyspace::step`](crate::keyspace::step).
 
-use super::look::Look;
+use super::options::Look;
 use crate::keyspace::step::{self, Level, Step};
 use crate::programs;
 use crate::view::name::{MAX_PATH, NameError, Style};

@@ -4,10 +4,14 @@
 //! content and attributes. A directory with an entry here has an entry in its own directory too, up
 //! to the root, so that everything staged is found by walking down from there.
 
-use super::content::Content;
+pub mod content;
+pub mod inode_remap;
+pub mod whiteouts;
+
 use super::ino::Ino;
-use super::numbers::Numbers;
-use super::whiteouts::Whiteouts;
+use super::staged::content::Content;
+use super::staged::inode_remap::Numbers;
+use super::staged::whiteouts::Whiteouts;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;

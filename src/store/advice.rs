@@ -6,7 +6,7 @@ use os_display::Quotable;
 
 use crate::bolt::{Error, Map, OpenError, OpenOptions, Snapshot};
 use crate::host::failure::Failure;
-use crate::store::kind;
+use crate::store::file_type;
 
 /// Advice for a file whose copy was not finished.
 pub const COPY_AGAIN: &str =
@@ -25,7 +25,7 @@ pub fn look(path: &Path, meta: Option<u8>) -> String {
 pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     if let Error::Open(OpenError::NotBolt) = e
-        && let Some(kind) = kind::of_file(path)
+        && let Some(kind) = file_type::of_file(path)
     {
         let what = format!("{shown} is {}, not a bbolt database", kind.name);
         return Failure::new(what, kind.next(path));

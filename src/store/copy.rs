@@ -5,6 +5,11 @@
 //! the old file before, and wait for its lock: it would work on in a file without a name. So the
 //! old file is left in a state that bbolt refuses to open.
 
+pub mod in_use;
+pub mod live;
+pub mod salvaged;
+pub mod snapshot_hash;
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -15,13 +20,13 @@ use os_display::Quotable;
 use crate::bolt::limits::MIN_FILE;
 use crate::bolt::page::HEADER;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
-use crate::host::attribute;
 use crate::host::failure::{self, Failure};
-use crate::host::newfile::{self, NewFile, Over, PutError};
-use crate::host::progress::{Doing, Progress};
-use crate::store::goal::NewFileOption;
-use crate::store::not_committed::room_for;
-use crate::store::trailer::{self, Trailer};
+use crate::host::file::new_file::{self, NewFile, Over, PutError};
+use crate::host::file::xattr;
+use crate::host::terminal::progress::{Doing, Progress};
+use crate::store::commit::destination::NewFileOption;
+use crate::store::commit::errors::room_for;
+use crate::store::copy::snapshot_hash::Trailer;
 use crate::view::plural;
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
@@ -94,7 +99,7 @@ fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
 }
 
 /// Gives a new file its name, with the owner and permissions of `source`. `meta` is that of the
-/// state in it. `trailer` is what [`trailer::of`] says of `source`. With `replace`, it
+/// state in it. `snapshot_hash` is what [`snapshot_hash::of`] says of `source`. With `replace`, it
 /// takes the place of `source`, which nobody can open as a database afterwards. Tells `progress` of
 /// the hash.
 ///
@@ -118,7 +123,7 @@ pub fn finish(
         false => Over::Nothing,
     };
     if replace {
-        for (name, e) in attribute::copy_others(source, new.file()) {
+        for (name, e) in xattr::copy_others(source, new.file()) {
             let place = copy.path().maybe_quote();
             log::warn!("{place} is a new file, which cannot keep the attribute {name}: {e}");
         }
@@ -153,7 +158,7 @@ fn retire(old: &File, page_size: u32) -> io::Result<()> {
 
 /// The note on other names of the database `old` at `path`, which a new file replaces.
 pub fn note_other_names(old: &File, path: &Path) -> Option<String> {
-    let others = newfile::other_names(old);
+    let others = new_file::other_names(old);
     (others > 0).then(|| {
         format!(
             "{} is a new file now, and what it was before is still there under {} (hard links)",
@@ -239,7 +244,7 @@ fn renew_trailer(
     let len = in_use.max(MIN_FILE);
     copy.set_len(len)?;
     if trailer == Trailer::Right {
-        let hash = trailer::hash_of(&copy.map()?, progress);
+        let hash = snapshot_hash::hash_of(&copy.map()?, progress);
         copy.write_all_at(&hash, len)?;
     }
     Ok(())

@@ -21,11 +21,11 @@ use crate::bolt::check::{self, Kind, Report, Severity, check};
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
 use crate::store::advice::{COPY_AGAIN, look};
-use crate::store::goal::Goal;
-use crate::store::lost_commit::refuse_overwriting;
-use crate::store::opened::Store;
-use crate::store::salvaged::Lost;
-use crate::store::trailer;
+use crate::store::commit::destination::Goal;
+use crate::store::commit::lost_commit::refuse_overwriting;
+use crate::store::copy::salvaged::Lost;
+use crate::store::copy::snapshot_hash;
+use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
 /// Largest database that is checked before the mount, in bytes. That takes no noticeable time.
@@ -209,7 +209,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         let mut pace = Pace::start(&ended);
         let options = check::Options {
             threads: 1,
-            ..trailer::check_options()
+            ..snapshot_hash::check_options()
         };
         let report = check(&snapshot, options, &mut |_| pace.keep());
         // If the file was cut off meanwhile, the findings are worthless.

@@ -9,11 +9,11 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
-use crate::host::lock::{self, Lockable};
-use crate::host::newfile::{NewFile, Over, PutError};
+use crate::host::file::lock::{self, Lockable};
+use crate::host::file::new_file::{NewFile, Over, PutError};
 use crate::programs;
 use crate::store::advice::unusable;
-use crate::store::kind;
+use crate::store::file_type;
 
 impl Lockable for DbFile {
     fn path(&self) -> &Path {
@@ -61,7 +61,7 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
             let next = format!("Did you mean {}?", path.maybe_quote());
             return Err(Failure::new(format!("{shown} is a directory"), next));
         }
-        return Err(match kind::of_directory(&path) {
+        return Err(match file_type::of_directory(&path) {
             Some((what, next)) => Failure::new(format!("{shown} is {what}"), next),
             None => Failure::new(format!("{shown} is a directory"), "Give a database file."),
         });

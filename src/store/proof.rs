@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::bolt::check::{Report, Severity, check, check_changed_since};
 use crate::bolt::{CommitError, Committed, Disk, Error, Map, Meta, PageSet, Snapshot};
-use crate::host::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Doing, Progress};
 use crate::journal::{self, MARKED};
 
 /// Finds what else is wrong with a new state that has no damage. Returns it in words.

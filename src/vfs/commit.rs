@@ -1,6 +1,6 @@
 //! Commits what is staged, and reports what is pending. Both work on a [`Moment`].
 
-use super::turn::LongTurn;
+use super::edit_lock::LongTurn;
 use super::{Result, Vfs};
 use crate::bolt::writer::{Committed, Stats};
 use crate::bolt::{self, Changes, Disk, Snapshot};

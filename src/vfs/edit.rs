@@ -6,10 +6,10 @@
 //! 3. [`Applied`], which only `record` makes: the tree changes in memory. Nothing can fail any
 //!    more.
 
-use super::append::Names;
+use super::copy_up::Entering;
+use super::edit_lock::Turn;
+use super::journaling::append::Names;
 use super::shared_tree::{OwnTree, Reading};
-use super::turn::Turn;
-use super::way::Entering;
 use super::{Error, Result, Vfs};
 use crate::journal::{ContentReader, Need, Op};
 use crate::overlay::{Content, Ino, Kind, Staged};

@@ -18,7 +18,7 @@
 //! 3. `staged`: the tree that readers see. Held to take a share of it, and to change it once the
 //!    edit is recorded: see `shared_tree.rs`.
 //! 4. `committed`: what the last commit has left. Held to take a share, and to put in a new one.
-//! 5. `texts`, `findings`, `shown`, `saved`, `key_stats`, `removed_by_commit`: text that was made
+//! 5. `texts`, `control_dir::damage_findings`, `cache::text_cache`, `saved`, `key_stats`, `removed_by_commit`: text that was made
 //!    for readers, what edited objects mean, what a commit changed, and damage that was reported.
 //!    Held for work in memory alone; no thread holds two of them.
 //! 6. The locks inside [`Base`](crate::overlay::Base), [`LastCommit`](crate::overlay::LastCommit)
@@ -28,58 +28,41 @@
 //! An operation that takes long works on a [`Moment`]: shares of 3 and 4, which later edits leave
 //! as they are.
 
-mod append;
-mod attr;
-mod baseline;
+mod alias;
+pub mod cache;
 mod commit;
-mod control;
+pub mod control_dir;
+mod copy_up;
 mod damage;
-mod decoded;
-mod dir;
 mod discard;
-mod durable;
 mod edit;
-mod encrypted;
+mod edit_lock;
 mod error;
 #[cfg(feature = "shuttle")]
 pub mod faults;
-mod file;
-mod findings;
-mod fixed;
-mod forgotten;
-mod journal_file;
-mod listed;
-mod make;
+pub mod journaling;
+mod key_tree;
+pub mod ops;
 mod options;
-mod partial;
-mod rename;
-mod replay;
 mod shared_tree;
-mod shown;
-mod siblings;
 mod state;
-mod tree;
-mod turn;
-mod twin;
-mod way;
-mod xattr;
 
-pub use attr::{Attr, SetAttr, SetTime, StatFs};
+pub use cache::invalidation::Forgotten;
+pub use cache::read_ahead::Sibling;
 pub use commit::{Committing, Moment};
-pub use dir::DirEntry;
+pub use control_dir::nodes::{is_control, is_fixed};
 pub use discard::Leftover;
-pub use durable::JournalState;
-pub use encrypted::ENCRYPTS;
+pub use edit_lock::answering;
 pub use error::{Error, Result};
-pub use fixed::{is_control, is_fixed};
-pub use forgotten::Forgotten;
-pub use journal_file::{JournalPlace, Replaced};
+pub use journaling::encrypted::ENCRYPTS;
+pub use journaling::journal_file::{JournalPlace, Replaced};
+pub use journaling::lifecycle::JournalState;
+pub use journaling::partial::Selected;
+pub use journaling::replay::{Replayed, Resumed};
+pub use key_tree::{KeysAtHand, may_open_tree};
+pub use ops::attr::{Attr, SetAttr, SetTime, StatFs};
+pub use ops::dir::DirEntry;
+pub use ops::rename::RenameMode;
+pub use ops::xattr::SetXattr;
 pub use options::{Options, Space};
-pub use partial::Selected;
-pub use rename::RenameMode;
-pub use replay::{Replayed, Resumed};
-pub use siblings::Sibling;
 pub use state::Vfs;
-pub use tree::{KeysAtHand, may_open_tree};
-pub use turn::answering;
-pub use xattr::SetXattr;

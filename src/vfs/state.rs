@@ -1,11 +1,11 @@
 //! The state of the file system, and what every operation needs of it.
 
-use super::findings::Findings;
-use super::fixed::{self, Texts};
-use super::journal_file::Journaled;
+use super::cache::text_cache::ShownCache;
+use super::control_dir::damage_findings::Findings;
+use super::control_dir::nodes::{self, Texts};
+use super::edit_lock::Turns;
+use super::journaling::journal_file::Journaled;
 use super::shared_tree::{Reading, SharedTree};
-use super::shown::ShownCache;
-use super::turn::Turns;
 use super::{Error, Forgotten, Options, Result};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Counts;
@@ -124,7 +124,7 @@ impl Vfs {
     pub(super) fn must_be_editable(&self, ino: Ino) -> Result<()> {
         let is_other_form = ino.is_in_tree() && self.options.look.objects == Objects::Apply;
         let is_decoded = ino.undecoded().is_some();
-        if is_decoded || self.base.is_pristine(ino) || fixed::is_fixed(ino) || is_other_form {
+        if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_other_form {
             return Err(Error::ReadOnly);
         }
         Ok(())

@@ -34,7 +34,7 @@
 
 use crate::bolt::meta::fnv1a;
 use crate::bolt::text::{self, is_mostly_text, is_text, push_escaped};
-use crate::hex;
+use crate::codec::hex;
 use std::fmt;
 
 /// The longest file name, in bytes (Linux's `NAME_MAX`).

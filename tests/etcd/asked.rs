@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use boltfs::etcd::k8s::shown::{Form, Shown};
+use boltfs::k8s::display::{Form, Shown};
 use serde_json::Value;
 
 use super::edited_in_mount::values;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use boltfs::bolt::{BucketEdit, Edit, Edits, Source};
 use boltfs::etcd::check::{Finding, Severity, check};
-use boltfs::etcd::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use super::store::{change, commit_to, open, save, served, unpack, writable};
 use crate::common::{Etcd, Rng, TempDir};

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use boltfs::etcd::record::{KeyValue, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, Revision};
 use serde_json::{Value, json};
 
 use super::checked::put;

@@ -4,8 +4,8 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::compact::{CompactError, plan};
-use boltfs::etcd::index::Index;
+use boltfs::etcd::mvcc::compact::{CompactError, plan};
+use boltfs::etcd::mvcc::index::Index;
 
 use super::commands::boltfs;
 use super::store::{change, open, save, served, shown, start_restored, unpack};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::edit::{Appended, Change, EditError, Options, append};
-use boltfs::etcd::index::Index;
+use boltfs::etcd::mvcc::append::{Appended, Change, EditError, Options, append};
+use boltfs::etcd::mvcc::index::Index;
 
 use super::store::{
     Keys, Seen, change, commit_to, open, save, served, shown, some_key, start_restored, writable,

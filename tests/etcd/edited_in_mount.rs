@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use boltfs::etcd::index::Index;
-use boltfs::etcd::k8s::shown::{Form, Shown};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Shown};
 
 use super::store::{open, save, served, start_restored, unpack};
 use crate::common::mount::{BOLTFS, boltfs};

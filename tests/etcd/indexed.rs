@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::collections::hash_map::{Entry, HashMap};
 
 use boltfs::bolt::Snapshot;
-use boltfs::etcd::index::{Index, IndexError};
 use boltfs::etcd::is_etcd;
 use boltfs::etcd::meta::Cluster;
-use boltfs::etcd::tree::{self, Directory, Kind};
+use boltfs::etcd::mvcc::index::{Index, IndexError};
+use boltfs::etcd::tree::directories::{self, Directory, Kind};
 use boltfs::keyspace::names;
 use boltfs::view::name::Style;
 
@@ -19,10 +19,10 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
     let (mut found, mut todo) = (HashMap::new(), vec![(Vec::new(), Directory::Root)]);
     while let Some((path, directory)) = todo.pop() {
         let mut names = BTreeSet::new();
-        for entry in tree::children(index, snapshot, directory, Style::Mostly) {
+        for entry in directories::children(index, snapshot, directory, Style::Mostly) {
             let shown = String::from_utf8_lossy(&entry.name).into_owned();
             assert!(names.insert(entry.name.clone()), "{shown} is listed twice");
-            let by_name = tree::find(index, snapshot, directory, &entry.name, Style::Mostly);
+            let by_name = directories::find(index, snapshot, directory, &entry.name, Style::Mostly);
             assert_eq!(by_name, Some(entry.kind), "{shown}");
             let path = match path.is_empty() {
                 true => entry.name,
@@ -36,7 +36,7 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
                 },
             }
         }
-        let missing = tree::find(index, snapshot, directory, b"no such name", Style::Mostly);
+        let missing = directories::find(index, snapshot, directory, b"no such name", Style::Mostly);
         assert_eq!(missing, None);
     }
     found
@@ -47,7 +47,7 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
     assert_eq!(files.len(), index.len());
     for (path, position) in files {
         let kv = index.get(snapshot, position).expect("the key is there");
-        let is_directory = tree::has_directory(index, snapshot, position, kv.key);
+        let is_directory = directories::has_directory(index, snapshot, position, kv.key);
         assert_eq!(path, names::path(kv.key, is_directory));
         assert_eq!(names::key(&path).as_deref(), Ok(kv.key));
     }

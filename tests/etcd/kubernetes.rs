@@ -11,12 +11,13 @@ mod written;
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use boltfs::etcd::index::Index;
-use boltfs::etcd::k8s::decode::DecodeError;
-use boltfs::etcd::k8s::node::Node;
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, read, save};
-use boltfs::etcd::k8s::table::Table;
-use boltfs::etcd::k8s::{apply, json, object, write_yaml, yaml};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Saved, Shown, read, save};
+use boltfs::k8s::format::protobuf_decode::DecodeError;
+use boltfs::k8s::format::{json, yaml_read, yaml_write};
+use boltfs::k8s::node::Node;
+use boltfs::k8s::schema::Table;
+use boltfs::k8s::{apply_form, object};
 
 use super::store::{open, unpack};
 use crate::common::{Rng, TempDir};
@@ -45,7 +46,7 @@ fn decode(stored: &[u8]) -> Node {
 }
 
 fn yaml_of(stored: &[u8]) -> String {
-    write_yaml::write(&decode(stored))
+    yaml_write::write(&decode(stored))
 }
 
 // Proves K3.
@@ -161,10 +162,10 @@ fn fields_that_the_table_does_not_know_are_carried_along() {
     assert!(bytes.windows(extra.len()).any(|part| part == extra));
     // Applied without them, it would be another object.
     assert_eq!(
-        apply::applied(decode(&newer), None),
-        Err(apply::Hindrance::UnknownFields)
+        apply_form::applied(decode(&newer), None),
+        Err(apply_form::Hindrance::UnknownFields)
     );
-    let told = String::from_utf8(apply::shown(&newer).unwrap()).unwrap();
+    let told = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
     assert!(told.starts_with("leftOut: "), "{told}");
 }
 
@@ -177,7 +178,7 @@ fn a_definition_is_applied_in_the_version_that_is_served() {
         stored.text_at(&["apiVersion"]),
         "apiextensions.k8s.io/v1beta1"
     );
-    let applied = apply::applied(stored, Some(&["v1"])).unwrap();
+    let applied = apply_form::applied(stored, Some(&["v1"])).unwrap();
     assert_eq!(applied.text_at(&["apiVersion"]), "apiextensions.k8s.io/v1");
     assert_eq!(applied.get("spec").unwrap().get("validation"), None);
     for version in applied.items_at(&["spec", "versions"]) {
@@ -194,7 +195,7 @@ fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
     let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
         panic!("it is an object");
     };
-    let applied = apply::applied(decode(&stored), Some(&["v1"])).unwrap();
+    let applied = apply_form::applied(decode(&stored), Some(&["v1"])).unwrap();
     let endpoint = &applied.items_at(&["endpoints"])[0];
     assert_eq!(endpoint.text_at(&["zone"]), "z");
     assert_eq!(endpoint.text_at(&["nodeName"]), "n1");
@@ -219,8 +220,8 @@ fn with_length(stored: &[u8], more: usize) -> Vec<u8> {
 fn an_object_to_apply_has_nothing_that_the_server_sets() {
     for (key, stored) in objects() {
         let node = decode(&stored);
-        let applied = apply::strip(node);
-        let text = write_yaml::write(&applied);
+        let applied = apply_form::strip(node);
+        let text = yaml_write::write(&applied);
         let metadata = applied.get("metadata");
         for name in [
             "uid",
@@ -237,7 +238,7 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
         object::encode(Table::get(), &read(&text).unwrap(), None).unwrap();
     }
     let pod = decode(&objects()["/registry/pods/default/pod-1"]);
-    assert!(!write_yaml::write(&apply::strip(pod)).contains("nodeName"));
+    assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
 }
 
 /// What texts are made of: signs that mean something to YAML, and others.
@@ -256,7 +257,7 @@ fn any_text_comes_back_from_yaml_and_every_reader_agrees() {
     for _ in 0..4000 {
         texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(SIGNS)).collect());
     }
-    use boltfs::etcd::k8s::node::{Member, Value};
+    use boltfs::k8s::node::{Member, Value};
     texts.sort();
     texts.dedup();
     let members: Vec<Member> = texts
@@ -267,8 +268,8 @@ fn any_text_comes_back_from_yaml_and_every_reader_agrees() {
         })
         .collect();
     let node = Node::new(Value::Map(members));
-    let written = write_yaml::write(&node);
-    let back = yaml::read(&written).unwrap();
+    let written = yaml_write::write(&node);
+    let back = yaml_read::read(&written).unwrap();
     let mut json = String::new();
     json::write(&mut json, &node);
     let mut again = String::new();
@@ -305,7 +306,7 @@ fn damaged_objects_and_texts_never_panic_and_keep_the_law() {
         let stored = &objects[round % objects.len()];
         let damaged = mutate(&mut rng, stored);
         if let Ok(node) = object::decode(Table::get(), &damaged) {
-            let text = write_yaml::write(&node);
+            let text = yaml_write::write(&node);
             let saved = save(text.as_bytes(), Some(&damaged));
             assert_eq!(saved, Ok(Saved::Same), "{text}");
             shown += 1;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use boltfs::etcd::index::Index;
+use boltfs::etcd::mvcc::index::Index;
 
 use super::edited_in_mount::{CONFIG, values};
 use super::store::{save, start_restored, unpack};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use boltfs::bolt::Snapshot;
-use boltfs::etcd::edit::{Appended, Change, Options, append};
-use boltfs::etcd::index::Index;
-use boltfs::etcd::k8s::object::{ENCRYPTED, MAGIC};
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, save};
-use boltfs::etcd::review::{Concern, review};
+use boltfs::etcd::cluster::validation::{Concern, review};
+use boltfs::etcd::mvcc::append::{Appended, Change, Options, append};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::object::{ENCRYPTED, MAGIC};
 
 use super::store::{commit_to, open, unpack, writable};
 use crate::common::TempDir;

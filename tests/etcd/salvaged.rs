@@ -9,7 +9,7 @@ use std::process::Stdio;
 use boltfs::bolt::salvage::{Options, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::etcd;
-use boltfs::etcd::index::Index;
+use boltfs::etcd::mvcc::index::Index;
 
 use super::store::{change, open, save, served, shown, start_restored, unpack};
 use crate::common::disk::MemDisk;

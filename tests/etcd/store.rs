@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use boltfs::bolt::{Changes, CommitOptions, DbFile, Disk, Edits, OpenOptions, Snapshot, commit};
-use boltfs::etcd::index::Index;
-use boltfs::etcd::record::KeyValue;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::mvcc::record::KeyValue;
 use serde_json::Value;
 
 use crate::common::etcd::restore;

@@ -21,7 +21,7 @@ use boltfs::bolt::{
     BucketEdit, Changes, CommitOptions, DbFile, Disk, Edit, Snapshot, Source, commit,
     empty_database,
 };
-use boltfs::etcd::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 /// Files of the bucket. Each is stored at most once in a mount, so that it takes many mounts to
 /// meet a rare moment.

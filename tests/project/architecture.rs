@@ -12,10 +12,11 @@ use syn::visit::{self, Visit};
 
 /// The rooms from the lowest to the highest. Those of one line do not know each other.
 const ROOMS: &[&[&str]] = &[
-    &["hex", "panic_message", "sync", "varint"],
+    &["codec", "panic_message", "sync"],
     &["bolt"],
     &["view"],
     &["keyspace"],
+    &["k8s"],
     &["etcd"],
     &["programs"],
     &["decoded"],
@@ -382,7 +383,9 @@ fn who_edits_a_database_does_not_know_its_program() {
     let sources = Crate::read();
     let mut known = Vec::new();
     for (file, imports) in sources.imports() {
-        let of_program = imports.iter().filter(|import| room(import) == "etcd");
+        let of_program = imports
+            .iter()
+            .filter(|import| ["etcd", "k8s"].contains(&room(import)));
         if WITHOUT_PROGRAMS.contains(&room(file)) {
             known.extend(of_program.map(|import| format!("{file} imports from {import}")));
         }
@@ -407,11 +410,11 @@ const RAW_OPENERS: [&str; 9] = [
 /// compare meta pages with a journal.
 const MAY_OPEN: [&str; 6] = [
     "store/database.rs",
-    "store/in_use.rs",
-    "store/salvaged.rs",
-    "store/opened.rs",
+    "store/copy/in_use.rs",
+    "store/copy/salvaged.rs",
+    "store/open_store.rs",
     "store/recovery/uncommitted.rs",
-    "store/recovery/state.rs",
+    "store/recovery/journal_state.rs",
 ];
 
 /// A command that opened its database by itself would lose the writes in etcd's WAL.

@@ -4,7 +4,7 @@
 //! pages are, and if each page that it keeps has one place in it: what is below that was checked
 //! with the old state. Both trees are walked from the root as far as they differ.
 
-use super::ground::{Ground, StoredList};
+use super::preflight::{Ground, StoredList};
 use super::report::{Findings, Severity, show_pages};
 use super::walk::Walker;
 use super::{Report, WORTH_THREADS, processors, walk_alone, walk_together};

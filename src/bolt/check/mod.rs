@@ -11,9 +11,9 @@
 
 mod account;
 mod changed;
-mod ground;
 mod inspect;
 mod marks;
+mod preflight;
 mod report;
 mod walk;
 
@@ -27,7 +27,7 @@ use super::meta::{MetaError, NO_FREELIST};
 use super::pageset::PageSet;
 use super::snapshot::Snapshot;
 pub use changed::{check_changed, check_changed_since};
-use ground::{Ground, StoredList};
+use preflight::{Ground, StoredList};
 pub use report::{
     Counts, DescribeTrailing, Finding, Findings, KEPT, Kind, Place, Severity, show_key, show_pages,
     show_path,
@@ -154,8 +154,8 @@ pub fn check(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Pro
 
 fn check_once(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
     let mut findings = Findings::default();
-    ground::metas(snapshot, &mut findings);
-    ground::extent(snapshot, options.trailing, &mut findings);
+    preflight::metas(snapshot, &mut findings);
+    preflight::extent(snapshot, options.trailing, &mut findings);
     let list = StoredList::read(snapshot, &mut findings);
     let before = findings.clone();
 
@@ -218,7 +218,7 @@ pub fn other_meta(snapshot: &Snapshot, progress: &mut dyn FnMut(Progress)) -> Ot
     let mut walk = || -> Result<OtherState> {
         let other = match snapshot.metas().slots[usize::from(slot)] {
             Err(why) => return Ok(OtherState::Invalid(why)),
-            Ok(_) => ground::open_slot(snapshot, slot)?,
+            Ok(_) => preflight::open_slot(snapshot, slot)?,
         };
         // Its freelist does not matter for reading.
         let list = StoredList::default();

@@ -12,7 +12,7 @@ use super::super::error::{Damage, Error};
 use super::super::page::{Element, Header, Page};
 use super::super::pageset::PageSet;
 use super::super::snapshot::MAX_LEVELS;
-use super::ground::Ground;
+use super::preflight::Ground;
 use super::report::{Counts, Findings, Kind, Place, show_key};
 
 /// Most inline buckets one inside the other that are followed. bbolt writes none.

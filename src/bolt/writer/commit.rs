@@ -3,8 +3,8 @@
 use super::merge::merge;
 use super::sink::{Sink, Written};
 use super::transaction::{Transaction, extent};
+use super::truncation_probe::Witness;
 use super::verify::verify;
-use super::witness::Witness;
 use super::{CommitError, CommitOptions, Committed, Stats};
 use crate::bolt::allocator::Allocator;
 use crate::bolt::edit::Changes;

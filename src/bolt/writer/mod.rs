@@ -15,9 +15,9 @@ mod merge;
 mod old;
 mod sink;
 mod transaction;
+mod truncation_probe;
 mod verify;
 mod whole;
-mod witness;
 
 use super::check::Report;
 use super::error::Error;
@@ -30,10 +30,10 @@ use std::sync::{Arc, Weak};
 
 pub use commit::commit;
 pub(super) use measure::Measure;
+pub(super) use truncation_probe::Witness;
 pub(super) use whole::write_from;
 #[doc(hidden)]
 pub use whole::{Shape, write_whole};
-pub(super) use witness::Witness;
 
 /// How to commit.
 #[derive(Clone, Copy, Default)]

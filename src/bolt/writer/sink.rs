@@ -2,7 +2,7 @@
 
 use super::element::{Entry, Item, element_headers};
 use super::level::Piece;
-use super::witness::Witness;
+use super::truncation_probe::Witness;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::error::{Damage, Error, Limit, Result};
 use crate::bolt::file::Disk;

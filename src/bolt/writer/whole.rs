@@ -11,7 +11,7 @@ use super::build::{Builder, Built};
 use super::element::Item;
 use super::sink::Sink;
 use super::transaction::{Transaction, misplaced};
-use super::witness::Witness;
+use super::truncation_probe::Witness;
 use crate::bolt::allocator::Allocator;
 use crate::bolt::create::empty_database;
 use crate::bolt::edit::{Edit, Edits, Source};

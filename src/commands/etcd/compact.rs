@@ -6,29 +6,31 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use os_display::Quotable;
 
-use super::opened::{DatabaseArgs, no_index};
+use super::database_args::{DatabaseArgs, no_index};
 use crate::bolt::check::Severity;
 use crate::bolt::{CommitError, Error, Snapshot};
 use crate::commands::args::ForceArgs;
 use crate::commands::exit::SUCCESS;
 use crate::commands::size::size;
 use crate::datadir::notices::deleted_values_remain;
-use crate::etcd::compact::{CompactError, plan};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::etcd::mvcc::compact::{CompactError, plan};
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::message::Message;
-use crate::host::progress::Progress;
-use crate::host::{newfile, signals};
+use crate::host::file::new_file;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Opened, Wal, verify_etcd};
 use crate::ops::defragment::Defragmentation;
-use crate::store::goal::{Goal, NewFileOption};
-use crate::store::not_committed::room_for;
+use crate::store::commit::destination::{Goal, NewFileOption};
+use crate::store::commit::errors::room_for;
+use crate::store::commit::output_lock;
+use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
-use crate::store::trailer::{self, Trailer, WRONG_HASH};
-use crate::store::{copy, database, output};
+use crate::store::{copy, database};
 use crate::view::plural;
 
 /// Free space after a NOSPACE alarm: compact, defragment, disarm
@@ -157,7 +159,7 @@ fn open_to_compact(
 }
 
 fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
-    let report = trailer::check(base, progress);
+    let report = snapshot_hash::check(base, progress);
     if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_since(0) {
         return Ok(());
     }
@@ -170,8 +172,8 @@ fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<(
 
 /// Returns the size of the database in bytes, without the hash of a snapshot.
 fn base_len(base: &Snapshot) -> u64 {
-    match trailer::is_there(base) {
-        true => base.file_len() - trailer::LEN as u64,
+    match snapshot_hash::is_there(base) {
+        true => base.file_len() - snapshot_hash::LEN as u64,
         false => base.file_len(),
     }
 }
@@ -184,7 +186,7 @@ fn write(
     notes: &mut Vec<String>,
 ) -> Result<u64> {
     let (file, path) = (job.file, job.file.path());
-    let _claim = goal.output().map(output::claim).transpose()?;
+    let _claim = goal.output().map(output_lock::claim).transpose()?;
     if let Some(backup) = goal.backup() {
         copy::unchanged(file, backup, NewFileOption::Backup, progress)?;
         let backup = backup.maybe_quote();
@@ -192,10 +194,10 @@ fn write(
     }
     if goal.writes_database() {
         // A killed process may have left a partial result, which takes up room.
-        let _ = newfile::remove_stale(path);
+        let _ = new_file::remove_stale(path);
         notes.extend(copy::note_other_names(file.file(), path));
     }
-    let trailer = trailer::of(job.base, progress);
+    let trailer = snapshot_hash::of(job.base, progress);
     if trailer == Trailer::Wrong {
         notes.push(format!(
             "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"

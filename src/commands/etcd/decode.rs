@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::key_files::read_keys;
-use crate::etcd::k8s::shown::{Form, Shown};
-use crate::etcd::sealed::{Closed, Keys};
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::terminal::printed;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
+use crate::k8s::display::{Form, Shown};
+use crate::k8s::encryption::{Closed, Keys};
 use crate::view::{text, visible};
 
 /// Longest input, in bytes.

@@ -8,12 +8,12 @@ use clap::Args;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::opened::{DatabaseArgs, open};
+use super::database_args::{DatabaseArgs, open};
 use crate::commands::rows::aligned;
 use crate::commands::size::size;
-use crate::etcd::usage::{Amount, Group, One, Usage, usage};
+use crate::etcd::mvcc::usage::{Amount, Group, One, Usage, usage};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::print;
+use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
 use crate::view::visible::{self, line};
 

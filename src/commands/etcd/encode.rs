@@ -9,13 +9,14 @@ use os_display::Quotable;
 
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::key_files::read_keys;
-use crate::etcd::k8s::node::Node;
-use crate::etcd::k8s::refusal::{Place, Refusal};
-use crate::etcd::k8s::shown::{self, Saved};
-use crate::etcd::k8s::{apply, json, scalar};
-use crate::etcd::kinds::{self, directory_of};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::printed;
+use crate::host::terminal::stdout::printed;
+use crate::k8s::display::{self, Saved};
+use crate::k8s::format::json;
+use crate::k8s::node::Node;
+use crate::k8s::resources::{self, directory_of};
+use crate::k8s::validation_error::{Place, Refusal};
+use crate::k8s::{apply_form, scalar};
 
 /// Make of YAML what etcd stores, for `etcdctl put`
 ///
@@ -60,7 +61,7 @@ impl EncodeArgs {
             )
         };
         let value = stored(&content).map_err(|e| refused(&e))?;
-        let object = apply::read(&value).ok_or_else(|| refused(&"it is no object"))?;
+        let object = apply_form::read(&value).ok_or_else(|| refused(&"it is no object"))?;
         let key = match self.key {
             Some(key) => key,
             None => key_of(&object)
@@ -88,12 +89,12 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// What a server would store for an object that is written as text.
 fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, Refusal> {
-    if let Saved::Changed(value) = shown::save(content, None)? {
+    if let Saved::Changed(value) = display::save(content, None)? {
         return Ok(value);
     }
     // Custom resources are stored as JSON.
     let mut text = String::new();
-    let object = shown::read(&String::from_utf8_lossy(content))?;
+    let object = display::read(&String::from_utf8_lossy(content))?;
     json::write(&mut text, &scalar::resolve(&object, &Place::Object)?);
     text.push('\n');
     Ok(text.into_bytes())
@@ -120,8 +121,8 @@ fn key_of(object: &Node) -> Option<String> {
 fn verify_name(object: &Node, key: &str) -> Result<()> {
     let metadata = object.get("metadata");
     let says = |name| metadata.and_then(|metadata| text(metadata, name));
-    let place = kinds::Place::of(key.as_bytes());
-    let Some(place) = place.filter(kinds::Place::is_kubernetes) else {
+    let place = resources::Place::of(key.as_bytes());
+    let Some(place) = place.filter(resources::Place::is_kubernetes) else {
         return Ok(());
     };
     if (says("namespace"), says("name")) == (place.names().0, Some(place.names().1)) {

@@ -9,24 +9,24 @@ use clap::Args;
 use jiff::Timestamp;
 use os_display::Quotable;
 
-use super::gone::{below, missing, no_namespace};
-use super::opened::{DatabaseArgs, index, open_at, open_past};
-use super::table;
+use super::database_args::{DatabaseArgs, index, open_at, open_past};
+use super::not_found::{below, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys;
-use crate::etcd::index::Index;
-use crate::etcd::k8s::json;
-use crate::etcd::k8s::object::{self, ENCRYPTED, MAGIC};
-use crate::etcd::k8s::shown::{Form, Shown, write};
-use crate::etcd::k8s::table::Table;
-use crate::etcd::kinds::asked::{Asked, joined};
-use crate::etcd::manifests::{Manifests, Wanted, Why};
-use crate::etcd::record::KeyValue;
+use crate::etcd::cluster::manifests::{Manifests, Wanted, Why};
+use crate::etcd::cluster::selector::{Asked, joined};
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};
-use crate::host::logging::say;
-use crate::host::terminal::printed;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
+use crate::k8s::columns;
+use crate::k8s::display::{Form, Shown, write};
+use crate::k8s::format::json;
+use crate::k8s::object::{self, ENCRYPTED, MAGIC};
+use crate::k8s::schema::Table;
 use crate::view::plural;
 use crate::view::text::{self, is_text};
 use crate::view::visible::{self, line};
@@ -141,7 +141,7 @@ impl GetArgs {
         let mut out = BufWriter::new(io::stdout().lock());
         let written = match &found[..] {
             found if self.output == Output::Table => {
-                let text = table::rows(found, self.namespace.is_some(), Timestamp::now());
+                let text = columns::rows(found, self.namespace.is_some(), Timestamp::now());
                 out.write_all(text.as_bytes())
             }
             [kv] if selection.is_one => {

@@ -11,14 +11,14 @@ use os_display::Quotable;
 use serde_json::json;
 use similar::TextDiff;
 
-use super::opened::{DatabaseArgs, open_past};
-use crate::etcd::history::authorship::{Authorship, is_long_before};
-use crate::etcd::history::changes::Changes;
-use crate::etcd::history::rebuilt::{UNORDERED_SUB, is_guess};
-use crate::etcd::k8s::apply;
-use crate::etcd::k8s::shown::{Form, write};
-use crate::etcd::record::Record;
+use super::database_args::{DatabaseArgs, open_past};
+use crate::etcd::mvcc::history::authorship::{Authorship, is_long_before};
+use crate::etcd::mvcc::history::changes::Changes;
+use crate::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
+use crate::etcd::mvcc::record::Record;
 use crate::host::failure::{Failure, Result};
+use crate::k8s::apply_form;
+use crate::k8s::display::{Form, write};
 use crate::view::visible::{self, line, visible};
 use crate::view::{plural, text};
 
@@ -189,7 +189,7 @@ fn as_json(record: &Record<'_>, author: &Authorship) -> serde_json::Value {
 /// Prints the diff from `before`, which is `None` if the previous value is unknown.
 fn print_patch(out: &mut dyn Write, before: Option<&[u8]>, record: &Record<'_>) -> io::Result<()> {
     let shown = |value: &[u8]| {
-        let text = match apply::read(value) {
+        let text = match apply_form::read(value) {
             Some(object) => write(&object, Form::Yaml),
             None => text::shown(value, false).into_owned(),
         };

@@ -2,16 +2,15 @@
 
 pub mod check;
 pub mod compact;
+mod database_args;
 pub mod decode;
 pub mod du;
 pub mod encode;
 pub mod get;
-mod gone;
 pub mod log;
-mod opened;
+mod not_found;
 pub mod restore;
 pub mod status;
-mod table;
 
 use super::exit::or_trouble;
 

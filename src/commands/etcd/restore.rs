@@ -7,8 +7,8 @@ use clap::Args;
 use crate::commands::args::{Lock, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::Result;
-use crate::host::logging::say;
-use crate::host::signals;
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
 use crate::ops::restore::{Bump, MemberOptions, Restore};
 
 /// Make a data directory that etcd starts from

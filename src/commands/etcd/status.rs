@@ -6,13 +6,13 @@ use clap::Args;
 use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 
-use super::opened::{DatabaseArgs, index, open_with_wal};
+use super::database_args::{DatabaseArgs, index, open_with_wal};
 use crate::commands::size::size;
 use crate::datadir::state::WalSummary;
-use crate::etcd::index::Index;
 use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
-use crate::host::terminal::print;
+use crate::host::terminal::stdout::print;
 use crate::view::plural;
 
 /// How large etcd lets a database become unless it is told otherwise, in bytes.
@@ -74,7 +74,7 @@ impl StatusArgs {
 
 fn status_json(cluster: &Cluster, index: &Index) -> Value {
     let hex = |id: &u64| format!("{id:x}");
-    let revision = |revision: Option<crate::etcd::record::Revision>| revision.map(|r| r.main);
+    let revision = |revision: Option<crate::etcd::mvcc::record::Revision>| revision.map(|r| r.main);
     let members = cluster.members.iter().map(|member| {
         json!({
             "id": hex(&member.id),

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::reach;
-use crate::commands::diff::Printer;
+use super::connect;
 use crate::control::change;
 use crate::host::failure::{Failure, Result};
+use crate::ops::diff::Printer;
 
 /// Prints what is pending in the mount at `given`; with `stat` only how much that is. Returns the
 /// exit status.
@@ -17,7 +17,7 @@ use crate::host::failure::{Failure, Result};
 /// # Errors
 /// No database is mounted there, or its process does not answer.
 pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
-    let mount = reach::mount_at(given, "diff")?;
+    let mount = connect::mount_at(given, "diff")?;
     let point = mount.point.maybe_quote();
     let otherwise = || {
         let [old, new] = [".boltfs/base/BUCKET", "BUCKET"].map(|part| mount.point.join(part));
@@ -27,7 +27,7 @@ pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
             new.maybe_quote()
         )
     };
-    let mut client = reach::connect(&mount, &otherwise)?;
+    let mut client = connect::connect(&mount, &otherwise)?;
     let cannot = |e: io::Error| {
         let what =
             format!("the process that serves {point} does not tell all that is pending: {e}");

@@ -1,16 +1,16 @@
 //! What commands do in a mount: they talk to the process that serves it.
 //! [`without_mounts`](super::without_mounts) takes its place in a program that cannot mount.
 
+mod commit_discard;
+mod connect;
 mod diff;
-mod order;
-mod reach;
 mod status;
 pub mod umount;
 
 use std::path::Path;
 
+pub use commit_discard::run_order;
 pub use diff::run_diff;
-pub use order::run_order;
 pub use status::run_status;
 
 use crate::control::client::Unmount;

@@ -8,16 +8,16 @@ use std::time::Duration;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::reach::{self, NoAnswer, Stranger};
-use crate::commands::diff::list::{self, MAX_LISTED};
+use super::connect::{self, NoAnswer, Stranger};
 use crate::commands::size::size;
 use crate::control::change::{self, ShownChange};
 use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
-use crate::host::mountinfo::{self, Mount};
-use crate::host::mountpoint::no_table;
-use crate::host::patience::A_WHILE;
-use crate::host::terminal::{self, printed};
+use crate::host::mount::mountinfo::{self, Mount};
+use crate::host::mount::mountpoint::no_table;
+use crate::host::process::timeout::A_WHILE;
+use crate::host::terminal::stdout::{self, printed};
+use crate::ops::diff::list::{self, MAX_LISTED};
 use crate::view::plural::count;
 use crate::view::visible::line;
 
@@ -43,7 +43,7 @@ fn free_space(point: &Path) -> Option<u64> {
 /// The mount at `given`, or all mounts of boltfs.
 fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
     if let Some(given) = given {
-        return Ok(vec![reach::mount_at(given, "status")?]);
+        return Ok(vec![connect::mount_at(given, "status")?]);
     }
     let mut table = mountinfo::table().map_err(|e| no_table(&e))?;
     table.retain(Mount::is_ours);
@@ -66,7 +66,7 @@ fn run_json(mounts: &[Mount]) -> Result<u8> {
         }
     });
     let states: Vec<Value> = states.collect();
-    terminal::print(&format!("{:#}\n", Value::Array(states)))?;
+    stdout::print(&format!("{:#}\n", Value::Array(states)))?;
     Ok(status)
 }
 
@@ -137,7 +137,7 @@ fn request(
     send: impl FnOnce(&mut Client) -> io::Result<Value>,
 ) -> std::result::Result<Value, NoAnswer> {
     let otherwise = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
-    let mut client = reach::try_connect(mount, patience, &otherwise)?;
+    let mut client = connect::try_connect(mount, patience, &otherwise)?;
     client
         .give_up_after(patience)
         .and_then(|()| send(&mut client))
@@ -147,7 +147,7 @@ fn request(
                 format!(
                     "the process that serves {} does not say what is pending: {}",
                     mount.point.maybe_quote(),
-                    reach::words(&e)
+                    connect::words(&e)
                 ),
                 otherwise(),
             )),

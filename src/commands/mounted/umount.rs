@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use super::reach::{self, NoAnswer};
+use super::connect::{self, NoAnswer};
 use crate::control::client::{Answer, Client, Unmount};
 use crate::control::protocol::{Phase, Refusal};
 use crate::control::report::Report;
 use crate::control::server::namespace;
 use crate::host::failure::{Failure, Result};
-use crate::host::mount::{self, Manner, Refused};
-use crate::host::mountinfo::{self, Mount};
-use crate::host::mountpoint::unmount_command;
-use crate::host::ours;
-use crate::host::patience::{self, Patience, unanswered};
-use crate::host::users;
+use crate::host::mount::busy;
+use crate::host::mount::mountinfo::{self, Mount};
+use crate::host::mount::mountpoint::unmount_command;
+use crate::host::mount::own_mount;
+use crate::host::mount::syscall::{self, Manner, Refused};
+use crate::host::process::timeout::{self, Patience, unanswered};
 use crate::journal;
 use crate::store::recovery::discard::discard;
 use crate::view::visible::visible;
@@ -41,13 +41,13 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// No database is mounted there, it is in use and stays mounted, or its process ended without a
 /// report.
 pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
-    let mount = reach::mount_at(given, "umount")?;
+    let mount = connect::mount_at(given, "umount")?;
     if how.discard {
-        reach::verify_whole(given, &mount, "umount --discard")?;
+        connect::verify_whole(given, &mount, "umount --discard")?;
     }
     // Our own working directory may be inside, which would keep the mount busy.
     std::env::set_current_dir("/").map_err(|e| {
-        let what = format!("cannot change to /: {}", reach::words(&e));
+        let what = format!("cannot change to /: {}", connect::words(&e));
         Failure::new(what, "Unmount it as a user who may.")
     })?;
     let otherwise = || {
@@ -59,7 +59,7 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
         )
     };
     let patience = how.force.then_some(ANSWER_TIMEOUT);
-    let mut client = match reach::try_connect(&mount, patience, &otherwise) {
+    let mut client = match connect::try_connect(&mount, patience, &otherwise) {
         Ok(client) => client,
         Err(NoAnswer::Dead) => return remove_dead(&mount, how.discard),
         Err(NoAnswer::Silent) if how.force => return Err(cut_off(&mount)),
@@ -80,7 +80,7 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
         Err(e) if how.force && e.kind() == io::ErrorKind::WouldBlock => {
             return Err(cut_off(&mount));
         }
-        Err(e) => return Err(reach::ended(&mount).unwrap_or_else(|| broke_off(&mount, &e))),
+        Err(e) => return Err(connect::ended(&mount).unwrap_or_else(|| broke_off(&mount, &e))),
         Ok(answer) => answer,
     };
     waiting.wait_for(|| None);
@@ -122,7 +122,7 @@ fn report(client: &mut Client, mount: &Mount, waiting: &Patience, discard: bool)
             // Nothing will be committed.
             Phase::Committing { .. } if discard => waiting.wait_for(|| None),
             Phase::Committing { reads_all } => {
-                waiting.wait_for(move || Some(patience::committing(&mount.source, reads_all)));
+                waiting.wait_for(move || Some(timeout::committing(&mount.source, reads_all)));
             }
         }
     };
@@ -136,7 +136,7 @@ fn unmount_copy(mount: &Mount) -> Result<bool> {
     if !mountinfo::table().is_ok_and(|table| table.iter().any(|m| m.is_same(mount))) {
         return Ok(false);
     }
-    match mount::unmount(&mount.point, Manner::Plain) {
+    match syscall::unmount(&mount.point, Manner::Plain) {
         Ok(()) => Ok(true),
         Err(Refused::NotMounted) => Ok(false),
         Err(Refused::Busy) => Err(busy(mount, &[])),
@@ -155,7 +155,7 @@ fn refused(mount: &Mount, refusal: Refusal) -> Failure {
     match refusal {
         Refusal::Busy(users) => busy(mount, &users),
         Refusal::Covered(by) => {
-            let (what, next) = ours::covered(&mount.point, by.as_deref().map(Path::new));
+            let (what, next) = own_mount::covered(&mount.point, by.as_deref().map(Path::new));
             Failure::new(what, next)
         }
         // The same file system mounted at two places (mount --bind) ends only with the last of
@@ -229,7 +229,7 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
 /// Names the programs that use the mount: those that we can see, or else those that the process
 /// serving it has `seen`.
 fn users(mount: &Mount, seen: &[String]) -> String {
-    let found = users::users(mount);
+    let found = busy::users(mount);
     let found: Vec<_> = found.iter().map(ToString::to_string).collect();
     listed(if found.is_empty() { seen } else { &found })
 }
@@ -257,13 +257,13 @@ fn detached(mount: &Mount, users: &[String]) -> Report {
 fn cut_off(mount: &Mount) -> Failure {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what = format!("the process that serves {point} does not answer");
-    let mut cut = mount::unmount(&mount.point, Manner::Force);
+    let mut cut = syscall::unmount(&mount.point, Manner::Force);
     for _ in 0..ATTEMPTS {
         if cut != Err(Refused::Busy) {
             break;
         }
         thread::sleep(RETRY_AFTER);
-        cut = mount::unmount(&mount.point, Manner::Force);
+        cut = syscall::unmount(&mount.point, Manner::Force);
     }
     match cut {
         Ok(()) | Err(Refused::NotMounted) => Failure::new(
@@ -282,15 +282,15 @@ fn cut_off(mount: &Mount) -> Failure {
 
 /// Removes a mount whose process has died. With `discard` its journal is removed, too.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
-    let (what, next) = reach::dead(mount);
+    let (what, next) = connect::dead(mount);
     let journal = discard.then(|| {
         let beside = journal::path_of(&mount.source);
-        match reach::output_of(mount) {
+        match connect::output_of(mount) {
             Some(output) if !beside.exists() => journal::path_of(&output),
             _ => beside,
         }
     });
-    if mount::unmount(&mount.point, Manner::Lazy).is_err() {
+    if syscall::unmount(&mount.point, Manner::Lazy).is_err() {
         return Err(Failure::new(
             what,
             format!(
@@ -332,7 +332,7 @@ fn broke_off(mount: &Mount, e: &io::Error) -> Failure {
         ),
         _ => format!(
             "the conversation with the process that serves {source} broke off: {}",
-            reach::words(e)
+            connect::words(e)
         ),
     };
     Failure::new(

@@ -2,7 +2,7 @@
 //! the format, or by `sed`.
 
 use super::*;
-use crate::varint;
+use crate::codec::varint;
 use crate::view::testing::Rng;
 
 /// What a struct holds, by the names of its fields.

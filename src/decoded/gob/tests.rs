@@ -1,7 +1,7 @@
 //! Values that Go 1.19 has written, with every kind of type.
 
 use super::super::decoded;
-use crate::hex;
+use crate::codec::hex;
 
 #[track_caller]
 fn check(value: &str, wanted: &str) {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::buckets::Buckets;
 use super::request::{Operation, Request};
+use crate::codec::protobuf::put_number;
 use crate::etcd::meta::{Alarm, AlarmKind};
-use crate::etcd::wire::put_number;
 
 /// The alarms that are on: a member and a kind each.
 pub(super) struct Alarms {

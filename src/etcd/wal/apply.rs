@@ -26,15 +26,15 @@ use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
 use super::buckets::Buckets;
 use super::keys::Keys;
-use super::members::Membership;
 use super::read::Wal;
 use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
-use super::touched::Touched;
+use super::touched_keys::Touched;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::META_BUCKET;
-use crate::etcd::index::Index;
+use crate::etcd::membership::members::Membership;
 use crate::etcd::meta::{Cluster, SCHEDULED};
-use crate::etcd::record::{KeyValue, RecordKey, Revision};
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 /// The keys that were ever attached to a lease, for those that end.
 type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;

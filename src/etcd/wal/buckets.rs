@@ -9,7 +9,7 @@ use crate::etcd::meta::{elements, value};
 
 /// What becomes of single keys of the buckets of the root. `None`: deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Buckets {
+pub(in crate::etcd) struct Buckets {
     changed: BTreeMap<&'static [u8], Changed>,
 }
 

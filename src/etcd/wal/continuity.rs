@@ -18,14 +18,14 @@ use super::apply::compares;
 use super::apply::permissions::{Caller, Scope, required};
 use super::apply::rules::minor_version_of;
 use super::entry::Content;
-use super::members::added_member;
-use super::members::raft;
 use super::read::Wal;
 use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
 use crate::bolt::Snapshot;
-use crate::etcd::index::Index;
+use crate::etcd::membership::members::added_member;
+use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
-use crate::etcd::record::KeyValue;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
 
 /// The number of most recently modified keys that are looked for in the WAL.
 const RECENT_KEYS: usize = 10_000;

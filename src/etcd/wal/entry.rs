@@ -1,6 +1,6 @@
 //! The data of the log's records.
 
-use crate::etcd::wire::{Fields, WireError};
+use crate::codec::protobuf::{Fields, WireError};
 
 /// Who wrote a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use crate::etcd::wire::{Fields, WireError, put_bytes, put_number};
+use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
 
 /// Bytes before a record. Each record starts at a multiple of it.
 pub(super) const UNIT: usize = 8;

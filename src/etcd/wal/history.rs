@@ -40,10 +40,10 @@ pub use self::uncertainty::Uncertainty;
 use self::uncertainty::UncertaintyBuilder;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::compact::compacted_at;
-use crate::etcd::edit::root_edits;
-use crate::etcd::history::rebuilt::{GUESSED_SUB, UNORDERED_SUB};
-use crate::etcd::record::{KeyValue, RecordKey, Revision};
+use crate::etcd::mvcc::append::root_edits;
+use crate::etcd::mvcc::compact::compacted_at;
+use crate::etcd::mvcc::history::rebuilt::{GUESSED_SUB, UNORDERED_SUB};
+use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 /// Limits the time for a WAL whose bounds narrow slowly. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 24;

@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use super::request::Span;
 use crate::bolt::Snapshot;
-use crate::etcd::index::Index;
-use crate::etcd::record::KeyValue;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
 
 /// The live keys. Takes memory for those alone that the log changes.
 pub(super) struct Keys<'a> {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::entry::{Entry, HardState, Metadata};
 use super::frame::{self, Flaw, Kind, Record, UNIT};
-use crate::etcd::wire::WireError;
+use crate::codec::protobuf::WireError;
 
 /// A file of the log. Files are in the order of their names.
 #[derive(Debug, Clone, Copy)]

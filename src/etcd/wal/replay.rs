@@ -7,16 +7,16 @@ pub use super::apply::error::ReplayError;
 pub use super::apply::rules::{Ambiguity, Assumptions, Cause, Patch};
 use super::buckets::Buckets;
 use super::entry::{Content, Entry};
-use super::members::Membership;
-use super::members::raft;
 use super::read::Wal;
 use super::request::Request;
-use super::touched::Touched;
+use super::touched_keys::Touched;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
-use crate::etcd::index::{Index, IndexError};
+use crate::etcd::membership::members::Membership;
+use crate::etcd::membership::members::raft;
 use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM};
-use crate::etcd::record::{KeyValue, RecordKey};
+use crate::etcd::mvcc::index::{Index, IndexError};
+use crate::etcd::mvcc::record::{KeyValue, RecordKey};
 
 /// What the log adds to a database.
 pub struct Replayed<'a> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::etcd::wire::{Field, Fields, Payload, WireError};
+use crate::codec::protobuf::{Field, Fields, Payload, WireError};
 
 /// Transactions within transactions that are read. People and programs nest one or two.
 const DEEPEST: usize = 64;
@@ -70,7 +70,7 @@ pub struct AuthChange<'a> {
 
 /// A protobuf message with access by field number. A missing field has its default value.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Message<'a>(pub &'a [u8]);
+pub(in crate::etcd) struct Message<'a>(pub &'a [u8]);
 
 impl<'a> Message<'a> {
     pub fn repeated(self, number: u32) -> impl Iterator<Item = &'a [u8]> {
@@ -150,7 +150,7 @@ pub struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     /// Calls `visitor` for each read, put and delete of both branches, including nested ones.
-    pub(super) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
+    pub(in crate::etcd) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
         for operation in self.success.iter().chain(&self.failure) {
             match operation {
                 Operation::Transaction(nested) => nested.visit(visitor),

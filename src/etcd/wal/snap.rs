@@ -1,7 +1,7 @@
 //! A `.snap` file: `snappb.Snapshot {1 crc, 2 data}` around a `raftpb.Snapshot {1 data,
 //! 2 metadata {1 conf_state, 2 index, 3 term}}`.
 
-use crate::etcd::wire::{Field, Fields};
+use crate::codec::protobuf::{Field, Fields};
 
 /// A raft snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl<'a> RaftSnapshot<'a> {
 }
 
 /// Finds field `number` of a protobuf message.
-pub(super) fn field(message: &[u8], number: u32) -> Option<Field<'_>> {
+pub(in crate::etcd) fn field(message: &[u8], number: u32) -> Option<Field<'_>> {
     let mut fields = Fields::new(message).map_while(Result::ok);
     fields.find(|field| field.number == number)
 }

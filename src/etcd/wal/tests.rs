@@ -1,9 +1,9 @@
 use super::entry::{Content, Entry};
 use super::frame::{Flaw, Kind, Writer};
-use super::members::{cluster_id, go_json, member_id};
-use super::new_cluster::NewCluster;
 use super::read::{Segment, Wal};
-use crate::etcd::wire::{put_bytes, put_number};
+use crate::codec::protobuf::{put_bytes, put_number};
+use crate::etcd::membership::members::{cluster_id, go_json, member_id};
+use crate::etcd::membership::new_cluster::NewCluster;
 
 /// A log of some files, each with entries of these indexes. An entry holds its number in the order
 /// of writing.

@@ -11,8 +11,8 @@ use os_display::Quotable;
 
 use crate::datadir::state::BUMP;
 use crate::datadir::target::unique_token;
+use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::{Cluster, Member};
-use crate::etcd::wal::new_cluster::NewCluster;
 use crate::host::failure::{Failure, Result};
 
 /// The options that describe the new cluster.

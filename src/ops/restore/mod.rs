@@ -11,25 +11,25 @@ use os_display::Quotable;
 
 use crate::bolt::check::Severity;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
-use crate::datadir::added::{commit_to, state_of, with_added};
+use crate::datadir::layer::{commit_to, state_of, with_added};
 use crate::datadir::layout::Layout;
 use crate::datadir::member::{Kept, NewMember};
 use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
 use crate::datadir::wal_files::WalFiles;
 use crate::datadir::{notices, state};
 use crate::etcd::directory::DataDir;
-use crate::etcd::edit::last_revision;
-use crate::etcd::index::Index;
+use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Cluster;
-use crate::etcd::wal::new_cluster::NewCluster;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
 use crate::host::failure::{Failure, Result};
-use crate::host::message::Message;
-use crate::host::progress::Progress;
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Opened, Wal, verify_etcd};
-use crate::store::not_committed::room_for;
+use crate::store::commit::errors::room_for;
+use crate::store::copy::snapshot_hash::{self, Trailer};
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
-use crate::store::trailer::{self, Trailer};
 use crate::store::{copy, database};
 use crate::view::plural;
 pub use members::MemberOptions;
@@ -185,7 +185,7 @@ impl Restore {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
         let mut source = Source {
-            len: trailer::is_there(base).then(|| base.file_len() - trailer::LEN as u64),
+            len: snapshot_hash::is_there(base).then(|| base.file_len() - snapshot_hash::LEN as u64),
             own: opened.member.as_ref().map(|member| member.id),
             notes: opened.note_on_copy().into_iter().collect(),
             opened,
@@ -234,14 +234,14 @@ impl Restore {
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
     fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
-        if !self.skip_hash_check && trailer::of(base, progress) == Trailer::Wrong {
+        if !self.skip_hash_check && snapshot_hash::of(base, progress) == Trailer::Wrong {
             return Err(Failure::new(
-                format!("{}: {}", path.maybe_quote(), trailer::WRONG_HASH),
+                format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
                 "It was changed or damaged after it was taken. Take another snapshot, or take this \
                  one as it is: --skip-hash-check",
             ));
         }
-        let report = trailer::check(base, progress);
+        let report = snapshot_hash::check(base, progress);
         match report.findings.count(Severity::Error) {
             0 => Ok(()),
             count => Err(damaged(path, &plural::count(count, "error"))),

@@ -11,8 +11,8 @@ use os_display::Quotable;
 use crate::datadir::state::BUMP;
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
-use crate::etcd::edit::last_revision;
 use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
 use crate::open;
 

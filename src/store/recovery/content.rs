@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::journal::{Op, Place, Reader};
-use crate::keyspace::secrets::Secrets;
+use crate::keyspace::keyring::Secrets;
 use crate::keyspace::step;
 use crate::programs;
 use crate::store::recovery::operations::Words;

@@ -8,7 +8,7 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::store::recovery::journal_file::{JournalFile, OpenError, open};
-use crate::store::recovery::state;
+use crate::store::recovery::journal_state;
 use crate::vfs::JournalPlace;
 
 /// Removes the journal that a mount of `database` has left. Returns true if there was one.
@@ -35,7 +35,7 @@ pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     let Some(_file) = opened else {
         return Ok(false);
     };
-    if !state::fits(journal, database) {
+    if !journal_state::fits(journal, database) {
         let database = database.maybe_quote();
         return Err(left(format!(
             "{shown} does not start from the state of {database}"

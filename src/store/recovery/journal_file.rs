@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use crate::bolt::{DbFile, Disk};
-use crate::host::lock;
-use crate::host::newfile::{NewFile, Over, PutError};
+use crate::host::file::lock;
+use crate::host::file::new_file::{NewFile, Over, PutError};
 use crate::journal::database_of;
-use crate::store::recovery::note::{self, Noted};
-use crate::store::recovery::state;
+use crate::store::recovery::journal_state;
+use crate::store::recovery::journal_xattr::{self, Noted};
 use crate::vfs::{JournalPlace, Replaced};
 use crate::view::side_file;
 
@@ -46,7 +46,7 @@ impl JournalFile {
             return;
         };
         let is_linked = || database.metadata().is_ok_and(|m| m.nlink() > 1);
-        if let Err(e) = note::write(database, &self.path)
+        if let Err(e) = journal_xattr::write(database, &self.path)
             && is_linked()
         {
             log::warn!(
@@ -107,7 +107,7 @@ impl JournalPlace for JournalFile {
     fn remove(&mut self) -> io::Result<()> {
         fs::remove_file(&self.path)?;
         if let Some(database) = &self.database {
-            note::remove(database.file());
+            journal_xattr::remove(database.file());
         }
         sync_directory(&self.path)
     }
@@ -225,7 +225,7 @@ pub fn others(database: &Path) -> Others {
         let found = path.symlink_metadata();
         found.is_ok_and(|found| (found.dev(), found.ino()) == (own.dev(), own.ino()))
     };
-    let noted = note::read(database);
+    let noted = journal_xattr::read(database);
     let elsewhere = match &noted {
         Noted::At(path) => Some(path.clone()),
         Noted::Nothing | Noted::Unsupported => None,
@@ -275,14 +275,14 @@ pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBu
 
 /// Returns true if the journal fits `database` and no mount writes to it.
 fn is_left_for(journal: &Path, database: &Path) -> bool {
-    state::fits(journal, database) && !is_in_use(journal)
+    journal_state::fits(journal, database) && !is_in_use(journal)
 }
 
 /// Returns true if a mount writes to this journal. One that cannot be locked at all counts as left
 /// behind: who opens it is told why.
 pub fn is_in_use(journal: &Path) -> bool {
     let is_begun = |file: &File| file.metadata().is_ok_and(|m| m.len() > 0);
-    match state::look(journal) {
+    match journal_state::look(journal) {
         // A mount is just making an empty one, and must not find it locked by this look.
         Ok(file) if is_begun(&file) => {
             matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
@@ -318,13 +318,13 @@ mod tests {
         // In another directory the note leads to it, or it is said that nothing does.
         let elsewhere = dir.join("elsewhere/db");
         fs::hard_link(&db, &elsewhere).unwrap();
-        let is_supported = note::read(&db) != Noted::Unsupported;
+        let is_supported = journal_xattr::read(&db) != Noted::Unsupported;
         assert_eq!(others(&elsewhere).has_links_elsewhere, !is_supported);
         if is_supported {
             let database = File::open(&db).unwrap();
-            note::write(&database, &path_of(&link)).unwrap();
+            journal_xattr::write(&database, &path_of(&link)).unwrap();
             assert_eq!(others(&elsewhere).of_link, journal);
-            note::remove(&database);
+            journal_xattr::remove(&database);
             assert_eq!(others(&elsewhere), Others::default());
         }
         fs::remove_dir_all(&dir).unwrap();

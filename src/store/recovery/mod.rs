@@ -1,15 +1,15 @@
 //! The edits that an earlier mount left in its journal because it was killed: they are made pending
 //! again, dropped, or refused because they do not fit.
 
-pub mod ask;
 pub mod content;
 pub mod discard;
 pub mod journal_file;
-pub mod note;
+pub mod journal_state;
+pub mod journal_xattr;
 pub mod operations;
+pub mod prompt;
 pub mod refusals;
 mod resume;
-pub mod state;
 pub mod uncommitted;
 
 use std::os::unix::fs::MetadataExt;
@@ -18,14 +18,14 @@ use std::path::Path;
 use crate::bolt::{DbFile, Map};
 use crate::host::failure::{Failure, Result};
 use crate::journal::path_of;
-use crate::store::goal::Goal;
-use crate::store::opened::Store;
+use crate::store::commit::destination::Goal;
+use crate::store::open_store::Store;
 use crate::vfs::{JournalPlace, Resumed};
-use ask::{Decision, ask};
 use journal_file::{OpenError, abandoned_output};
+use journal_state::{Damage, State, state};
 use os_display::Quotable;
+use prompt::{Decision, ask};
 use resume::{DAMAGED, Left, journal_file, keep, recover, recover_partial};
-use state::{Damage, State, state};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan};
 
 pub use uncommitted::{refuse_beside_journal, warn_of_edits};

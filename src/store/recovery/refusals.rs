@@ -7,7 +7,7 @@ use os_display::Quotable;
 use crate::host::failure::Failure;
 use crate::journal::Origin;
 use crate::keyspace::objects::Objects;
-use crate::store::opened::Store;
+use crate::store::open_store::Store;
 use crate::vfs;
 
 /// The advice where not all edits fit the database.

@@ -8,8 +8,8 @@ use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::journal::path_of;
 use crate::store::recovery::journal_file::{is_in_use, others};
-use crate::store::recovery::note::{self, Noted};
-use crate::store::recovery::state::{State, look, state};
+use crate::store::recovery::journal_state::{State, look, state};
+use crate::store::recovery::journal_xattr::{self, Noted};
 
 /// A journal of a database.
 #[derive(Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
         return found(journal, Relation::Own);
     }
     let orphan = others.orphan?;
-    let relation = match note::read(database) {
+    let relation = match journal_xattr::read(database) {
         Noted::Nothing => Relation::Unsure,
         Noted::At(_) | Noted::Unsupported => Relation::Renamed,
     };

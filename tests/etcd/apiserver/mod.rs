@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::k8s::cbor;
+use boltfs::k8s::format::cbor;
 use serde_json::{Value, json};
 
 use self::server::{ApiServer, await_widgets, start_again, start_new};

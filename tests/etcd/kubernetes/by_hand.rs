@@ -1,7 +1,7 @@
 //! Objects that a person edits by hand: what Kubernetes would read is taken, and anything else is
 //! refused with its line.
 
-use boltfs::etcd::k8s::shown::{Saved, save};
+use boltfs::k8s::display::{Saved, save};
 
 use super::{objects, yaml_of};
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use boltfs::etcd::index::Index;
-use boltfs::etcd::k8s::cbor::{self, Fault};
-use boltfs::etcd::k8s::json;
-use boltfs::etcd::k8s::node::{Member, Node, Value};
-use boltfs::etcd::k8s::object;
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, save};
-use boltfs::etcd::k8s::table::Table;
-use boltfs::etcd::k8s::verify::{Unreadable, verify};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::format::cbor::{self, Fault};
+use boltfs::k8s::format::json;
+use boltfs::k8s::node::{Member, Node, Value};
+use boltfs::k8s::object;
+use boltfs::k8s::schema::Table;
+use boltfs::k8s::verify::{Unreadable, verify};
 
 use super::{mutate, values};
 use crate::common::mount::boltfs;
@@ -75,7 +75,7 @@ fn what_kube_apiserver_stores_as_cbor_is_what_it_serves() {
                 "{name}"
             );
             // Whatever is read from the text is stored in the same bytes.
-            let read = boltfs::etcd::k8s::shown::read(&text).unwrap();
+            let read = boltfs::k8s::display::read(&text).unwrap();
             let encoded = object::encode(Table::get(), &read, Some(stored)).unwrap();
             assert_eq!(encoded, *stored, "{name}");
         }

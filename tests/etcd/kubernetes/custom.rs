@@ -1,7 +1,7 @@
 //! Objects that are stored as JSON are YAML to people, and stay the JSON that they were.
 
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, save};
-use boltfs::etcd::k8s::{custom, object};
+use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::{custom_resources, object};
 
 use super::values;
 
@@ -18,7 +18,7 @@ fn yaml(stored: &[u8]) -> String {
 #[test]
 fn an_edit_as_yaml_changes_one_value_of_the_json() {
     let (mut values, mut objects) = (values("k136.snap.db"), 0);
-    values.retain(|_, value| custom::read(value).is_some());
+    values.retain(|_, value| custom_resources::read(value).is_some());
     for (key, stored) in &values {
         let shown = yaml(stored);
         assert!(shown.starts_with("apiVersion: "), "{key}: {shown}");

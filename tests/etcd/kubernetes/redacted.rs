@@ -1,11 +1,11 @@
 //! Objects whose content was replaced: a server reads them, and they say nothing.
 
-use boltfs::etcd::k8s::node::{Node, Value};
-use boltfs::etcd::k8s::object;
-use boltfs::etcd::k8s::special::is_quantity;
-use boltfs::etcd::k8s::table::Table;
-use boltfs::etcd::k8s::verify::verify;
-use boltfs::etcd::redacted::{Known, Redacted};
+use boltfs::etcd::cluster::redact::{Known, Redacted};
+use boltfs::k8s::node::{Node, Value};
+use boltfs::k8s::object;
+use boltfs::k8s::schema::Table;
+use boltfs::k8s::verify::verify;
+use boltfs::k8s::well_known_types::is_quantity;
 
 use super::values;
 

@@ -1,6 +1,6 @@
 //! Files as people save them: the object of a clean one, or a refusal that names line and cause.
 
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, save};
+use boltfs::k8s::display::{Form, Saved, Shown, save};
 
 use super::values;
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use boltfs::etcd::check::{Problem, Severity, check};
-use boltfs::etcd::edit::{Appended, Change, Options, append};
-use boltfs::etcd::history::deleted;
-use boltfs::etcd::index::Index;
-use boltfs::etcd::k8s::shown::{Saved, save};
-use boltfs::etcd::review::{Concern, review};
+use boltfs::etcd::cluster::validation::{Concern, review};
+use boltfs::etcd::mvcc::append::{Appended, Change, Options, append};
+use boltfs::etcd::mvcc::history::deleted;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Saved, save};
 
 use super::super::store::{commit_to, open, unpack, writable};
 use super::{objects, yaml_of};

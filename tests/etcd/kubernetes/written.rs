@@ -1,11 +1,11 @@
 //! What a server would set in an object that somebody wrote, and what it could not decode.
 
-use boltfs::etcd::finish::{Finished, finish};
-use boltfs::etcd::k8s::node::Node;
-use boltfs::etcd::k8s::object::{self, MAGIC};
-use boltfs::etcd::k8s::shown::{Saved, save};
-use boltfs::etcd::k8s::table::Table;
-use boltfs::etcd::k8s::verify::verify;
+use boltfs::k8s::display::{Saved, save};
+use boltfs::k8s::node::Node;
+use boltfs::k8s::object::{self, MAGIC};
+use boltfs::k8s::schema::Table;
+use boltfs::k8s::server_defaults::{Finished, finish};
+use boltfs::k8s::verify::verify;
 
 use super::{objects, values, yaml_of};
 

@@ -1,6 +1,6 @@
 //! Key files as people have them.
 
-use boltfs::etcd::sealed::{KeyFileError, Keys};
+use boltfs::k8s::encryption::{KeyFileError, Keys};
 
 use super::{fixture, keys};
 use crate::common::rng::seeded;

@@ -6,8 +6,8 @@ mod mounted;
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::buckets::{KEY_BUCKET, bucket};
-use boltfs::etcd::record::Record;
-use boltfs::etcd::sealed::{Closed, ENCRYPTED, Keys};
+use boltfs::etcd::mvcc::record::Record;
+use boltfs::k8s::encryption::{Closed, ENCRYPTED, Keys};
 use sha2::{Digest, Sha256};
 
 use super::store::{open, unpack};

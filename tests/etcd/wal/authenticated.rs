@@ -1,6 +1,6 @@
 //! Replay with authentication enabled permits and denies what etcd did.
 
-use boltfs::etcd::wire::Fields;
+use boltfs::codec::protobuf::Fields;
 use serde_json::{Value, json};
 
 use super::gateway::{Gateway, text};

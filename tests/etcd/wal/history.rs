@@ -10,10 +10,10 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::wal::entry::Content;
 use boltfs::etcd::wal::frame::{Kind, Writer};
 use boltfs::etcd::wal::read::{Segment, Wal};
-use boltfs::etcd::wire::{put_bytes, put_number};
 use serde_json::Value;
 
 use super::super::store::from_base64;

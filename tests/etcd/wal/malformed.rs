@@ -1,14 +1,14 @@
 //! Well-formed protobuf with arbitrary content, in the place of requests, membership changes and
 //! `.snap` files, never makes a replay panic.
 
-use boltfs::etcd::index::Index;
+use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::etcd::membership::members::raft::membership;
 use boltfs::etcd::meta::Cluster;
+use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::continuity;
 use boltfs::etcd::wal::frame::{Kind, Writer};
-use boltfs::etcd::wal::members::raft::membership;
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{Until, replay};
-use boltfs::etcd::wire::{put_bytes, put_number};
 
 use super::recovery::snapshot;
 use crate::common::rng::seeded;

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::wal::entry::{Content, Entry};
 use boltfs::etcd::wal::frame::{Kind, Writer};
 use boltfs::etcd::wal::read::{Segment, Wal};
-use boltfs::etcd::wire::{put_bytes, put_number};
 use serde_json::{Value, json};
 
 use super::gateway::{Gateway, text};

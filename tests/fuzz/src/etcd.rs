@@ -3,12 +3,12 @@
 //!
 //! The first byte says what the rest is.
 
-use boltfs::etcd::k8s::node::Node;
-use boltfs::etcd::k8s::object::{self, MAGIC};
-use boltfs::etcd::k8s::shown::{Form, Saved, Shown, read, save};
-use boltfs::etcd::k8s::table::Table;
-use boltfs::etcd::k8s::{cbor, json};
-use boltfs::etcd::record::{KeyValue, RecordKey};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey};
+use boltfs::k8s::display::{Form, Saved, Shown, read, save};
+use boltfs::k8s::format::{cbor, json};
+use boltfs::k8s::node::Node;
+use boltfs::k8s::object::{self, MAGIC};
+use boltfs::k8s::schema::Table;
 use boltfs::keyspace::names;
 
 pub fn run(input: &[u8]) {

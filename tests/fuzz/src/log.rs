@@ -2,13 +2,13 @@
 //! database of etcd, at the revision that was told.
 
 use boltfs::bolt::{Changes, CommitOptions, Map, OpenOptions, Snapshot, commit, empty_database};
-use boltfs::etcd::edit::last_revision;
-use boltfs::etcd::index::Index;
-use boltfs::etcd::record::KeyValue;
+use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::etcd::mvcc::append::last_revision;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::mvcc::record::KeyValue;
 use boltfs::etcd::wal::frame::{Kind, Writer};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use boltfs::etcd::wal::replay::{Until, replay};
-use boltfs::etcd::wire::{put_bytes, put_number};
 
 use super::common::disk::MemDisk;
 use super::input::Input;

@@ -1,7 +1,7 @@
 //! Key files and encrypted values, whatever they are. The first byte says which of them the rest
 //! is.
 
-use boltfs::etcd::sealed::Keys;
+use boltfs::k8s::encryption::Keys;
 
 const KEYS: &[u8] = include_bytes!("../../fixtures/etcd/sealed/providers.keys.yaml");
 const KEY: &[u8] = b"/registry/configmaps/shop/app";

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::etcd::record::{KeyValue, RecordKey, Revision};
+use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 use boltfs::overlay::Kind;
 use boltfs::vfs::{Error, RenameMode, SetXattr};
 

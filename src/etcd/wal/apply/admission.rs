@@ -4,8 +4,8 @@
 use super::permissions::{Access, Caller, Scope, required};
 use super::rules::{Ambiguity, Cause, Patch, Release};
 use super::{ReplayError, State};
+use crate::etcd::membership::members::Change;
 use crate::etcd::wal::entry::{Content, Entry};
-use crate::etcd::wal::members::Change;
 use crate::etcd::wal::request::{Operation, Request, Span, Transaction};
 
 impl<'a> State<'a> {

@@ -15,10 +15,10 @@ use sha2::{Digest, Sha256};
 
 use super::permissions::{Access, Caller};
 use crate::bolt::Snapshot;
+use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::{elements, value};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::{AuthChange, Message, Span};
-use crate::etcd::wire::{put_bytes, put_number};
 
 const AUTH: &[u8] = b"auth";
 const ENABLED: &[u8] = b"authEnabled";

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::rules::Ambiguity;
-use crate::etcd::index::IndexError;
+use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::request::RequestError;
 
 /// Why a WAL cannot be replayed.

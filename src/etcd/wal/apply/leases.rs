@@ -1,8 +1,8 @@
 //! Bucket `lease` during a replay. A value is Lease {1 ID, 2 TTL, 3 remaining TTL}.
 
 use crate::bolt::Snapshot;
+use crate::codec::protobuf::{Fields, put_number};
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wire::{Fields, put_number};
 
 pub const LEASE: &[u8] = b"lease";
 /// etcd's shortest TTL in seconds, with the default election timeout.

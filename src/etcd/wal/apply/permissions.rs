@@ -3,8 +3,8 @@
 //! A transaction needs the permissions of both branches. Compactions, lease grants, checkpoints and
 //! alarms need none when they are applied.
 
+use crate::codec::protobuf::{Fields, WireError};
 use crate::etcd::wal::request::{Message, Span};
-use crate::etcd::wire::{Fields, WireError};
 
 /// The sender of a request: RequestHeader {1 ID, 2 user name, 3 auth revision}.
 #[derive(Debug, Clone, Copy, Default)]

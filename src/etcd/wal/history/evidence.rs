@@ -6,7 +6,7 @@ use super::timeline::Interval;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
-use crate::etcd::record::{KeyValue, Record};
+use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::entry::Content;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Message, Operation, Request, Side, Transaction};

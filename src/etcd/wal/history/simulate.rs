@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use super::evidence::{Evidence, guard, is_generated_lease};
 use super::key_state::{Fields, KeyState, KeyStates, all};
 use super::timeline::{Interval, Timeline};
-use crate::etcd::record::KeyValue;
+use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::request::{Operation, Put, Request, Span, Transaction};
 
 /// etcd refuses a lease with a longer TTL, in seconds.

@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 
-use boltfs::etcd::record::{KeyValue, Record, RecordKey, Revision};
+use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use boltfs::etcd::wal::history::Database;
 use boltfs::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
-use boltfs::etcd::wire::{put_bytes, put_number};
 
 /// The state of the model, and all that it has ever written.
 #[derive(Default)]

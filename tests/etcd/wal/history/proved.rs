@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use boltfs::etcd::history::rebuilt::{UNORDERED_SUB, is_guess};
-use boltfs::etcd::record::{KeyValue, Record};
+use boltfs::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
+use boltfs::etcd::mvcc::record::{KeyValue, Record};
 use boltfs::etcd::wal::history::{RebuiltRevisions, Requests};
 use boltfs::etcd::wal::request::{Operation, Span};
 

@@ -1,0 +1,105 @@
+//! A database of etcd, opened to look.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+
+use crate::bolt::Snapshot;
+use crate::commands::args::{Lock, WalArgs};
+use crate::datadir::history::HistoryRange;
+use crate::etcd::meta::Compaction;
+use crate::etcd::mvcc::index::{Index, IndexError};
+use crate::host::failure::{Failure, Result};
+use crate::open::{Access, Opened, Options, Wal, verify_etcd};
+use crate::store::database;
+use crate::store::recovery::warn_of_edits;
+
+// A doc comment here would become the help of the commands.
+#[derive(Debug, Args)]
+pub struct DatabaseArgs {
+    /// The database file, a snapshot, or etcd's data directory
+    #[arg(value_name = "DB")]
+    pub database: PathBuf,
+
+    #[command(flatten)]
+    pub wal: WalArgs,
+
+    #[command(flatten)]
+    pub lock: Lock,
+}
+
+impl DatabaseArgs {
+    /// Returns the options to open the database.
+    pub(super) fn options(&self) -> Options {
+        self.wal.opening(&self.lock)
+    }
+}
+
+/// Opens a database, which must be etcd's.
+pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
+    Ok(open_with_wal(file)?.snapshot)
+}
+
+/// As [`open`], with what is known of its data directory.
+pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
+    let path = database::find(&file.database, false)?;
+    let opened = crate::open::open(&path, Access::Read, Wal::Replay, &file.options())?;
+    verify_etcd(&path, &opened.snapshot)?;
+    warn_of_edits(&path);
+    Ok(opened)
+}
+
+/// Returns the state with the compacted revisions that the WAL still has, and their range.
+fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    let known = opened.history.map(|history| history.read());
+    Ok(match known.transpose()?.flatten() {
+        Some((snapshot, range)) => (snapshot, Some(range)),
+        None => (opened.snapshot, None),
+    })
+}
+
+/// As [`open`], to look at `revision`. If that is compacted, etcd's log may still tell of it: then
+/// also how far it does.
+pub(super) fn open_at(
+    file: &DatabaseArgs,
+    revision: Option<i64>,
+) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    let opened = open_with_wal(file)?;
+    let compacted = Compaction::read(&opened.snapshot).lowest_shown();
+    let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
+        return Ok((opened.snapshot, None));
+    };
+    let (snapshot, reach) = with_history(opened)?;
+    let Some(reach) = reach.filter(|reach| reach.first <= asked) else {
+        return Ok((snapshot, None));
+    };
+    if let Some(failure) = reach.refusal(asked) {
+        return Err(failure);
+    }
+    log::warn!("revision {asked} is compacted in the database: it was rebuilt from the WAL");
+    Ok((snapshot, Some(reach)))
+}
+
+/// As [`open`], with what etcd's log tells of revisions that are compacted, and how far that is.
+pub(super) fn open_past(file: &DatabaseArgs) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+    with_history(open_with_wal(file)?)
+}
+
+/// The keys at `revision`, or at the latest one.
+pub(super) fn index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
+    let index = match revision {
+        Some(revision) => Index::at(snapshot, revision),
+        None => Index::latest(snapshot),
+    };
+    index.map_err(|e| no_index(&e))
+}
+
+/// Says why there are no keys, and what to do.
+pub(super) fn no_index(e: &IndexError) -> Failure {
+    let next = match e {
+        IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",
+        IndexError::NotEtcd | IndexError::Damaged(_) => "Look for damage: boltfs check DB",
+    };
+    Failure::new(e.to_string(), next)
+}

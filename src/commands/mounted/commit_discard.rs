@@ -1,0 +1,60 @@
+//! `boltfs commit MNT` and `boltfs discard MNT`: commit or drop what is pending, without an
+//! unmount.
+
+use std::io;
+use std::path::Path;
+
+use super::connect;
+use os_display::Quotable;
+
+use crate::control::protocol::Phase;
+use crate::control::report::{Order, Report};
+use crate::host::failure::{Failure, Result};
+use crate::host::process::timeout::{self, Patience};
+
+/// Has `order` carried out in the mount that `given` is, or is inside of. Returns the report of its
+/// process.
+///
+/// # Errors
+/// No database is mounted there, or the process cannot be asked.
+pub fn run_order(given: &Path, order: Order) -> Result<Report> {
+    let mount = connect::mount_at(given, order.word())?;
+    if order == Order::Discard {
+        connect::verify_whole(given, &mount, "discard")?;
+    }
+    let point = mount.point.maybe_quote();
+    let otherwise = || {
+        let control = mount.point.join(".boltfs/control");
+        format!("Try: echo {} > {}", order.word(), control.maybe_quote())
+    };
+    let mut client = connect::connect(&mount, &otherwise)?;
+    let waiting = Patience::new();
+    if order == Order::Commit {
+        let source = mount.source.clone();
+        waiting.wait_for(move || Some(timeout::committing(&source, false)));
+    }
+    let listener = waiting.listener(&mount.source);
+    let mut each = |phase| {
+        if let Phase::Progress { doing, percent } = phase {
+            listener(doing, percent);
+        }
+    };
+    let done = client.order(order, &mut each);
+    drop((listener, waiting));
+    done.map_err(|e| match e.kind() {
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => Failure::new(
+            format!(
+                "the process that serves {point} ended without saying what became of the edits"
+            ),
+            "The database holds all of them or none: look with boltfs status, or mount it again.",
+        ),
+        _ => Failure::new(
+            format!(
+                "the process that serves {point} did not {}: {}",
+                order.word(),
+                connect::words(&e)
+            ),
+            "See what is pending: boltfs status",
+        ),
+    })
+}

@@ -1,0 +1,325 @@
+//! Finds the mount at a path that a person gives, and connects to the process that serves it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::control::client::Client;
+use crate::control::identity::Unreachable;
+use crate::host::failure::{Failure, Result};
+use crate::host::mount::mountinfo::{self, Mount, Place};
+use crate::host::mount::mountpoint::no_table;
+use crate::host::mount::own_mount;
+use crate::host::process::timeout::{Patience, unanswered};
+use crate::journal;
+use crate::ops::worktree::status;
+use crate::store::recovery::journal_file::abandoned_output;
+
+/// Returns the mount of boltfs that `given` is, or is inside of. `command` is the one that was
+/// typed, for the error message.
+///
+/// # Errors
+/// There is no such mount.
+pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
+    let shown = given.maybe_quote();
+    let table = mountinfo::table().map_err(|e| no_table(&e))?;
+    let place = mountinfo::locate(given, &table).map_err(|e| {
+        Failure::new(
+            format!("{shown}: {}", words(&e)),
+            "Give the directory it is mounted on.",
+        )
+    })?;
+    let point = match place {
+        Place::Ours(mount) => return Ok(*mount),
+        Place::Elsewhere(point) => point,
+    };
+    match table.iter().rfind(|mount| mount.point == point) {
+        Some(mount) => Err(Failure::new(
+            format!(
+                "what is mounted on {shown} is not boltfs's (type {})",
+                mount.fstype
+            ),
+            match command {
+                "umount" => format!("Unmount it with: umount {}", point.maybe_quote()),
+                _ => "Give the directory that a database is mounted on.".to_owned(),
+            },
+        )),
+        None => Err(not_mounted(given, command, &point, &table)),
+    }
+}
+
+/// Refuses to drop all edits of `mount` for somebody who has named a part of it.
+///
+/// # Errors
+/// `given` is not the mount point.
+pub fn verify_whole(given: &Path, mount: &Mount, command: &str) -> Result<()> {
+    let part = mountinfo::resolve(given).unwrap_or_else(|_| given.to_owned());
+    let (point, base) = (mount.point.maybe_quote(), mount.point.join(".boltfs/base"));
+    let undo = match part.strip_prefix(&mount.point) {
+        Ok(below) if below.as_os_str().is_empty() => return Ok(()),
+        Ok(below) => {
+            let (before, part) = (base.join(below), part.maybe_quote());
+            let copy = match before.exists() {
+                true => format!("; cp -r {} {part}", before.maybe_quote()),
+                false => String::new(),
+            };
+            format!("To undo this alone: rm -rf {part}{copy}")
+        }
+        Err(_) => format!("What was there before is in {}.", base.maybe_quote()),
+    };
+    Err(Failure::new(
+        format!(
+            "boltfs {command} drops every edit in {point}, not only those in {}",
+            given.maybe_quote()
+        ),
+        format!("Nothing was dropped. {undo}\nTo drop all: boltfs {command} {point}"),
+    ))
+}
+
+/// An error of the operating system without its number.
+pub fn words(e: &io::Error) -> String {
+    match e.raw_os_error() {
+        Some(number) => nix::errno::Errno::from_raw(number).desc().to_owned(),
+        None => e.to_string(),
+    }
+}
+
+fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
+    let what = format!("nothing is mounted on {}", given.maybe_quote());
+    // People give the database instead of the mount point.
+    let meant = table.iter().rfind(|m| m.is_ours() && m.source == point);
+    if let Some(mount) = meant {
+        let (source, point) = (mount.source.maybe_quote(), mount.point.maybe_quote());
+        return Failure::new(
+            what,
+            format!("{source} is mounted on {point}: boltfs {command} {point}"),
+        );
+    }
+    if let Some(next) = status::instead_of_mount(given) {
+        return Failure::new(what, next);
+    }
+    if command == "diff" && given.is_file() {
+        let given = given.maybe_quote();
+        return Failure::new(
+            what,
+            format!("To compare it with another database: boltfs diff {given} OTHER"),
+        );
+    }
+    let ours: Vec<_> = table
+        .iter()
+        .filter(|mount| mount.is_ours())
+        .map(|mount| mount.point.maybe_quote().to_string())
+        .collect();
+    let next = if ours.is_empty() {
+        "No database is mounted by boltfs at the moment.".to_owned()
+    } else {
+        format!("Mounted by boltfs: {}", ours.join(", "))
+    };
+    Failure::new(what, next)
+}
+
+/// Describes a mount whose process has died, and says how to get its edits back.
+pub fn dead(mount: &Mount) -> (String, String) {
+    let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
+    let what =
+        format!("the process that served {point} has died; {source} is as its last commit left it");
+    let journal = journal::path_of(&mount.source);
+    let next = if journal.exists() {
+        format!(
+            "What was edited since then is in {}: mount {source} again with --recover.",
+            journal.maybe_quote()
+        )
+    } else if let Some(output) = output_of(mount) {
+        format!(
+            "What was edited is in {}: mount {source} again with --output {} --recover.",
+            journal::path_of(&output).maybe_quote(),
+            output.maybe_quote()
+        )
+    } else {
+        format!(
+            "Mount it again. (Of a mount with --output FILE, what was edited is in FILE{}.)",
+            journal::SUFFIX
+        )
+    };
+    (what, next)
+}
+
+/// Returns the `--output` file of a mount whose process has died, if its journal can be found.
+pub fn output_of(mount: &Mount) -> Option<PathBuf> {
+    let directories = [mount.source.parent(), mount.point.parent()];
+    let directories: Vec<&Path> = directories.into_iter().flatten().collect();
+    abandoned_output(&mount.source, &directories)
+}
+
+/// Says that somebody else has just unmounted it; `None` if it is still mounted.
+pub fn ended(mount: &Mount) -> Option<Failure> {
+    let gone = mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
+    gone.then(|| {
+        let what = format!(
+            "nothing is mounted on {} any more: somebody else has just unmounted it",
+            mount.point.maybe_quote()
+        );
+        Failure::new(what, "What became of the edits was told there.")
+    })
+}
+
+/// The process has died, and the dead mount is still there.
+pub fn say_dead(mount: &Mount) -> Failure {
+    let (what, next) = dead(mount);
+    let point = mount.point.maybe_quote();
+    Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
+}
+
+/// Why this user cannot ask the process that serves a mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stranger {
+    /// It belongs to the user with this number, and answers only that user and root.
+    User(u32),
+    /// It belongs to a user outside this user namespace.
+    Outside,
+}
+
+/// Returns the owner of `mount` if this user may not talk to its process. Asks nobody for that.
+fn stranger(mount: &Mount) -> Option<Stranger> {
+    let me = nix::unistd::geteuid().as_raw();
+    let user = mount.user_id().filter(|&user| user != me && me != 0)?;
+    Some(Stranger::User(user))
+}
+
+/// Returns true if we may not ask because we are in a user namespace: our number there is not the
+/// one that the other process sees.
+fn is_outside(e: &io::Error) -> bool {
+    let mapped = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    e.kind() == io::ErrorKind::PermissionDenied
+        && !mapped.split_whitespace().eq(["0", "0", "4294967295"])
+}
+
+impl Stranger {
+    /// Says whose mount it is, as the end of a sentence that starts with the mount point.
+    pub fn words(self) -> String {
+        match self {
+            Stranger::User(user) => {
+                format!("was mounted by user {user}, and answers to that user and to root alone")
+            }
+            Stranger::Outside => "belongs to a user outside this namespace; not asked".to_owned(),
+        }
+    }
+}
+
+/// Why the process that serves a mount cannot be asked.
+#[derive(Debug)]
+pub enum NoAnswer {
+    /// It has died.
+    Dead,
+    /// It did not answer in time.
+    Silent,
+    /// It belongs to another user.
+    Stranger(Stranger),
+    /// Another reason.
+    Other(Failure),
+}
+
+/// Connects to the process that serves `mount`. `otherwise` says what the person can do if that
+/// fails.
+///
+/// Waits for an answer as long as `patience` says. Without it there is no limit, and after a while
+/// a message says for whom it waits.
+///
+/// # Errors
+/// The process belongs to another user, does not answer, cannot prove that it serves the mount, or
+/// has died.
+pub fn try_connect(
+    mount: &Mount,
+    patience: Option<Duration>,
+    otherwise: &dyn Fn() -> String,
+) -> std::result::Result<Client, NoAnswer> {
+    let other = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
+    let point = mount.point.maybe_quote();
+    if let Some(stranger) = stranger(mount) {
+        return Err(NoAnswer::Stranger(stranger));
+    }
+    let waiting = Patience::new();
+    if patience.is_none() {
+        let mount = mount.clone();
+        waiting.wait_for(move || {
+            let given_up = "Ctrl-C gives up; nothing has been done yet";
+            Some(unanswered(&mount, given_up))
+        });
+    }
+    Client::connect(mount, patience).map_err(|e| match e {
+        Unreachable::Dead => NoAnswer::Dead,
+        Unreachable::Silent => NoAnswer::Silent,
+        Unreachable::Covered(by) => match ended(mount) {
+            Some(failure) => NoAnswer::Other(failure),
+            None => {
+                let (what, next) = own_mount::covered(&mount.point, by.as_deref());
+                other(what, next)
+            }
+        },
+        Unreachable::Nobody => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
+            let what = format!("the process that serves {point} does not answer");
+            Failure::new(what, otherwise())
+        })),
+        Unreachable::Impostor => other(
+            format!("a process answers for {point} that does not know its secret; not believed"),
+            otherwise(),
+        ),
+        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Stranger(Stranger::Outside),
+        Unreachable::Io(e) => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
+            let what = format!("cannot ask the process that serves {point}: {}", words(&e));
+            Failure::new(what, otherwise())
+        })),
+    })
+}
+
+/// Connects as [`try_connect`] does, without a limit in time.
+///
+/// # Errors
+/// Those of [`try_connect`].
+pub fn connect(mount: &Mount, otherwise: &dyn Fn() -> String) -> Result<Client> {
+    try_connect(mount, None, otherwise).map_err(|e| e.into_failure(mount))
+}
+
+impl NoAnswer {
+    /// Says why, for a command that changes nothing if it gets no answer.
+    pub fn into_failure(self, mount: &Mount) -> Failure {
+        match self {
+            NoAnswer::Dead => say_dead(mount),
+            NoAnswer::Silent => silent(mount),
+            NoAnswer::Stranger(stranger) => {
+                let point = mount.point.maybe_quote();
+                let what = format!("{point} {}", stranger.words());
+                let next = "Nothing was done. Do this as that user, or as root (sudo).";
+                Failure::new(what, next)
+            }
+            NoAnswer::Other(failure) => failure,
+        }
+    }
+}
+
+/// The process does not answer.
+pub fn silent(mount: &Mount) -> Failure {
+    let point = mount.point.maybe_quote();
+    match crate::host::process::procfs::serving(mount) {
+        Some(serving) if serving.stopped => Failure::new(
+            format!(
+                "the process that serves {point}, boltfs (pid {}), is stopped",
+                serving.pid
+            ),
+            format!("Let it go on: kill -CONT {}.", serving.pid),
+        ),
+        Some(serving) => Failure::new(
+            format!(
+                "the process that serves {point}, boltfs (pid {}), does not answer",
+                serving.pid
+            ),
+            "Try again.",
+        ),
+        None => Failure::new(
+            format!("the process that serves {point} does not answer"),
+            "Try again.",
+        ),
+    }
+}

@@ -1,0 +1,62 @@
+//! Arguments that the commands without a mount share.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::commands::args::{Lock, LookArgs, goal};
+use crate::ops::direct::Source;
+use crate::store::commit::destination::Goal;
+
+// Doc comments of these types would become the help of the commands.
+
+#[derive(Debug, Args)]
+pub struct SourceArgs {
+    /// The database file
+    #[arg(value_name = "DB")]
+    pub database: PathBuf,
+
+    #[command(flatten)]
+    pub look: LookArgs,
+
+    #[command(flatten)]
+    pub lock: Lock,
+}
+
+impl SourceArgs {
+    /// The database, and how to open it.
+    pub fn source(&self) -> Source {
+        Source {
+            database: self.database.clone(),
+            look: self.look.look(),
+            wait: self.lock.wait,
+        }
+    }
+}
+
+// Where an edit goes.
+#[derive(Debug, Args)]
+pub struct EditArgs {
+    /// Keep a copy from before the commit (never over a file)
+    #[arg(long, value_name = "FILE")]
+    backup: Option<PathBuf>,
+
+    /// Commit into a copy, not into DB (never over a file)
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    /// Only tell what would be changed; make no file
+    #[arg(short = 'n', long, conflicts_with_all = ["backup", "output"])]
+    dry_run: bool,
+
+    /// Store even what the program that the database belongs to could not read
+    #[arg(long)]
+    pub force: bool,
+}
+
+impl EditArgs {
+    /// Where the commit goes.
+    pub fn goal(&self) -> Goal {
+        goal(self.output.clone(), self.backup.clone(), self.dry_run)
+    }
+}

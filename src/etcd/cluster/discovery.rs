@@ -1,0 +1,167 @@
+//! Which versions of Kubernetes' API a cluster knows, as its own records tell: kube-apiserver keeps
+//! an APIService for each version that it serves.
+
+use std::collections::BTreeMap;
+
+use crate::bolt::Snapshot;
+use crate::etcd::mvcc::index::Index;
+use crate::k8s::convert::{join, rank};
+use crate::k8s::custom_resources;
+use crate::k8s::node::{Node, Value};
+
+/// The directory of the APIServices, below `/registry/`.
+const SERVICES: &str = "apiregistration.k8s.io/apiservices/";
+/// The directory of the definitions of custom resources.
+const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
+
+/// What a cluster knows.
+#[derive(Debug, Clone, Default)]
+pub struct Api {
+    /// The versions that are served, by their groups; that of the core is empty.
+    served: BTreeMap<String, Vec<String>>,
+    /// The custom resources, by group and kind.
+    custom: BTreeMap<(String, String), Definition>,
+}
+
+/// A kind of custom resources.
+#[derive(Debug, Clone, Default)]
+pub struct Definition {
+    /// Its name in keys.
+    pub plural: String,
+    /// Its versions, and whether each is served.
+    pub versions: Vec<(String, bool)>,
+}
+
+impl Api {
+    /// Reads what the database has below `root`, which is `/registry/` in most clusters.
+    pub fn read(snapshot: &Snapshot, index: &Index, root: &[u8]) -> Api {
+        let mut api = Api::default();
+        for directory in [SERVICES, DEFINITIONS] {
+            let prefix = [root, directory.as_bytes()].concat();
+            for position in index.range(snapshot, &prefix) {
+                if let Some(kv) = index.get(snapshot, position) {
+                    api.add(kv.key, kv.value);
+                }
+            }
+        }
+        api
+    }
+
+    /// Takes up an object that tells something.
+    pub fn add(&mut self, key: &[u8], value: &[u8]) {
+        let key = std::str::from_utf8(key).unwrap_or_default();
+        if let Some((_, name)) = key.split_once(SERVICES) {
+            // `v1.apps`, and `v1.` for the core.
+            let (version, group) = name.split_once('.').unwrap_or((name, ""));
+            let versions = self.served.entry(group.to_owned()).or_default();
+            versions.push(version.to_owned());
+        } else if key.contains(DEFINITIONS)
+            && let Some(node) = custom_resources::read(value)
+        {
+            self.define(&node);
+        }
+    }
+
+    fn define(&mut self, node: &Node) -> Option<()> {
+        let spec = node.get("spec")?;
+        let text = |node: &Node, name| Some(node.get(name)?.as_text()?.to_owned());
+        let names = spec.get("names")?;
+        let mut definition = Definition {
+            plural: text(names, "plural")?,
+            versions: Vec::new(),
+        };
+        match spec.get("versions").map(|versions| &versions.value) {
+            Some(Value::List(versions)) => {
+                for version in versions {
+                    let served = version.get("served").map(|served| &served.value);
+                    let is_served = served == Some(&Value::Bool(true));
+                    definition
+                        .versions
+                        .push((text(version, "name")?, is_served));
+                }
+            }
+            _ => definition.versions.push((text(spec, "version")?, true)),
+        }
+        let kind = (text(spec, "group")?, text(names, "kind")?);
+        self.custom.insert(kind, definition);
+        Some(())
+    }
+
+    /// The apiVersion and the kind of the custom resources that have this name in keys.
+    pub fn defined(&self, group: &str, plural: &str) -> Option<(String, &str)> {
+        let mut all = self.custom.iter();
+        let is_it = |of: &str, definition: &Definition| of == group && definition.plural == plural;
+        let ((_, kind), definition) = all.find(|((of, _), definition)| is_it(of, definition))?;
+        let (version, _) = definition.versions.first()?;
+        Some((join(group, version), kind))
+    }
+
+    /// The definition of a custom resource.
+    pub fn definition(&self, group: &str, kind: &str) -> Option<&Definition> {
+        self.custom.get(&(group.to_owned(), kind.to_owned()))
+    }
+
+    /// The versions of a kind that are served, the best first; `None` if the database does not
+    /// tell.
+    pub fn served(&self, group: &str, kind: &str) -> Option<Vec<&str>> {
+        let mut versions: Vec<&str> = match self.definition(group, kind) {
+            Some(definition) => {
+                let served = definition
+                    .versions
+                    .iter()
+                    .filter(|(_, is_served)| *is_served);
+                served.map(|(name, _)| &**name).collect()
+            }
+            None if self.served.is_empty() => return None,
+            // The group of the APIServices themselves has none.
+            None if group == "apiregistration.k8s.io" => vec!["v1"],
+            None => {
+                let served = self.served.get(group);
+                served.into_iter().flatten().map(String::as_str).collect()
+            }
+        };
+        versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
+        Some(versions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stablest_version_comes_first() {
+        let mut api = Api::default();
+        assert_eq!(api.served("apps", "Deployment"), None);
+        for name in [
+            "v1beta1.apps",
+            "v2alpha1.apps",
+            "v1.apps",
+            "v1beta2.apps",
+            "v1.",
+        ] {
+            let key = format!("/registry/{SERVICES}{name}");
+            api.add(key.as_bytes(), b"");
+        }
+        let wanted = ["v1", "v1beta2", "v1beta1", "v2alpha1"];
+        assert_eq!(api.served("apps", "Deployment").unwrap(), wanted);
+        assert_eq!(api.served("", "Pod").unwrap(), ["v1"]);
+        assert_eq!(api.served("gone.example", "X").unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn a_definition_tells_of_its_kind() {
+        let mut api = Api::default();
+        let definition =
+            br#"{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",
+            "spec":{"group":"ex.example","names":{"plural":"gadgets","kind":"Gadget"},
+            "versions":[{"name":"v1","served":true},{"name":"v2","served":false}]}}"#;
+        let key = format!("/registry/{DEFINITIONS}gadgets.ex.example");
+        api.add(key.as_bytes(), definition);
+        assert_eq!(api.served("ex.example", "Gadget").unwrap(), ["v1"]);
+        assert_eq!(
+            api.definition("ex.example", "Gadget").unwrap().plural,
+            "gadgets"
+        );
+    }
+}

@@ -1,0 +1,8 @@
+//! The Kubernetes objects of one database as a whole: API discovery, selection, validation, export
+//! and redaction.
+
+pub mod discovery;
+pub mod manifests;
+pub mod redact;
+pub mod selector;
+pub mod validation;

@@ -1,0 +1,261 @@
+//! The members of a cluster: their IDs, their form in the database, and the WAL entries that change
+//! them.
+
+pub mod raft;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value, json};
+use sha1::{Digest, Sha1};
+
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::wal::buckets::Buckets;
+use crate::etcd::wal::request::Message;
+
+pub(in crate::etcd) const MEMBERS: &[u8] = b"members";
+pub(in crate::etcd) const REMOVED: &[u8] = b"members_removed";
+
+/// The types of a ConfChange {2 type, 3 member ID, 4 the member in JSON}.
+const ADD: u64 = 0;
+const REMOVE: u64 = 1;
+const UPDATE: u64 = 2;
+const ADD_LEARNER: u64 = 3;
+
+/// The number of a member with these addresses for other members. `token` is that of its cluster.
+pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
+    let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
+    sorted.sort_unstable();
+    first_bytes(&(sorted.concat() + token).into_bytes())
+}
+
+/// The number of the cluster that starts with these members.
+pub fn cluster_id(members: &[Member]) -> u64 {
+    let mut ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+    ids.sort_unstable();
+    let bytes: Vec<u8> = ids.into_iter().flat_map(u64::to_be_bytes).collect();
+    first_bytes(&bytes)
+}
+
+fn first_bytes(hashed: &[u8]) -> u64 {
+    let hash: [u8; 20] = Sha1::digest(hashed).into();
+    hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+/// A value in the form in which Go's `encoding/json` writes it.
+pub(in crate::etcd) fn go_json(value: &Value) -> String {
+    let mut text = String::new();
+    for c in value.to_string().chars() {
+        match c {
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
+                text.push_str(&format!("\\u{:04x}", u32::from(c)));
+            }
+            c => text.push(c),
+        }
+    }
+    text
+}
+
+/// A member as bucket `members` has it.
+pub(in crate::etcd) fn member_json(member: &Member) -> String {
+    let mut json = Map::new();
+    json.insert("id".to_owned(), json!(member.id));
+    json.insert("peerURLs".to_owned(), json!(member.peer_urls));
+    if member.is_learner {
+        json.insert("isLearner".to_owned(), json!(true));
+    }
+    if !member.name.is_empty() {
+        json.insert("name".to_owned(), json!(member.name));
+    }
+    if !member.client_urls.is_empty() {
+        json.insert("clientURLs".to_owned(), json!(member.client_urls));
+    }
+    go_json(&Value::Object(json))
+}
+
+/// The key of a member in the buckets `members` and `members_removed`.
+pub(in crate::etcd) fn member_key(id: u64) -> Vec<u8> {
+    format!("{id:x}").into_bytes()
+}
+
+/// Returns the ID of the member that a ConfChange adds.
+pub(in crate::etcd) fn added_member(change: &[u8]) -> Option<u64> {
+    let change = Message(change);
+    matches!(change.number(2), ADD | ADD_LEARNER).then(|| change.number(3))
+}
+
+/// The outcome of a ConfChange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::etcd) enum Change {
+    Applied,
+    Refused,
+    /// Refused with etcd's default of one learner, which is configurable since 3.6.
+    RefusedByDefault,
+    Unreadable,
+}
+
+/// The members of a cluster at one entry of the WAL.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Membership {
+    members: BTreeMap<u64, Member>,
+    removed: BTreeSet<u64>,
+    /// Learners that exist only if `--max-learners` allowed them.
+    extra_learners: BTreeMap<u64, Member>,
+}
+
+impl Membership {
+    /// Returns the content of the buckets `members` and `members_removed`.
+    pub(in crate::etcd) fn of_database(cluster: &Cluster) -> Membership {
+        let members = cluster.members.iter();
+        Membership {
+            members: members.map(|member| (member.id, member.clone())).collect(),
+            removed: cluster.removed.iter().copied().collect(),
+            ..Membership::default()
+        }
+    }
+
+    /// Reads the members from the JSON of the v2 store; `None` if it is malformed.
+    fn of_v2_store(json: &[u8]) -> Option<Membership> {
+        let store: Value = serde_json::from_slice(json).ok()?;
+        let children = |name: &str| {
+            let directory = &store["Root"]["Children"]["0"]["Children"][name];
+            let children = directory["Children"].as_object().into_iter().flatten();
+            children.map(|(hex, node)| (u64::from_str_radix(hex, 16).ok(), node))
+        };
+        let mut membership = Membership::default();
+        for (id, node) in children("members") {
+            let json = node["Children"]["raftAttributes"]["Value"].as_str()?;
+            let member = Member::from_json(id?, json.as_bytes())?;
+            let id = member.id;
+            membership.members.insert(id, member);
+            let attributes = node["Children"]["attributes"]["Value"].as_str();
+            if let Some(own) = attributes.and_then(|json| Member::from_json(id, json.as_bytes())) {
+                membership.set_attributes(id, own.name, own.client_urls);
+            }
+        }
+        membership.removed = children("removed_members")
+            .filter_map(|(id, _)| id)
+            .collect();
+        Some(membership)
+    }
+
+    /// Iterates over the members, in the order of their IDs.
+    pub fn iter(&self) -> impl Iterator<Item = &Member> {
+        self.members.values()
+    }
+
+    /// Returns true if the member with this ID forms a quorum on its own.
+    pub fn is_only_voter(&self, id: u64) -> bool {
+        let voters = self.iter().filter(|member| !member.is_learner);
+        voters.map(|member| member.id).eq([id])
+    }
+
+    /// Takes the names and client URLs of the members that have a name in `other`.
+    pub(in crate::etcd) fn copy_attributes(&mut self, other: &Membership) {
+        for Member {
+            id,
+            name,
+            client_urls,
+            ..
+        } in other.iter().filter(|m| !m.name.is_empty()).cloned()
+        {
+            self.set_attributes(id, name, client_urls);
+        }
+    }
+
+    /// Applies a ConfChange, if it passes the validation of etcd 3.`minor`.
+    pub(in crate::etcd) fn change(&mut self, data: &[u8], minor: Option<u32>) -> Change {
+        let change = Message(data);
+        let (kind, id, context) = (change.number(2), change.number(3), change.bytes(4));
+        if kind > ADD_LEARNER || id == 0 {
+            return Change::Unreadable;
+        }
+        self.confirm_learner(id);
+        if self.removed.contains(&id) {
+            return Change::Refused;
+        }
+        if kind == REMOVE {
+            if self.members.remove(&id).is_none() {
+                return Change::Refused;
+            }
+            self.removed.insert(id);
+            return Change::Applied;
+        }
+        let Some(given) = Member::from_json(id, context) else {
+            return Change::Unreadable;
+        };
+        let is_promotion =
+            serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
+        let is_taken = |url| given.peer_urls.contains(url);
+        let has_conflict = self
+            .iter()
+            .any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
+        let has_learner = self.iter().any(|member| member.is_learner);
+        match (kind, self.members.get_mut(&id)) {
+            (UPDATE, Some(member)) if !has_conflict => {
+                member.peer_urls = given.peer_urls;
+                member.is_learner = given.is_learner;
+            }
+            (UPDATE, _) => return Change::Refused,
+            (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
+            (_, None) if !is_promotion && !has_conflict => {
+                if given.is_learner && has_learner {
+                    if minor.is_some_and(|minor| minor < 6) {
+                        return Change::Refused;
+                    }
+                    self.extra_learners.insert(id, given);
+                    return Change::RefusedByDefault;
+                }
+                self.members.insert(id, given);
+            }
+            _ => return Change::Refused,
+        }
+        Change::Applied
+    }
+
+    /// Accepts an extra learner that a later entry refers to.
+    fn confirm_learner(&mut self, id: u64) {
+        self.members.extend(self.extra_learners.remove_entry(&id));
+    }
+
+    /// Applies the request with which etcd 3.6 publishes a member's attributes: {1 ID, 2 {1 name,
+    /// 2 client URLs}}.
+    pub(in crate::etcd) fn publish(&mut self, data: &[u8]) {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let attributes = Message(Message(data).bytes(2));
+        let (name, client_urls) = (text(attributes.bytes(1)), attributes.repeated(2).map(text));
+        self.set_attributes(Message(data).number(1), name, client_urls.collect());
+    }
+
+    /// Applies a write to the v2 store, through which etcd 3.4 and 3.5 publish the attributes.
+    pub(in crate::etcd) fn publish_v2(&mut self, path: &[u8], value: &[u8]) {
+        let id = path
+            .strip_prefix(b"/0/members/")
+            .and_then(|rest| rest.strip_suffix(b"/attributes"))
+            .and_then(|hex| std::str::from_utf8(hex).ok())
+            .and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        if let Some(given) = id.and_then(|id| Member::from_json(id, value)) {
+            self.set_attributes(given.id, given.name, given.client_urls);
+        }
+    }
+
+    fn set_attributes(&mut self, id: u64, name: String, client_urls: Vec<String>) {
+        self.confirm_learner(id);
+        if let Some(member) = self.members.get_mut(&id) {
+            member.name = name;
+            member.client_urls = client_urls;
+        }
+    }
+
+    /// Writes the differences from `stored` to the buckets.
+    pub(in crate::etcd) fn save(&self, stored: &Membership, buckets: &mut Buckets) {
+        let changed = self.iter().filter(|m| stored.members.get(&m.id) != Some(m));
+        let changed = changed.map(|m| (MEMBERS, m.id, Some(member_json(m).into_bytes())));
+        let gone = stored.iter().filter(|m| !self.members.contains_key(&m.id));
+        let gone = gone.map(|member| (MEMBERS, member.id, None));
+        let removed = self.removed.difference(&stored.removed);
+        let removed = removed.map(|&id| (REMOVED, id, Some(b"removed".to_vec())));
+        for (bucket, id, value) in changed.chain(gone).chain(removed) {
+            buckets.set(bucket, &member_key(id), value);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Counts the keys of etcd's v2 API (`--enable-v2`). They are not in the database: etcd keeps them
+//! in memory, and rebuilds them from the newest `.snap` file and the `etcdserverpb.Request` entries
+//! of the WAL.
+//!
+//! The count decides whether a new `member` would lose keys, so it errs on the high side: a
+//! deletion that depends on a v2 index is taken to have failed.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::etcd::wal::entry::Content;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::snap::{RaftSnapshot, field};
+
+/// Clients' keys are below this path. `/0` holds the members.
+const KEYS: &[u8] = b"/1/";
+const METHODS: [&[u8]; 4] = [b"PUT", b"POST", b"DELETE", b"SYNC"];
+
+// Fields of `etcdserverpb.Request`.
+const METHOD: u32 = 2;
+const PATH: u32 = 3;
+const VALUE: u32 = 4;
+const IS_DIRECTORY: u32 = 5;
+const PREVIOUS_VALUE: u32 = 6;
+const PREVIOUS_INDEX: u32 = 7;
+const PREVIOUS_EXISTS: u32 = 8;
+const EXPIRATION: u32 = 9;
+const RECURSIVE: u32 = 12;
+const TIME: u32 = 15;
+const REFRESH: u32 = 17;
+
+struct Key {
+    value: Vec<u8>,
+    /// Nanoseconds since 1970; 0 without a TTL.
+    expires: u64,
+}
+
+/// The live keys, by path.
+#[derive(Default)]
+struct Store(BTreeMap<Vec<u8>, Key>);
+
+/// Returns the number of v2 keys after `snapshot` and the entries of `wal` that follow it.
+pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
+    let mut store = Store::default();
+    if let Some(json) = snapshot.and_then(|s| serde_json::from_slice::<Value>(s.v2_store).ok()) {
+        store.load(&json["Root"]["Children"]["1"]);
+    }
+    let mut now = 0;
+    for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
+        if let Content::Request(data) = entry.content
+            && let Some(request) = v2_request(data)
+        {
+            now = now.max(number(request, TIME));
+            store.apply(request, entry.index, now);
+        }
+    }
+    store.0.values().filter(|key| key.is_live(now)).count() as u64
+}
+
+/// Returns the v2 request in an entry: the entry itself, or field 2 of an `InternalRaftRequest`.
+fn v2_request(entry: &[u8]) -> Option<&[u8]> {
+    let is_v2 = |message: &&[u8]| METHODS.contains(&bytes(message, METHOD));
+    [entry, bytes(entry, 2)].into_iter().find(is_v2)
+}
+
+fn bytes(message: &[u8], number: u32) -> &[u8] {
+    let found = field(message, number).and_then(|field| field.bytes().ok());
+    found.unwrap_or_default()
+}
+
+fn number(message: &[u8], number: u32) -> u64 {
+    let found = field(message, number).and_then(|field| field.number().ok());
+    found.unwrap_or_default()
+}
+
+impl Key {
+    fn is_live(&self, now: u64) -> bool {
+        self.expires == 0 || self.expires > now
+    }
+}
+
+impl Store {
+    /// Adds the keys below a node of the snapshot. serde_json limits the depth.
+    fn load(&mut self, node: &Value) {
+        if let Some(children) = node["Children"].as_object() {
+            return children.values().for_each(|child| self.load(child));
+        }
+        let text = |name: &str| node[name].as_str().unwrap_or_default();
+        let expires = text("ExpireTime").parse::<jiff::Timestamp>().ok();
+        let key = Key {
+            value: text("Value").into(),
+            expires: expires.map_or(0, |time| u64::try_from(time.as_nanosecond()).unwrap_or(0)),
+        };
+        if text("Path").as_bytes().starts_with(KEYS) {
+            self.0.insert(text("Path").into(), key);
+        }
+    }
+
+    /// Applies the request of raft entry `index`. `now` is the time of the last `SYNC` request.
+    fn apply(&mut self, request: &[u8], index: u64, now: u64) {
+        let path = bytes(request, PATH);
+        if !path.starts_with(KEYS) {
+            return;
+        }
+        let old = self.0.get(path).filter(|key| key.is_live(now));
+        let expected = bytes(request, PREVIOUS_VALUE);
+        if !expected.is_empty() && old.is_none_or(|old| old.value != expected) {
+            return;
+        }
+        let is_set = |field| number(request, field) != 0;
+        let needs_old = is_set(PREVIOUS_EXISTS) || is_set(PREVIOUS_INDEX) || is_set(REFRESH);
+        let needs_none = field(request, PREVIOUS_EXISTS).is_some() && !is_set(PREVIOUS_EXISTS);
+        let key = Key {
+            value: match old {
+                Some(old) if is_set(REFRESH) => old.value.clone(),
+                _ => bytes(request, VALUE).to_vec(),
+            },
+            expires: number(request, EXPIRATION),
+        };
+        match bytes(request, METHOD) {
+            b"DELETE" if is_set(PREVIOUS_INDEX) => {}
+            b"DELETE" => self.delete(path, is_set(RECURSIVE)),
+            _ if is_set(IS_DIRECTORY) => {}
+            b"POST" => drop(
+                self.0
+                    .insert([path, b"/", &index.to_be_bytes()].concat(), key),
+            ),
+            b"PUT" if old.map_or(!needs_old, |_| !needs_none) => {
+                self.0.insert(path.to_vec(), key);
+            }
+            _ => {}
+        }
+    }
+
+    fn delete(&mut self, path: &[u8], recursive: bool) {
+        self.0.remove(path);
+        // `0` is the byte after `/`.
+        let below = [path, b"/"].concat()..[path, b"0"].concat();
+        while recursive && let Some((key, _)) = self.0.range(below.clone()).next() {
+            let key = key.clone();
+            self.0.remove(&key);
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Compaction without a running etcd: drops superseded and dead records.
+//!
+//! At revision R it keeps what a reader at R or later can see: of each key the last record up to
+//! R, if that is no tombstone, and every record after R. A tombstone of R itself stays, too: a
+//! client that watches from R on is told of that deletion. Both compact revisions become R, as
+//! etcd sets them.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::append::{EditError, last_revision};
+use super::index::{Index, IndexError};
+use super::record::{Record, Revision};
+use crate::bolt::compact::{content, edit};
+use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
+use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use crate::etcd::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
+
+/// What a compaction does.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// The revision that it is made at.
+    pub revision: i64,
+    /// Records that are dropped.
+    pub dropped: u64,
+    /// Bytes of their keys and values.
+    pub dropped_bytes: u64,
+    /// Records that stay.
+    pub kept: u64,
+    /// Offsets of the records up to the revision that stay, sorted.
+    kept_offsets: Vec<u64>,
+}
+
+/// Why a database cannot be compacted.
+#[derive(Debug)]
+pub enum CompactError {
+    /// The keys at the revision cannot be found out.
+    Index(IndexError),
+    /// The last revision cannot be found out.
+    Edit(EditError),
+    /// Parts of bucket `key` are damaged, so what is dead is not certain.
+    Damaged(u64),
+    /// It has been compacted at this revision or a later one.
+    Done {
+        /// The revision asked for.
+        asked: i64,
+        /// That of the last compaction.
+        compacted: i64,
+    },
+}
+
+impl fmt::Display for CompactError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CompactError::Index(e) => e.fmt(f),
+            CompactError::Edit(e) => e.fmt(f),
+            CompactError::Damaged(count) => {
+                let s = if *count == 1 { "" } else { "s" };
+                write!(
+                    f,
+                    "bucket `key` has {count} damaged place{s}; repair it before compacting"
+                )
+            }
+            CompactError::Done { asked, compacted } => write!(
+                f,
+                "revision {asked} is compacted already; the last compaction was at {compacted}"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for CompactError {}
+
+/// What a compaction at `revision` does; at the latest one if none is given.
+///
+/// # Errors
+/// Why it cannot be made.
+pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<Plan, CompactError> {
+    let last = last_revision(snapshot).map_err(CompactError::Edit)?;
+    let revision = revision.unwrap_or(last);
+    if let Some(compacted) = Compaction::read(snapshot).lowest_shown()
+        && revision < compacted
+    {
+        let asked = revision;
+        return Err(CompactError::Done { asked, compacted });
+    }
+    // All of the bucket must be sound, also after the revision.
+    let whole = Index::latest(snapshot).map_err(CompactError::Index)?;
+    if whole.damaged() > 0 {
+        return Err(CompactError::Damaged(whole.damaged()));
+    }
+    let index = if revision == last {
+        whole.clone()
+    } else {
+        Index::at(snapshot, revision).map_err(CompactError::Index)?
+    };
+    let mut plan = Plan {
+        revision,
+        dropped: 0,
+        dropped_bytes: 0,
+        kept: whole.records(),
+        kept_offsets: index.into_offsets(),
+    };
+    plan.kept_offsets.sort_unstable();
+    let (mut dropped, mut bytes) = (0, 0);
+    for element in plan.dropped_elements(snapshot) {
+        dropped += 1;
+        bytes += (element.key.len() + element.value.len()) as u64;
+    }
+    (plan.dropped, plan.dropped_bytes) = (dropped, bytes);
+    plan.kept = whole.records().saturating_sub(dropped);
+    Ok(plan)
+}
+
+impl Plan {
+    /// Whether there is nothing to do: the database was compacted at this revision.
+    pub fn is_empty(&self, snapshot: &Snapshot) -> bool {
+        let was = Compaction::read(snapshot);
+        let revision = Some(Revision::first_of(self.revision));
+        self.dropped == 0 && was.finished == revision && was.scheduled == revision
+    }
+
+    fn dropped_elements<'a>(&self, snapshot: &'a Snapshot) -> impl Iterator<Item = Element<'a>> {
+        let bucket = bucket(snapshot, KEY_BUCKET).ok().flatten();
+        let elements = bucket.into_iter().flat_map(|bucket| bucket.iter());
+        elements.flatten().filter(|element| self.drops(element))
+    }
+
+    fn drops(&self, element: &Element<'_>) -> bool {
+        let Ok(record) = Record::read(element) else {
+            return false;
+        };
+        let main = record.key.revision.main;
+        let is_deleted_now = record.key.is_tombstone && main == self.revision;
+        // A record with an empty key is seen by nobody.
+        main <= self.revision
+            && (!is_deleted_now || record.kv.key.is_empty())
+            && self.kept_offsets.binary_search(&element.offset).is_err()
+    }
+
+    /// Returns the whole compacted database, as the edits that make it out of an empty one. With
+    /// `disarm` it has no NOSPACE alarm.
+    pub fn content<'a>(&'a self, snapshot: &'a Snapshot, disarm: bool) -> Edits<'a> {
+        let root = snapshot.root();
+        Box::new(root.iter().map(move |element| {
+            let element = element?;
+            let name = Cow::Borrowed(element.key);
+            if !element.is_bucket() {
+                return Ok((name, Edit::Put(Cow::Borrowed(element.value))));
+            }
+            let bucket = root.sub_bucket(&element)?;
+            let is_no_space =
+                |e: &Element<'_>| alarm(e.key).is_some_and(|a| a.kind == AlarmKind::NoSpace);
+            let edits = match element.key {
+                KEY_BUCKET => without(bucket, |record| self.drops(record)),
+                b"alarm" if disarm => without(bucket, is_no_space),
+                META_BUCKET => {
+                    let all = content(bucket).chain(compacted_at(self.revision));
+                    let mut meta = BTreeMap::new();
+                    for entry in all {
+                        meta.extend([entry?]);
+                    }
+                    Box::new(meta.into_iter().map(Ok))
+                }
+                _ => content(bucket),
+            };
+            let (source, sequence) = (Source::New, Some(bucket.sequence()));
+            Ok((
+                name,
+                Edit::Bucket(BucketEdit {
+                    source,
+                    sequence,
+                    edits,
+                }),
+            ))
+        }))
+    }
+}
+
+/// Returns the content of `bucket` without the elements that `is_dropped` selects.
+fn without<'a>(bucket: Bucket<'a>, is_dropped: impl Fn(&Element<'_>) -> bool + 'a) -> Edits<'a> {
+    let kept = bucket
+        .iter()
+        .filter(move |element| !element.as_ref().is_ok_and(&is_dropped));
+    Box::new(kept.map(move |element| {
+        let element = element?;
+        Ok((Cow::Borrowed(element.key), edit(bucket, &element, content)?))
+    }))
+}
+
+/// The edits of bucket `meta` that say that a compaction at `revision` is the last one.
+pub(in crate::etcd) fn compacted_at<'a>(revision: i64) -> Edits<'a> {
+    let revision = Revision::first_of(revision).to_bytes();
+    let both = [FINISHED, SCHEDULED].map(|name| {
+        let value = Cow::Owned(revision.to_vec());
+        Ok((Cow::Borrowed(name), Edit::Put(value)))
+    });
+    Box::new(both.into_iter())
+}

@@ -1,0 +1,130 @@
+//! Tells who changed a Kubernetes object, and when.
+//!
+//! etcd records neither. An object has timestamps, but many writes leave them as they were: a
+//! deletion, a second update within one second, an edit by boltfs. So a timestamp counts for a
+//! change only if the previous value did not have it.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::k8s::apply_form;
+use crate::k8s::node::{Node, Value};
+
+/// How much earlier than a preceding write a timestamp may be. kube-apiserver sets it before
+/// admission, and the clocks of several servers differ.
+const CLOCK_SLACK: SignedDuration = SignedDuration::from_secs(60);
+
+/// The author and time of a change.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Authorship {
+    /// The field manager that made the change. Unless `is_exact`, the object's last manager, who
+    /// may have made an earlier change instead.
+    pub manager: Option<String>,
+    /// The time of the change. Unless `is_exact`, the change was made at this time or later.
+    pub time: Option<Timestamp>,
+    /// The change itself has set the timestamp.
+    pub is_exact: bool,
+}
+
+/// The state of a key before a put.
+pub(super) enum Before<'a> {
+    /// The key had this value.
+    Value(&'a [u8]),
+    /// The key did not exist. It may have had this value before it was deleted.
+    Absent(Option<&'a [u8]>),
+    /// The previous value was compacted, or is a guess.
+    Unknown,
+}
+
+/// A timestamp in an object's metadata.
+#[derive(PartialEq)]
+struct Stamp {
+    time: Timestamp,
+    /// Manager, operation and subresource of an entry of `managedFields`.
+    entry: Option<[String; 3]>,
+}
+
+impl Authorship {
+    /// Returns the authorship of a put of `value`. `floor` is the time of an earlier write.
+    pub(super) fn of_put(
+        value: &[u8],
+        before: &Before<'_>,
+        floor: Option<Timestamp>,
+    ) -> Authorship {
+        let stamps = stamps(value);
+        let Some(latest) = newest(&stamps) else {
+            return Authorship::default();
+        };
+        let old = match *before {
+            Before::Value(value) | Before::Absent(Some(value)) => self::stamps(value),
+            Before::Absent(None) | Before::Unknown => Vec::new(),
+        };
+        let is_new = |stamp: &&Stamp| Some(stamp.time) >= newest(&old) && !old.contains(stamp);
+        let new = stamps.iter().filter(is_new);
+        // An object that was copied from a backup has timestamps from before earlier writes.
+        let is_copy = old.is_empty() || !matches!(before, Before::Value(_));
+        let is_copy = is_copy && floor.is_some_and(|floor| is_long_before(latest, floor));
+        if is_copy || !new.clone().any(|stamp| stamp.time == latest) {
+            return Authorship::after(floor.max(newest(&old)).max(Some(latest)));
+        }
+        let managers = new.filter(|stamp| !is_long_before(stamp.time, latest));
+        let managers = managers.filter_map(|stamp| Some((stamp.time, stamp.entry.as_ref()?)));
+        let last = managers.max_by_key(|&(time, _)| time);
+        Authorship {
+            manager: last.map(|(_, [manager, ..])| manager.clone()),
+            time: Some(latest),
+            is_exact: !matches!(before, Before::Unknown),
+        }
+    }
+
+    /// Returns the authorship of a change of which only a lower bound of the time is known.
+    pub(super) fn after(time: Option<Timestamp>) -> Authorship {
+        Authorship {
+            time,
+            ..Authorship::default()
+        }
+    }
+}
+
+/// Returns true if clock differences cannot explain that `time` is before `other`.
+pub fn is_long_before(time: Timestamp, other: Timestamp) -> bool {
+    other.duration_since(time) > CLOCK_SLACK
+}
+
+/// Returns the newest timestamp of the object in `value`.
+pub(super) fn latest_time(value: &[u8]) -> Option<Timestamp> {
+    newest(&stamps(value))
+}
+
+fn newest(stamps: &[Stamp]) -> Option<Timestamp> {
+    stamps.iter().map(|stamp| stamp.time).max()
+}
+
+fn stamps(value: &[u8]) -> Vec<Stamp> {
+    let object = apply_form::read(value);
+    let Some(metadata) = object.as_ref().and_then(|object| object.get("metadata")) else {
+        return Vec::new();
+    };
+    let time = |node: &Node, name| node.text_at(&[name]).parse::<Timestamp>().ok();
+    // deletionTimestamp is the end of the grace period.
+    let grace = match metadata.get("deletionGracePeriodSeconds") {
+        Some(Node {
+            value: Value::Number(seconds),
+            ..
+        }) => seconds.parse().unwrap_or(0),
+        _ => 0,
+    };
+    let deleted = time(metadata, "deletionTimestamp")
+        .and_then(|end| end.checked_sub(SignedDuration::from_secs(grace)).ok());
+    let own = [time(metadata, "creationTimestamp"), deleted];
+    let own = own.into_iter().flatten();
+    let entries = metadata.items_at(&["managedFields"]).iter();
+    let entries = entries.filter_map(|entry| {
+        let names = ["manager", "operation", "subresource"];
+        Some(Stamp {
+            time: time(entry, "time")?,
+            entry: Some(names.map(|name| entry.text_at(&[name]).to_owned())),
+        })
+    });
+    let own = own.map(|time| Stamp { time, entry: None });
+    own.chain(entries).collect()
+}

@@ -1,0 +1,153 @@
+//! The MVCC records of a database as a list of changes, each linked to the previous one of its key.
+
+use std::collections::HashMap;
+
+use jiff::Timestamp;
+
+use super::authorship::{Authorship, Before, latest_time};
+use super::rebuilt::is_guess;
+use crate::bolt::{Error, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::mvcc::record::Record;
+
+/// The number of records that are decoded to learn how time advanced. Decoding all is too slow.
+const TIME_SAMPLES: usize = 512;
+
+/// All changes in revision order. A change is identified by its position in that order.
+pub struct Changes<'a> {
+    snapshot: &'a Snapshot,
+    links: Vec<Link>,
+    /// For every `stride`th position, the latest time that the samples before it show.
+    floors: Vec<Option<Timestamp>>,
+    stride: usize,
+    /// Timestamps after this one are wrong, and say nothing about other changes.
+    now: Timestamp,
+    /// The number of pages and records that cannot be read.
+    pub damaged: u64,
+}
+
+struct Link {
+    /// The record's offset in the file.
+    offset: u64,
+    /// The positions of the previous change of the same key, and of the previous put of any key.
+    previous: Option<usize>,
+    previous_put: Option<usize>,
+}
+
+impl<'a> Changes<'a> {
+    /// Reads bucket `key`.
+    ///
+    /// # Errors
+    /// The bucket cannot be reached.
+    pub fn read(snapshot: &'a Snapshot, now: Timestamp) -> Result<Changes<'a>, Error> {
+        let (mut links, mut damaged) = (Vec::new(), 0);
+        let mut latest: HashMap<&[u8], usize> = HashMap::new();
+        let mut previous_put = None;
+        let elements = bucket(snapshot, KEY_BUCKET)?.into_iter();
+        for element in elements.flat_map(|bucket| bucket.iter()) {
+            let element = element.ok();
+            let record = element.and_then(|one| Some((one.offset, Record::read(&one).ok()?)));
+            let Some((offset, record)) = record else {
+                damaged += 1;
+                continue;
+            };
+            // A restore with a revision bump leaves a record without a key.
+            if record.kv.key.is_empty() {
+                continue;
+            }
+            let position = links.len();
+            links.push(Link {
+                offset,
+                previous: latest.insert(record.kv.key, position),
+                previous_put,
+            });
+            if !record.key.is_tombstone {
+                previous_put = Some(position);
+            }
+        }
+        let mut changes = Changes {
+            snapshot,
+            stride: links.len().div_ceil(TIME_SAMPLES).max(1),
+            links,
+            floors: Vec::new(),
+            now,
+            damaged,
+        };
+        let mut floor = None;
+        for position in (0..changes.links.len()).step_by(changes.stride) {
+            floor = floor.max(changes.time_of_previous_put(position));
+            changes.floors.push(floor);
+        }
+        Ok(changes)
+    }
+
+    /// Returns the changes with their positions, newest first.
+    pub fn newest_first(&self) -> impl Iterator<Item = (usize, Record<'a>)> + '_ {
+        let positions = (0..self.links.len()).rev();
+        positions.filter_map(|position| Some((position, self.record(position)?)))
+    }
+
+    /// Returns the value that the change at `position` replaced, which is empty if the key did not
+    /// exist. Returns `None` if the value is unknown.
+    pub fn replaced_value(&self, position: usize) -> Option<&'a [u8]> {
+        match self.before(position) {
+            Before::Value(value) => Some(value),
+            Before::Absent(_) => Some(&[]),
+            Before::Unknown => None,
+        }
+    }
+
+    /// Returns who made the change at `position`, and when.
+    pub fn authorship(&self, position: usize) -> Authorship {
+        let sampled = self.floors.get(position / self.stride).copied().flatten();
+        let floor = sampled.max(self.time_of_previous_put(position));
+        match self.record(position) {
+            Some(record) if !record.key.is_tombstone => {
+                Authorship::of_put(record.kv.value, &self.before(position), floor)
+            }
+            _ => Authorship::after(floor),
+        }
+    }
+
+    fn before(&self, position: usize) -> Before<'a> {
+        let version = self.record(position).map_or(0, |record| record.kv.version);
+        let Some((position, previous)) = self.previous(position) else {
+            return match version {
+                1 => Before::Absent(None),
+                _ => Before::Unknown,
+            };
+        };
+        let is_certain = !is_guess(previous.key.revision);
+        if version == 1 || version == 0 && previous.key.is_tombstone && is_certain {
+            let deleted = match previous.key.is_tombstone {
+                true => self.previous(position).map(|(_, deleted)| deleted),
+                false => None,
+            };
+            return Before::Absent(deleted.map(|deleted| deleted.kv.value));
+        }
+        // A damaged page can hide the changes in between. Version 0 is unknown, or a tombstone's.
+        let is_adjacent = match (version, previous.kv.version) {
+            (0, _) | (_, 0) => self.damaged == 0,
+            (version, previous) => previous.checked_add(1) == Some(version),
+        };
+        match is_certain && is_adjacent && !previous.key.is_tombstone {
+            true => Before::Value(previous.kv.value),
+            false => Before::Unknown,
+        }
+    }
+
+    fn previous(&self, position: usize) -> Option<(usize, Record<'a>)> {
+        let previous = self.links.get(position)?.previous?;
+        Some((previous, self.record(previous)?))
+    }
+
+    fn time_of_previous_put(&self, position: usize) -> Option<Timestamp> {
+        let put = self.record(self.links.get(position)?.previous_put?)?;
+        latest_time(put.kv.value).filter(|&time| time <= self.now)
+    }
+
+    fn record(&self, position: usize) -> Option<Record<'a>> {
+        let element = self.snapshot.element_at(self.links.get(position)?.offset);
+        Record::read(&element.ok()?).ok()
+    }
+}

@@ -1,0 +1,225 @@
+//! What takes the room among etcd's keys: objects and their old revisions.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, RandomState};
+
+use super::record::{KeyValue, Record};
+use crate::bolt::{Element, Result, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::k8s::resources::Place;
+
+/// How much there is of something.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Amount {
+    /// Live keys.
+    pub live: u64,
+    /// Bytes of their records.
+    pub live_bytes: u64,
+    /// Records of earlier values and of deletions: a compaction drops them.
+    pub old: u64,
+    /// Their bytes.
+    pub old_bytes: u64,
+}
+
+impl Amount {
+    /// All bytes.
+    pub fn bytes(&self) -> u64 {
+        self.live_bytes + self.old_bytes
+    }
+
+    /// All records.
+    pub fn records(&self) -> u64 {
+        self.live + self.old
+    }
+
+    /// Counts `other` in.
+    pub fn add(&mut self, other: &Amount) {
+        self.live += other.live;
+        self.live_bytes += other.live_bytes;
+        self.old += other.old;
+        self.old_bytes += other.old_bytes;
+    }
+}
+
+/// What the keys of one group take.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Group {
+    /// What they start with: the resource, as `/registry/secrets`.
+    pub directory: String,
+    /// The namespace, if they have one.
+    pub namespace: Option<String>,
+    /// How much it is.
+    pub amount: Amount,
+}
+
+/// One key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct One {
+    /// The key.
+    pub key: Vec<u8>,
+    /// How much its records take.
+    pub amount: Amount,
+    /// How often it was written since it was made.
+    pub version: i64,
+}
+
+/// What takes the room.
+#[derive(Debug, Default)]
+pub struct Usage {
+    /// All of it.
+    pub total: Amount,
+    /// Resources with their namespaces, the largest first.
+    pub groups: Vec<Group>,
+    /// The live keys with the longest records, the longest first.
+    pub largest: Vec<One>,
+    /// The keys with the most records, the first of them with the most.
+    pub most_written: Vec<One>,
+    /// Places that cannot be read, and are not counted.
+    pub damaged: u64,
+}
+
+/// The records of one key, as far as they are read.
+struct Records {
+    /// Where the last one is.
+    last: u64,
+    last_bytes: u64,
+    is_tombstone: bool,
+    count: u64,
+    bytes: u64,
+}
+
+/// Counts the records of the keys that start with `prefix`. Names `most` keys in each list.
+///
+/// # Errors
+/// Bucket `key` cannot be reached.
+pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
+    let mut usage = Usage::default();
+    // Keys are told apart by a hash: they lie all over the file.
+    let (hasher, mut keys) = (RandomState::new(), HashMap::new());
+    let records = bucket(snapshot, KEY_BUCKET)?;
+    for element in records.iter().flat_map(|bucket| bucket.iter()) {
+        let record = element
+            .as_ref()
+            .ok()
+            .map(|element| (element, Record::read(element)));
+        let Some((element, Ok(record))) = record else {
+            usage.damaged += 1;
+            continue;
+        };
+        let key = record.kv.key;
+        if key.is_empty() || !key.starts_with(prefix) {
+            continue;
+        }
+        let known = keys.entry(hasher.hash_one(key));
+        known.or_insert_with(Records::none).add(element, &record);
+    }
+    let mut groups = BTreeMap::new();
+    for records in keys.values() {
+        let Some(kv) = read(snapshot, records.last) else {
+            usage.damaged += 1;
+            continue;
+        };
+        let amount = records.amount();
+        usage.total.add(&amount);
+        let group: &mut Amount = groups.entry(group_of(kv.key)).or_default();
+        group.add(&amount);
+    }
+    usage.groups =
+        Vec::from_iter(
+            groups
+                .into_iter()
+                .map(|((directory, namespace), amount)| Group {
+                    directory,
+                    namespace,
+                    amount,
+                }),
+        );
+    usage
+        .groups
+        .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
+    let name = |records: &Records| {
+        let kv = read(snapshot, records.last)?;
+        Some(One {
+            key: kv.key.to_vec(),
+            amount: records.amount(),
+            version: kv.version,
+        })
+    };
+    let live = keys.values().filter(|records| !records.is_tombstone);
+    let largest = first(live, most, |records| records.last_bytes);
+    usage.largest = largest.into_iter().filter_map(name).collect();
+    let written = keys.values().filter(|records| records.count > 1);
+    let written = first(written, most, |records| records.count);
+    usage.most_written = written.into_iter().filter_map(name).collect();
+    Ok(usage)
+}
+
+/// The `most` of them with the highest rank, the highest first.
+fn first<'r>(
+    records: impl Iterator<Item = &'r Records>,
+    most: usize,
+    rank: impl Fn(&Records) -> u64,
+) -> Vec<&'r Records> {
+    let mut all: Vec<_> = records.collect();
+    // Equal ones in the order of their revisions.
+    all.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
+    all.truncate(most);
+    all
+}
+
+fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
+    KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
+}
+
+/// The directory and the namespace that `key` counts to. Of keys that are none of Kubernetes it is
+/// the directory they lie in, two levels deep at most.
+fn group_of(key: &[u8]) -> (String, Option<String>) {
+    if let Some(place) = Place::of(key)
+        && place.is_kubernetes()
+    {
+        let directory = format!("{}{}", place.root, place.directory);
+        return (directory, place.names().0.map(str::to_owned));
+    }
+    let slashes = key
+        .iter()
+        .enumerate()
+        .skip(1)
+        .filter(|(_, byte)| **byte == b'/');
+    let end = slashes.map(|(at, _)| at).take(2).last();
+    let directory = match end {
+        Some(end) => key.get(..end).unwrap_or(key),
+        None => b"",
+    };
+    (String::from_utf8_lossy(directory).into_owned(), None)
+}
+
+impl Records {
+    fn none() -> Records {
+        Records {
+            last: 0,
+            last_bytes: 0,
+            is_tombstone: true,
+            count: 0,
+            bytes: 0,
+        }
+    }
+
+    fn add(&mut self, element: &Element<'_>, record: &Record<'_>) {
+        self.last = element.offset;
+        self.last_bytes = (element.key.len() + element.value.len()) as u64;
+        self.is_tombstone = record.key.is_tombstone;
+        self.count += 1;
+        self.bytes += self.last_bytes;
+    }
+
+    fn amount(&self) -> Amount {
+        let live = u64::from(!self.is_tombstone);
+        let live_bytes = live * self.last_bytes;
+        Amount {
+            live,
+            live_bytes,
+            old: self.count - live,
+            old_bytes: self.bytes - live_bytes,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! What the commits of a mount append to the records.
+
+use std::any::Any;
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::io;
+
+use crate::bolt::{Edits, Error, Snapshot};
+use crate::etcd::meta::Compaction;
+use crate::etcd::mvcc::append::{self, EditError, NewRecord};
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
+use crate::k8s::encryption::{Closed, Keys};
+use crate::keyspace;
+use crate::keyspace::tree::{Earlier, KeyStats, NewValues};
+
+/// What the commits of a mount have appended to the records.
+#[derive(Debug, Clone, Default)]
+pub struct Appended {
+    records: append::Appended,
+    /// The last record of each key.
+    last: HashMap<Vec<u8>, usize>,
+    /// What those of them hold that are encrypted, by their keys.
+    texts: HashMap<Vec<u8>, Vec<u8>>,
+    /// The database has a mark of a compaction, which a new one replaces.
+    has_mark: bool,
+}
+
+impl Appended {
+    /// What earlier commits have appended, as it is here.
+    pub fn of(earlier: Earlier<'_>) -> Option<&Appended> {
+        (earlier? as &dyn Any).downcast_ref()
+    }
+
+    /// The records, in the order of revisions.
+    pub fn records(&self) -> &[NewRecord] {
+        &self.records.records
+    }
+
+    fn new(records: append::Appended, keys: &Keys, has_mark: bool) -> Appended {
+        let numbered = records.records.iter().enumerate();
+        let last = numbered.map(|(index, record)| (record.key.clone(), index));
+        let mut appended = Appended {
+            last: last.collect(),
+            records,
+            texts: HashMap::new(),
+            has_mark,
+        };
+        let text = |key: &Vec<u8>| match keys.open(key, appended.stored(key)??) {
+            Ok(Cow::Owned(text)) => Some((key.clone(), text)),
+            _ => None,
+        };
+        appended.texts = appended.last.keys().filter_map(text).collect();
+        appended
+    }
+
+    /// As [`value`](keyspace::tree::Appended::value), as it is stored.
+    fn stored(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        Some(self.latest(key)?.map(|kv| kv.value))
+    }
+
+    /// Returns the last record of `key`: `None` if there is none, `Some(None)` for a tombstone.
+    pub fn latest(&self, key: &[u8]) -> Option<Option<KeyValue<'_>>> {
+        let record = self.records.records.get(*self.last.get(key)?)?;
+        let kv = KeyValue::from_bytes(&record.bytes).ok()?;
+        Some((!record.record.is_tombstone).then_some(kv))
+    }
+}
+
+impl keyspace::tree::Appended for Appended {
+    fn value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        match self.texts.get(key) {
+            Some(text) => Some(Some(text)),
+            None => self.stored(key),
+        }
+    }
+
+    fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats> {
+        let earlier = Appended::of(earlier).map_or(0, |earlier| earlier.records().len());
+        let new = self.records().get(earlier..)?;
+        let revision = |record: &append::NewRecord| record.record.revision.main;
+        let compacts = self.records.compact_at.is_some();
+        let mut stats = KeyStats {
+            program: "etcd",
+            revisions: (revision(new.first()?), revision(new.last()?)),
+            compacts,
+            elements_added: new.len() as u64 + u64::from(compacts && !self.has_mark),
+            elements_changed: u64::from(compacts && self.has_mark),
+            ..KeyStats::default()
+        };
+        // A record without a key only raises the revision.
+        for record in new.iter().filter(|record| !record.key.is_empty()) {
+            let version = KeyValue::from_bytes(&record.bytes).map_or(0, |kv| kv.version);
+            if record.record.is_tombstone {
+                stats.deleted += 1;
+            } else if version == 1 {
+                stats.added += 1;
+            } else {
+                stats.changed += 1;
+            }
+        }
+        Some(stats)
+    }
+
+    fn edits(&self) -> Edits<'_> {
+        if self.records().is_empty() {
+            return Box::new(std::iter::empty());
+        }
+        self.records.edits()
+    }
+}
+
+/// What a commit appends to the records so that these keys have these values, and new ones these
+/// leases; those with `None` are deleted. Values are encrypted where the server does so. `earlier`
+/// is what the last commit of this mount has appended. The first one leaves `bump` revisions out,
+/// if given, and has etcd compact up to the last.
+///
+/// # Errors
+/// The end of the records is damaged, or there is no revision left.
+pub fn append<'a>(
+    snapshot: &'a Snapshot,
+    index: &Index,
+    values: &mut NewValues<'a>,
+    earlier: Option<&'a Appended>,
+    bump: Option<i64>,
+) -> Result<Appended, Error> {
+    let sealed = values.map(|(key, value)| {
+        let seal = |(text, lease)| Ok((sealed(snapshot, index, key, text, earlier)?, lease));
+        Ok((key, value.map(seal).transpose()?))
+    });
+    let sealed = sealed.collect::<Result<Vec<_>, Closed>>();
+    let sealed = sealed.map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
+    let changes = sealed.iter().map(|(key, value)| {
+        let change = match value {
+            Some((value, lease)) => append::Change::PutWithLease(value, *lease),
+            None => append::Change::Delete,
+        };
+        (key.to_vec(), change)
+    });
+    let (changes, options) = (changes.collect(), append::Options { bump });
+    let has_mark = Compaction::read(snapshot).scheduled.is_some();
+    let none = append::Appended::default();
+    let earlier = earlier.map_or(&none, |earlier| &earlier.records);
+    append::append(snapshot, index, &changes, options, earlier)
+        .map(|records| Appended::new(records, index.keys(), has_mark))
+        .map_err(|e| match e {
+            EditError::RightEdge(e) => e,
+            e => Error::io("append to bucket `key`", io::Error::other(e)),
+        })
+}
+
+/// What is stored for `text` at `key`: what the database has there if that holds it already.
+///
+/// # Errors
+/// It cannot be encrypted as the server would do it.
+fn sealed<'a>(
+    snapshot: &'a Snapshot,
+    index: &Index,
+    key: &[u8],
+    text: &'a [u8],
+    earlier: Option<&'a Appended>,
+) -> Result<Cow<'a, [u8]>, Closed> {
+    let base = || index.get(snapshot, index.find(snapshot, key).ok()?);
+    let before = earlier.and_then(|earlier| earlier.stored(key));
+    let before = before.unwrap_or_else(|| base().map(|kv| kv.value));
+    index.keys().seal(key, text, before)
+}

@@ -1,0 +1,308 @@
+//! The directories that keys make.
+//!
+//! No tree is built. In the order of keys everything below a directory lies together, so a
+//! directory is a position in the index and the length of a prefix.
+
+use crate::bolt::Snapshot;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
+use crate::keyspace::names::{self, Beside, Name, Segment};
+pub use crate::keyspace::tree::Directory;
+use crate::view::name::Style;
+
+/// What an entry of a directory is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A key, by its position in the index.
+    File(usize),
+    /// A directory.
+    Directory(Directory),
+}
+
+/// An entry of a directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// Its name in the directory.
+    pub name: Vec<u8>,
+    /// What it is.
+    pub kind: Kind,
+}
+
+/// The keys below a directory start with these bytes; `None` where the index does not have it.
+fn prefix<'a>(index: &Index, snapshot: &'a Snapshot, directory: Directory) -> Option<&'a [u8]> {
+    match directory {
+        Directory::Root => Some(b"/"),
+        Directory::NoSlash => Some(b""),
+        Directory::Inner { first, prefix } => index.get(snapshot, first)?.key.get(..prefix),
+    }
+}
+
+/// The entries of a directory, in the order of keys. None where the index does not have it.
+pub fn children<'a>(
+    index: &'a Index,
+    snapshot: &'a Snapshot,
+    directory: Directory,
+    style: Style,
+) -> Children<'a> {
+    let prefix = prefix(index, snapshot, directory);
+    let range = match (directory, prefix) {
+        (_, None) => 0..0,
+        (Directory::NoSlash, _) => 0..index.len(),
+        (Directory::Root, Some(prefix)) => index.range(snapshot, prefix),
+        (Directory::Inner { first, .. }, Some(prefix)) => {
+            first..index.end_of(snapshot, first, prefix)
+        }
+    };
+    let prefix = prefix.unwrap_or_default();
+    let mut waiting = None;
+    match directory {
+        Directory::Root => {
+            let with_slash = range.len();
+            waiting = (with_slash < index.len()).then(|| Entry {
+                name: names::NO_SLASH.to_vec(),
+                kind: Kind::Directory(Directory::NoSlash),
+            });
+        }
+        Directory::NoSlash => {}
+        Directory::Inner { .. } => waiting = entry_inside(index, snapshot, prefix, style),
+    }
+    Children {
+        index,
+        snapshot,
+        style,
+        prefix,
+        skipped: match directory {
+            Directory::NoSlash => index.range(snapshot, b"/"),
+            _ => 0..0,
+        },
+        next: range.start,
+        end: range.end,
+        waiting,
+    }
+}
+
+/// The entries after the one whose first key, or only one, is at `position`.
+pub fn children_after<'a>(
+    index: &'a Index,
+    snapshot: &'a Snapshot,
+    directory: Directory,
+    position: usize,
+    style: Style,
+) -> Children<'a> {
+    let mut children = children(index, snapshot, directory, style);
+    let was_first =
+        !(children.next..children.end).contains(&position) || children.skipped.contains(&position);
+    children.waiting = None;
+    if !was_first {
+        let key = index.get(snapshot, position).map(|kv| kv.key);
+        let end = key.and_then(|key| Some(children.entry(position, key)?.1));
+        children.next = end.unwrap_or(position + 1);
+    }
+    children
+}
+
+/// Position of the first key without a leading slash; `None` if there is none.
+pub fn first_without_slash(index: &Index, snapshot: &Snapshot) -> Option<usize> {
+    let with_slash = index.range(snapshot, b"/");
+    let first = match with_slash.start {
+        0 => with_slash.end,
+        _ => 0,
+    };
+    (first < index.len()).then_some(first)
+}
+
+fn entry_inside(index: &Index, snapshot: &Snapshot, prefix: &[u8], style: Style) -> Option<Entry> {
+    let position = key_inside(index, snapshot, prefix, style)?;
+    Some(Entry {
+        name: names::INSIDE.to_vec(),
+        kind: Kind::File(position),
+    })
+}
+
+/// Position of the key that the directory of the keys with this `prefix` stands for, if its file is
+/// in there: where the name of the directory is so long that there can be no file beside it.
+pub fn key_inside(
+    index: &Index,
+    snapshot: &Snapshot,
+    prefix: &[u8],
+    style: Style,
+) -> Option<usize> {
+    let key = prefix.strip_suffix(b"/")?;
+    let (above, segment) = match key.iter().rposition(|&byte| byte == b'/') {
+        Some(slash) => key.split_at_checked(slash + 1)?,
+        None => (&key[..0], key),
+    };
+    if names::beside(&names::segment(segment, above.len() <= 1, style)) != Beside::Inside {
+        return None;
+    }
+    index.find(snapshot, key).ok()
+}
+
+/// A walk over the entries of a directory.
+pub struct Children<'a> {
+    index: &'a Index,
+    snapshot: &'a Snapshot,
+    style: Style,
+    prefix: &'a [u8],
+    /// Positions of keys that are not below the directory.
+    skipped: std::ops::Range<usize>,
+    next: usize,
+    end: usize,
+    /// An entry that comes first and stands for no position.
+    waiting: Option<Entry>,
+}
+
+impl Children<'_> {
+    /// The entry of the key at `position`, and the position after the last key that it covers.
+    fn entry(&self, position: usize, key: &[u8]) -> Option<(Entry, usize)> {
+        let rest = key.get(self.prefix.len()..)?;
+        let is_first = matches!(self.prefix, b"" | b"/");
+        if let Some(slash) = rest.iter().position(|&byte| byte == b'/') {
+            let prefix = self.prefix.len() + slash + 1;
+            let below = Directory::Inner {
+                first: position,
+                prefix,
+            };
+            let entry = Entry {
+                name: names::segment(rest.get(..slash)?, is_first, self.style),
+                kind: Kind::Directory(below),
+            };
+            let end = self
+                .index
+                .end_of(self.snapshot, position, key.get(..prefix)?);
+            return Some((entry, end));
+        }
+        let mut name = names::segment(rest, is_first, self.style);
+        if has_directory(self.index, self.snapshot, position, key) {
+            match names::beside(&name) {
+                Beside::Sibling(beside) => name = beside,
+                Beside::Inside => name.clear(), // listed in the directory
+            }
+        }
+        let kind = Kind::File(position);
+        Some((Entry { name, kind }, position + 1))
+    }
+}
+
+impl Iterator for Children<'_> {
+    type Item = Entry;
+
+    fn next(&mut self) -> Option<Entry> {
+        if let Some(entry) = self.waiting.take() {
+            return Some(entry);
+        }
+        loop {
+            if self.skipped.contains(&self.next) {
+                self.next = self.skipped.end;
+            }
+            if self.next >= self.end {
+                return None;
+            }
+            let position = self.next;
+            self.next += 1;
+            let Some(kv) = self.index.get(self.snapshot, position) else {
+                continue; // damaged since the index was made
+            };
+            let Some((entry, end)) = self.entry(position, kv.key) else {
+                continue;
+            };
+            self.next = end.max(self.next);
+            if !entry.name.is_empty() {
+                return Some(entry);
+            }
+        }
+    }
+}
+
+/// Whether `key`, which is at `position`, is also a prefix of others: there is a directory for it.
+pub fn has_directory(index: &Index, snapshot: &Snapshot, position: usize, key: &[u8]) -> bool {
+    // All keys that start with this one come right after it.
+    let next = index.get(snapshot, position + 1);
+    if !next.is_some_and(|next| next.key.starts_with(key)) {
+        return false;
+    }
+    let directory = [key, b"/"].concat();
+    let first = index.find(snapshot, &directory).unwrap_or_else(|at| at);
+    let found = index.get(snapshot, first);
+    found.is_some_and(|found| found.key.starts_with(&directory))
+}
+
+/// The entry of a directory by its name: `None` if there is none.
+pub fn find(
+    index: &Index,
+    snapshot: &Snapshot,
+    directory: Directory,
+    name: &[u8],
+    style: Style,
+) -> Option<Kind> {
+    let above = prefix(index, snapshot, directory)?;
+    let is_first = matches!(directory, Directory::Root | Directory::NoSlash);
+    let find = Find {
+        index,
+        snapshot,
+        style,
+        above,
+    };
+    match names::decode(name, is_first, style).ok()? {
+        Name::NoSlash if directory == Directory::Root => {
+            let with_slash = index.range(snapshot, b"/").len();
+            (with_slash < index.len()).then_some(Kind::Directory(Directory::NoSlash))
+        }
+        Name::NoSlash => None,
+        Name::Inside => key_inside(index, snapshot, above, style).map(Kind::File),
+        Name::Segment(Segment::Whole(segment)) => {
+            find.directory(&segment).or_else(|| find.file(&segment))
+        }
+        Name::BesideDirectory(Segment::Whole(segment)) => {
+            find.directory(&segment).and_then(|_| find.file(&segment))
+        }
+        Name::Segment(Segment::Cut { prefix }) | Name::BesideDirectory(Segment::Cut { prefix }) => {
+            find.cut(directory, &prefix, name)
+        }
+    }
+}
+
+/// A search in one directory.
+struct Find<'a> {
+    index: &'a Index,
+    snapshot: &'a Snapshot,
+    style: Style,
+    above: &'a [u8],
+}
+
+impl Find<'_> {
+    /// The segment's bytes below this directory; `None` for those that stand for no key here.
+    fn key(&self, segment: &[u8]) -> Option<Vec<u8>> {
+        // Without a leading slash, the first segment is never empty.
+        let is_there = !self.above.is_empty() || !segment.is_empty();
+        is_there.then(|| [self.above, segment].concat())
+    }
+
+    fn directory(&self, segment: &[u8]) -> Option<Kind> {
+        let mut key = self.key(segment)?;
+        key.push(b'/');
+        let first = self.index.find(self.snapshot, &key).unwrap_or_else(|at| at);
+        let found: KeyValue<'_> = self.index.get(self.snapshot, first)?;
+        found.key.starts_with(&key).then_some({
+            let prefix = key.len();
+            Kind::Directory(Directory::Inner { first, prefix })
+        })
+    }
+
+    fn file(&self, segment: &[u8]) -> Option<Kind> {
+        let position = self.index.find(self.snapshot, &self.key(segment)?).ok()?;
+        Some(Kind::File(position))
+    }
+
+    /// The entry with a name that is cut: one of those that start with `prefix`.
+    fn cut(&self, directory: Directory, prefix: &[u8], name: &[u8]) -> Option<Kind> {
+        let key = self.key(prefix)?;
+        let range = self.index.range(self.snapshot, &key);
+        let mut entries = children(self.index, self.snapshot, directory, self.style);
+        entries.waiting = None;
+        entries.next = range.start;
+        entries.end = range.end;
+        let found = entries.find(|entry| entry.name == name)?;
+        Some(found.kind)
+    }
+}

@@ -1,0 +1,405 @@
+//! The keys as a mount shows and edits them.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::appended::{Appended, append};
+use super::directories::{self, Children, Directory, Kind};
+use super::originals;
+use crate::bolt::page::BUCKET_FLAG;
+use crate::bolt::{Bucket, Element, Result, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::cluster::validation;
+use crate::etcd::mvcc::append;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
+use crate::k8s::object_key::Place;
+use crate::k8s::resources::ROOTS;
+use crate::k8s::server_defaults::finish;
+use crate::keyspace;
+use crate::keyspace::names::{self, Beside};
+use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
+use crate::keyspace::tree::{Earlier, Entries, Finished, NewValues, Original, Record, Tree};
+use crate::view::name::Style;
+use crate::view::remark::Remark;
+
+/// The bucket with a key for each lease.
+const LEASES: &[u8] = b"lease";
+
+/// The keys at one revision, as directories and files. Takes 8 bytes of memory for each of them.
+pub struct Mounted {
+    index: Index,
+    /// Steps to the keys that are directories too, by the places of their records.
+    beside: HashMap<u64, Box<[u8]>>,
+    /// How the segments of keys are named.
+    style: Style,
+}
+
+impl Mounted {
+    /// The keys of `index`, with their segments named so.
+    pub fn new(index: Index, snapshot: &Snapshot, style: Style) -> Mounted {
+        Mounted {
+            beside: keys_beside_directories(&index, snapshot, style),
+            index,
+            style,
+        }
+    }
+
+    /// Where the record of an entry lies, or its first one.
+    fn offset(&self, snapshot: &Snapshot, kind: Kind) -> Option<u64> {
+        let position = match kind {
+            Kind::File(position) => Some(position),
+            Kind::Directory(Directory::Inner { first, .. }) => Some(first),
+            Kind::Directory(_) => directories::first_without_slash(&self.index, snapshot),
+        };
+        self.index.offset(position?)
+    }
+
+    fn prefix<'a>(&self, snapshot: &'a Snapshot, directory: Directory) -> Option<&'a [u8]> {
+        match directory {
+            Directory::Root | Directory::NoSlash => Some(b""),
+            Directory::Inner { first, prefix } => {
+                self.index.get(snapshot, first)?.key.get(..prefix)
+            }
+        }
+    }
+}
+
+impl Tree for Mounted {
+    fn count(&self) -> usize {
+        self.index.len()
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.index.damaged() > 0
+    }
+
+    fn bucket<'a>(&self, snapshot: &'a Snapshot) -> Result<Bucket<'a>> {
+        Ok(bucket(snapshot, KEY_BUCKET)?.unwrap_or_else(|| snapshot.root()))
+    }
+
+    fn entry<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        directory: Directory,
+        offset: u64,
+    ) -> Result<Element<'a>> {
+        let record = snapshot.element_at(offset)?;
+        // What has been damaged since the index was made is an empty file.
+        let kv = KeyValue::from_bytes(record.value).unwrap_or_default();
+        let (start, prefix) = bounds(directory);
+        let step = kv.key.get(start..).unwrap_or_default();
+        let has_slash = kv.key.first() == Some(&b'/');
+        let slash = kv.key.iter().skip(prefix).position(|&byte| byte == b'/');
+        let (key, is_directory) = match (directory, slash) {
+            (Directory::Root, _) if !has_slash => (TO_NO_SLASH, true),
+            (_, Some(slash)) => {
+                let end = prefix - start + slash + 1;
+                (step.get(..end).unwrap_or(step), true)
+            }
+            _ => match self.beside.get(&offset) {
+                Some(step) => (&step[..], false),
+                None => (step, false),
+            },
+        };
+        Ok(Element {
+            flags: if is_directory { BUCKET_FLAG } else { 0 },
+            key,
+            value: match is_directory {
+                true => &[],
+                false => self.index.opened(offset, kv).value,
+            },
+            offset,
+            value_offset: record.value_offset,
+        })
+    }
+
+    fn entries<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        directory: Directory,
+        after: Option<u64>,
+    ) -> Entries<'a> {
+        let index = &self.index;
+        let position = after.and_then(|offset| {
+            let record = snapshot.element_at(offset).ok()?;
+            let key = KeyValue::from_bytes(record.value).ok()?.key;
+            index.find(snapshot, key).ok()
+        });
+        let children = match position {
+            Some(position) => {
+                directories::children_after(index, snapshot, directory, position, self.style)
+            }
+            None => directories::children(index, snapshot, directory, self.style),
+        };
+        Box::new(Walk {
+            tree: self,
+            snapshot,
+            directory,
+            children,
+        })
+    }
+
+    fn find<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        directory: Directory,
+        step: &[u8],
+    ) -> Option<Element<'a>> {
+        let level = directory.level();
+        let read = Step::read(step, level)?;
+        let position = match read {
+            Step::NoSlash => directories::first_without_slash(&self.index, snapshot)?,
+            _ => {
+                let above = self.prefix(snapshot, directory)?;
+                let key = step::key_below(above, read, step);
+                let found = self.index.find(snapshot, &key);
+                if read.is_directory() {
+                    // The next key in order may have the same step below another prefix.
+                    let first = found.unwrap_or_else(|at| at);
+                    let is_below = self.index.get(snapshot, first)?.key.starts_with(&key);
+                    is_below.then_some(first)?
+                } else {
+                    found.ok()?
+                }
+            }
+        };
+        let offset = self.index.offset(position)?;
+        let entry = self.entry(snapshot, directory, offset).ok()?;
+        (entry.key == step).then_some(entry)
+    }
+
+    fn find_name<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        directory: Directory,
+        name: &[u8],
+    ) -> Option<Element<'a>> {
+        let kind = directories::find(&self.index, snapshot, directory, name, self.style)?;
+        let offset = self.offset(snapshot, kind)?;
+        self.entry(snapshot, directory, offset).ok()
+    }
+
+    fn directory(
+        &self,
+        snapshot: &Snapshot,
+        directory: Directory,
+        entry: &Element<'_>,
+    ) -> Option<Directory> {
+        if entry.key == TO_NO_SLASH && directory == Directory::Root {
+            return Some(Directory::NoSlash);
+        }
+        let record = snapshot.element_at(entry.offset).ok()?;
+        let key = KeyValue::from_bytes(record.value).ok()?.key;
+        let first = self.index.find(snapshot, key).ok()?;
+        let prefix = bounds(directory).0 + entry.key.len();
+        Some(Directory::Inner { first, prefix })
+    }
+
+    fn value<'a>(&'a self, snapshot: &'a Snapshot, key: &[u8]) -> Option<&'a [u8]> {
+        let position = self.index.find(snapshot, key).ok()?;
+        Some(self.index.read(snapshot, position)?.value)
+    }
+
+    fn keys_below<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        above: &[u8],
+    ) -> Box<dyn Iterator<Item = &'a [u8]> + 'a> {
+        let with_slash = self.index.range(snapshot, b"/");
+        let (range, skipped) = match above {
+            [] => (0..self.index.len(), with_slash),
+            _ => (self.index.range(snapshot, above), 0..0),
+        };
+        let positions = range.filter(move |position| !skipped.contains(position));
+        let inside = directories::key_inside(&self.index, snapshot, above, self.style);
+        let positions = positions.chain(inside);
+        Box::new(positions.filter_map(|position| Some(self.index.get(snapshot, position)?.key)))
+    }
+
+    fn steps(&self, snapshot: &Snapshot, key: &[u8]) -> Vec<Vec<u8>> {
+        let below = [key, b"/"].concat();
+        let is_directory = !self.index.range(snapshot, &below).is_empty();
+        step::to_key(key, is_directory, self.style)
+    }
+
+    fn attributes(&self, snapshot: &Snapshot, offset: u64) -> Vec<(&'static str, String)> {
+        let Some(kv) = record(snapshot, offset) else {
+            return Vec::new();
+        };
+        vec![
+            ("user.etcd.create_revision", kv.create_revision.to_string()),
+            ("user.etcd.mod_revision", kv.mod_revision.to_string()),
+            ("user.etcd.version", kv.version.to_string()),
+        ]
+    }
+
+    fn lease(&self, snapshot: &Snapshot, offset: u64) -> i64 {
+        record(snapshot, offset).map_or(0, |kv| kv.lease)
+    }
+
+    fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64> {
+        let appended = Appended::of(earlier).and_then(|earlier| earlier.latest(key));
+        let mounted = || {
+            self.index
+                .get(snapshot, self.index.find(snapshot, key).ok()?)
+        };
+        appended.unwrap_or_else(mounted).map(|kv| kv.lease)
+    }
+
+    fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2] {
+        [LEASES.to_vec(), lease.to_be_bytes().to_vec()]
+    }
+
+    fn closed(&self, snapshot: &Snapshot) -> Option<String> {
+        let first = ROOTS.into_iter().find_map(|root| {
+            let secrets = self
+                .index
+                .range(snapshot, format!("{root}secrets/").as_bytes());
+            self.index.get(snapshot, secrets.into_iter().next()?)
+        })?;
+        let closed = self.index.keys().open(first.key, first.value).err()?;
+        let advice = closed.advice().unwrap_or_default();
+        Some(format!(
+            "Secrets are shown as they are stored: they are {closed}. {advice}"
+        ))
+    }
+
+    fn review(
+        &self,
+        snapshot: &Snapshot,
+        values: &mut dyn Iterator<Item = (&[u8], &[u8])>,
+    ) -> HashMap<Vec<u8>, Vec<Remark>> {
+        let changes = values.map(|(key, value)| (key.to_vec(), append::Change::Put(value)));
+        let mut remarks: HashMap<_, Vec<_>> = HashMap::new();
+        for found in validation::review(snapshot, &self.index, &changes.collect()) {
+            let why = found.concern.to_string();
+            let remark = match found.concern.is_fatal() {
+                true => Remark::Refused(why),
+                false => Remark::Doubtful(why),
+            };
+            remarks.entry(found.key).or_default().push(remark);
+        }
+        remarks
+    }
+
+    fn originals(
+        &self,
+        snapshot: &Snapshot,
+        earlier: Earlier<'_>,
+        texts: &BTreeMap<&[u8], &[u8]>,
+    ) -> HashMap<Vec<u8>, Original> {
+        let earlier = Appended::of(earlier).map_or(&[][..], Appended::records);
+        originals::originals(snapshot, earlier, texts)
+    }
+
+    fn original<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        earlier: Earlier<'a>,
+        original: &Original,
+    ) -> Option<Record<'a>> {
+        let earlier = Appended::of(earlier).map_or(&[][..], Appended::records);
+        let kv = originals::read(original, snapshot, earlier)?;
+        Some(Record {
+            value: kv.value,
+            lease: kv.lease,
+        })
+    }
+
+    fn finish(
+        &self,
+        snapshot: &Snapshot,
+        key: &[u8],
+        value: &[u8],
+        before: Option<&[u8]>,
+    ) -> Finished {
+        let beside = || {
+            let mut there = self.index.range(snapshot, Place::of(key)?.resource);
+            Some(self.index.read(snapshot, there.next()?)?.value)
+        };
+        let beside = before.is_none().then(beside).flatten();
+        finish(key, value, before, beside)
+    }
+
+    fn append<'a>(
+        &self,
+        snapshot: &'a Snapshot,
+        values: &mut NewValues<'a>,
+        earlier: Earlier<'a>,
+        bump: Option<i64>,
+    ) -> Result<Box<dyn keyspace::tree::Appended>> {
+        let earlier = Appended::of(earlier);
+        let appended = append(snapshot, &self.index, values, earlier, bump)?;
+        Ok(Box::new(appended))
+    }
+}
+
+/// What the record at `offset` says of its key.
+fn record(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
+    KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
+}
+
+/// Where the steps from a directory start in the keys below it, and their segments.
+fn bounds(directory: Directory) -> (usize, usize) {
+    match directory {
+        Directory::Root => (0, 1),
+        Directory::NoSlash => (0, 0),
+        Directory::Inner { prefix, .. } => (prefix.saturating_sub(1), prefix),
+    }
+}
+
+/// Steps to the keys that are directories too, as `/a` is beside `/a/b`. There are few.
+fn keys_beside_directories(
+    index: &Index,
+    snapshot: &Snapshot,
+    style: Style,
+) -> HashMap<u64, Box<[u8]>> {
+    let mut beside = HashMap::new();
+    let mut before: Option<&[u8]> = None;
+    for position in 0..index.len() {
+        let key = index.get(snapshot, position).map(|kv| kv.key);
+        // All keys that start with another one come right after it.
+        if let (Some(above), Some(key)) = (before, key)
+            && key.starts_with(above)
+            && directories::has_directory(index, snapshot, position - 1, above)
+            && let Some(offset) = index.offset(position - 1)
+        {
+            beside.insert(offset, step_beside(above, style).into());
+        }
+        before = key;
+    }
+    beside
+}
+
+/// The step to `key`, which is a directory too.
+fn step_beside(key: &[u8], style: Style) -> Vec<u8> {
+    let slash = key.iter().rposition(|&byte| byte == b'/');
+    let (step, segment) = match slash {
+        Some(slash) => (key.get(slash..), key.get(slash + 1..)),
+        None => (Some(key), Some(key)),
+    };
+    let is_first = slash.is_none_or(|slash| slash == 0);
+    let name = names::segment(segment.unwrap_or_default(), is_first, style);
+    match names::beside(&name) {
+        Beside::Sibling(_) => [step.unwrap_or_default(), b"//"].concat(),
+        Beside::Inside => TO_INSIDE.to_vec(),
+    }
+}
+
+/// A walk over the entries of a directory, in the order of keys.
+struct Walk<'a> {
+    tree: &'a Mounted,
+    snapshot: &'a Snapshot,
+    directory: Directory,
+    children: Children<'a>,
+}
+
+impl<'a> Iterator for Walk<'a> {
+    type Item = Result<Element<'a>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let entry = self.children.next()?;
+        let offset = self.tree.offset(self.snapshot, entry.kind)?;
+        Some(self.tree.entry(self.snapshot, self.directory, offset))
+    }
+}

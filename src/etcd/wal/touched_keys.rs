@@ -1,0 +1,162 @@
+//! Which keys of a database a log asks for: often few of a million.
+
+use std::collections::HashSet;
+
+use super::apply::permissions::Caller;
+use super::entry::Content;
+use super::read::Wal;
+use super::request::{Operation, Request, Span, Transaction};
+use crate::etcd::mvcc::record::KeyValue;
+
+/// The keys that entries of a log change or compare.
+#[derive(Default)]
+pub(super) struct Touched<'a> {
+    keys: HashSet<&'a [u8]>,
+    /// First keys, and those after the last ones: `None` is the end of all. Once all are known they
+    /// are in order, and none overlaps another.
+    spans: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    /// The leases whose keys matter: those that are revoked, and those that a user attaches a key
+    /// to, which needs permission for their other keys.
+    pub leases: HashSet<i64>,
+    /// The keys that were seen with one of these leases.
+    leased: HashSet<Vec<u8>>,
+}
+
+impl<'a> Touched<'a> {
+    /// Those of the entries after the one with the index `applied`.
+    pub fn by(log: &Wal<'a>, applied: u64) -> Touched<'a> {
+        let mut touched = Touched::default();
+        for entry in log.after(applied) {
+            // What cannot be read is refused when it is applied.
+            if let Content::Request(data) = entry.content
+                && let Ok(request) = Request::read(data)
+            {
+                touched.add(&request);
+                if !Caller::read(data).user.is_empty() {
+                    touched.add_leases(&request);
+                }
+            }
+        }
+        touched.join_spans();
+        touched
+    }
+
+    fn add(&mut self, request: &Request<'a>) {
+        match request {
+            Request::Put(put) => drop(self.keys.insert(put.key)),
+            Request::Delete(span) => self.add_span(*span),
+            Request::Transaction(transaction) => self.add_transaction(transaction),
+            Request::Revoke(lease) => drop(self.leases.insert(*lease)),
+            _ => {}
+        }
+    }
+
+    fn add_leases(&mut self, request: &Request<'a>) {
+        let mut add = |operation: &Operation<'a>| match operation {
+            Operation::Put(put) if put.lease != 0 => drop(self.leases.insert(put.lease)),
+            _ => {}
+        };
+        match request {
+            Request::Put(put) => add(&Operation::Put(*put)),
+            Request::Transaction(transaction) => transaction.visit(&mut add),
+            _ => {}
+        }
+    }
+
+    fn add_transaction(&mut self, transaction: &Transaction<'a>) {
+        let Transaction {
+            comparisons,
+            success,
+            failure,
+        } = transaction;
+        comparisons.iter().for_each(|one| self.add_span(one.keys));
+        for operation in success.iter().chain(failure) {
+            match operation {
+                Operation::Put(put) => drop(self.keys.insert(put.key)),
+                Operation::Delete(span) => self.add_span(*span),
+                Operation::Transaction(nested) => self.add_transaction(nested),
+                Operation::Read(_) => {}
+            }
+        }
+    }
+
+    fn add_span(&mut self, Span { key, end }: Span<'a>) {
+        match end {
+            [] => drop(self.keys.insert(key)),
+            [0] => self.spans.push((key, None)),
+            end if key < end => self.spans.push((key, Some(end))),
+            _ => {}
+        }
+    }
+
+    fn join_spans(&mut self) {
+        self.spans.sort_unstable();
+        self.spans.dedup_by(|next, last| {
+            let overlaps = last.1.is_none_or(|end| next.0 <= end);
+            if overlaps && last.1.is_some() && next.1.is_none_or(|end| last.1 < Some(end)) {
+                last.1 = next.1;
+            }
+            overlaps
+        });
+    }
+
+    /// Whether they ask for the key of `kv`. Wants to know of all records, in their order.
+    pub fn has(&mut self, kv: &KeyValue<'_>) -> bool {
+        if self.keys.contains(kv.key) {
+            return true;
+        }
+        let after = self.spans.partition_point(|(first, _)| *first <= kv.key);
+        let span = after.checked_sub(1).and_then(|last| self.spans.get(last));
+        if span.is_some_and(|(_, end)| end.is_none_or(|end| kv.key < end)) {
+            return true;
+        }
+        if self.leases.is_empty() {
+            return false;
+        }
+        // A later record says whether it still has the lease.
+        if self.leases.contains(&kv.lease) {
+            self.leased.insert(kv.key.to_vec());
+        }
+        self.leased.contains(kv.key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kv(key: &[u8], lease: i64) -> KeyValue<'_> {
+        KeyValue {
+            key,
+            lease,
+            ..KeyValue::default()
+        }
+    }
+
+    #[test]
+    fn a_key_is_asked_for_by_itself_in_a_range_or_by_its_lease() {
+        let mut touched = Touched::default();
+        let span = |key, end| Request::Delete(Span { key, end });
+        for request in [
+            span(b"a", b""),
+            span(b"f", b"h"),
+            span(b"c", b"e"),
+            span(b"d", b"f"),
+            span(b"d", b"e"),
+            span(b"z", b"y"),
+            span(b"x", b"\0"),
+            span(b"y", b"z"),
+            Request::Revoke(7),
+        ] {
+            touched.add(&request);
+        }
+        touched.join_spans();
+        assert_eq!(touched.spans, [(&b"c"[..], Some(&b"h"[..])), (b"x", None)]);
+        let asked = [b"a", b"c", b"e", b"g", b"x", b"z"];
+        assert!(asked.iter().all(|key| touched.has(&kv(*key, 0))));
+        let others = [b"aa", b"b0", b"h0", b"w0"];
+        assert!(!others.iter().any(|key| touched.has(&kv(*key, 0))));
+        assert!(touched.has(&kv(b"k", 7)));
+        assert!(touched.has(&kv(b"k", 0)) && !touched.has(&kv(b"l", 8)));
+    }
+}

@@ -1,0 +1,7 @@
+//! Files: permissions, extended attributes, locks and atomic creation.
+
+pub mod lock;
+pub mod new_file;
+pub mod openers;
+pub mod permissions;
+pub mod xattr;

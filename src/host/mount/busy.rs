@@ -1,0 +1,125 @@
+//! Who uses a mount, found without a question to the file system mounted.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::fs::{self, File, OpenOptions};
+use std::os::unix::fs::OpenOptionsExt;
+
+use os_display::Quotable;
+
+use crate::host::mount::mountinfo::{Device, Mount};
+use crate::host::process::procfs::{LEARN, all, argument, descriptors, mount_in, mount_of, name};
+
+/// A process that keeps a mount from being unmounted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct User {
+    /// Its number.
+    pub pid: u32,
+    /// Its command's name.
+    pub name: String,
+    /// What it does there, as a verb phrase: "has its working directory in it".
+    pub does: String,
+}
+
+impl fmt::Display for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (pid {}) {}", self.name, self.pid, self.does)
+    }
+}
+
+/// The other processes that use a mount.
+pub fn users(mount: &Mount) -> Vec<User> {
+    all()
+        .into_iter()
+        // One that asks a mount who serves it is gone in a moment.
+        .filter(|&pid| argument(pid, 1).is_none_or(|word| word != LEARN))
+        .filter_map(|pid| {
+            Some(User {
+                pid,
+                name: name(pid),
+                does: use_of(pid, mount)?,
+            })
+        })
+        .collect()
+}
+
+fn use_of(pid: u32, mount: &Mount) -> Option<String> {
+    for (link, does) in [
+        ("cwd", "has its working directory in it"),
+        ("root", "has its root directory in it"),
+    ] {
+        let link = format!("/proc/{pid}/{link}");
+        // By its name first: to open the place, another file system could have to be asked.
+        let below = fs::read_link(&link).is_ok_and(|place| place.starts_with(&mount.point));
+        if below && mount_behind(&link) == Some(mount.id) {
+            return Some(does.to_owned());
+        }
+    }
+    for (number, path) in descriptors(pid) {
+        if mount_in(&format!("/proc/{pid}/fdinfo/{number}")) == Some(mount.id) {
+            let open = fs::read_link(path).unwrap_or_else(|_| mount.point.clone());
+            return Some(format!("has {} open", open.maybe_quote()));
+        }
+    }
+    let is_mapped = !mapped_by(pid, mount.device).is_empty();
+    is_mapped.then(|| "has a file of it mapped".to_owned())
+}
+
+/// The numbers of the files of a mount that other processes have mapped, as far as this user may
+/// see that.
+pub fn mapped(device: Device) -> BTreeSet<u64> {
+    let pids = all().into_iter();
+    pids.flat_map(|pid| mapped_by(pid, device)).collect()
+}
+
+/// A line reads `7f5c1000-7f5c2000 rw-s 00000000 00:2f 1234 /mnt/b/k`.
+fn mapped_by(pid: u32, device: Device) -> Vec<u64> {
+    let maps = fs::read_to_string(format!("/proc/{pid}/maps")).unwrap_or_default();
+    let device = format!("{:02x}:{:02x}", device.major, device.minor);
+    let lines = maps.lines().map(|line| line.split_whitespace().skip(3));
+    lines
+        .filter_map(|mut fields| {
+            let is_there = fields.next() == Some(&device);
+            fields.next().filter(|_| is_there)?.parse().ok()
+        })
+        .collect()
+}
+
+/// The mount that a link of `/proc` leads to. Opening it as a place only asks our file system
+/// nothing.
+fn mount_behind(link: &str) -> Option<u64> {
+    let place: File = OpenOptions::new()
+        .read(true)
+        .custom_flags(libc::O_PATH)
+        .open(link)
+        .ok()?;
+    mount_of(&place)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::process::Command;
+
+    use super::*;
+    use crate::host::mount::mountinfo;
+
+    #[test]
+    fn a_process_uses_the_mount_that_it_works_in() {
+        let mut child = Command::new("sleep")
+            .arg("60")
+            .current_dir("/proc/sys")
+            .spawn()
+            .unwrap();
+        let proc = mountinfo::at(Path::new("/proc")).unwrap().unwrap();
+        let users = users(&proc);
+        child.kill().unwrap();
+        child.wait().unwrap();
+
+        let user = users.iter().find(|user| user.pid == child.id()).unwrap();
+        assert_eq!(
+            user.to_string(),
+            format!("sleep (pid {}) has its working directory in it", child.id())
+        );
+    }
+}

@@ -1,0 +1,130 @@
+//! A command that runs while a database is open for it.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::thread;
+
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::unistd::Pid;
+
+use crate::host::process::limits;
+
+/// The hidden first argument of the process that becomes the command. The limit of open files for
+/// that follows, then the command.
+pub const EXECUTE: &str = "--execute";
+
+/// The variable that tells a command where the database is shown.
+pub const MOUNT: &str = "BOLTFS_MOUNT";
+
+/// The exit status where a command is there and cannot be run, as of a shell.
+pub const NOT_RUN: u8 = 126;
+
+/// The exit status where there is no such command, as of a shell.
+const NOT_FOUND: u8 = 127;
+
+/// Replaces this process by `command`, with no signal blocked and with the limit of open files that
+/// `boltfs` was started with. Returns only if that fails: the exit status, and why.
+pub fn execute(open_files: &OsStr, command: &[OsString]) -> (u8, io::Error) {
+    let Some((program, args)) = command.split_first() else {
+        return (NOT_FOUND, io::ErrorKind::InvalidInput.into());
+    };
+    limits::give_back_open_files(&open_files.to_string_lossy());
+    let e = match SigSet::all().thread_unblock() {
+        Ok(()) => Command::new(program).args(args).exec(),
+        Err(e) => e.into(),
+    };
+    let status = if e.kind() == io::ErrorKind::NotFound {
+        NOT_FOUND
+    } else {
+        NOT_RUN
+    };
+    (status, e)
+}
+
+/// Where this program is. Through `/proc` it is the one that runs, even if the file was replaced
+/// meanwhile.
+fn own_program() -> io::Result<PathBuf> {
+    match cfg!(target_os = "linux") {
+        true => Ok(PathBuf::from("/proc/self/exe")),
+        false => std::env::current_exe(),
+    }
+}
+
+/// A command that runs.
+pub struct Running {
+    pid: Pid,
+}
+
+impl Running {
+    /// Starts `command`, with the directory where the database is shown in `BOLTFS_MOUNT`. Calls
+    /// `ended` when it ends.
+    ///
+    /// # Errors
+    /// No process can be started. A command that cannot be run ends with 126 or 127, as in env(1).
+    pub fn start(
+        command: &[OsString],
+        directory: &Path,
+        ended: impl FnOnce(ExitStatus) + Send + 'static,
+    ) -> io::Result<Running> {
+        // By way of `execute`: a process that is started directly inherits our blocked signals.
+        let mut child = Command::new(own_program()?)
+            .arg(EXECUTE)
+            .arg(limits::open_files_before())
+            .args(command)
+            .env(MOUNT, directory)
+            .spawn()?;
+        let pid = Pid::from_raw(child.id().cast_signed());
+        let wait = move || ended(child.wait().unwrap_or(ExitStatus::from_raw(0x7f00)));
+        let waiting = thread::Builder::new()
+            .name("command".to_owned())
+            .spawn(wait);
+        if let Err(e) = waiting {
+            // What it works on is about to be taken away, so the command must not run on.
+            let _ = kill(pid, Signal::SIGKILL);
+            let _ = nix::sys::wait::waitpid(pid, None);
+            return Err(e);
+        }
+        Ok(Running { pid })
+    }
+
+    /// Its process number.
+    pub fn id(&self) -> u32 {
+        self.pid.as_raw().cast_unsigned()
+    }
+
+    /// Passes a signal on. The terminal has already sent it those of Ctrl-C and Ctrl-\.
+    pub fn signal(&self, signal: Signal) {
+        if !matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
+            let _ = kill(self.pid, signal);
+        }
+    }
+}
+
+/// How a command ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Exit {
+    /// Its exit status as a shell reports it: 128 and the number of the signal, if one killed it.
+    pub status: u8,
+    /// Its terminal was closed (SIGHUP).
+    pub hung_up: bool,
+}
+
+impl Exit {
+    /// `hung_up`: we got the signal ourselves.
+    pub fn of(exit: ExitStatus, hung_up: bool) -> Exit {
+        /// The exit status of a shell that got SIGHUP.
+        const HUNG_UP: u8 = 128 + Signal::SIGHUP as u8;
+        let code = exit
+            .code()
+            .or_else(|| Some(128 + exit.signal()?))
+            .unwrap_or(255);
+        let status = u8::try_from(code).unwrap_or(255);
+        Exit {
+            status,
+            hung_up: hung_up || status == HUNG_UP,
+        }
+    }
+}

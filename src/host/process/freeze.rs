@@ -1,0 +1,176 @@
+//! Stops other processes for a moment, and always lets them go on.
+//!
+//! They are stopped as a debugger stops them, with ptrace(2). So the kernel itself lets them go on
+//! when the process that has stopped them ends, in whatever way.
+
+use std::fs;
+use std::io;
+use std::marker::PhantomData;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::errno::Errno;
+use nix::sys::ptrace;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+use crate::host::process::procfs;
+
+/// How long a process may take to stop: a system call that waits for a disk ends first.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often to look whether a thread has stopped.
+const LOOK: Duration = Duration::from_micros(200);
+
+/// Processes that are stopped as long as this exists.
+pub struct Frozen {
+    threads: Vec<Stopped>,
+    since: Instant,
+    /// Whether Ctrl-Z could stop us before.
+    could_stop: bool,
+    /// Only the thread that has stopped them can let them go on.
+    _same_thread: PhantomData<*const ()>,
+}
+
+/// A thread that does not run.
+struct Stopped {
+    thread: Pid,
+    /// A signal that it was about to get, and still has to.
+    signal: Option<Signal>,
+}
+
+impl Frozen {
+    /// Stops these processes. When this returns, none of their threads runs.
+    ///
+    /// # Errors
+    /// One could not be stopped. All of them go on, at the latest when this process ends.
+    pub fn new(pids: &[u32]) -> io::Result<Frozen> {
+        // If Ctrl-Z stopped us, they would stay stopped as well.
+        let stop = SigSet::from(Signal::SIGTSTP);
+        let before = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let mut frozen = Frozen {
+            threads: Vec::new(),
+            since: Instant::now(),
+            could_stop: !before.contains(Signal::SIGTSTP),
+            _same_thread: PhantomData,
+        };
+        for &pid in pids {
+            frozen.stop(pid)?;
+        }
+        Ok(frozen)
+    }
+
+    /// How long they have been stopped.
+    pub fn elapsed(&self) -> Duration {
+        self.since.elapsed()
+    }
+
+    fn stop(&mut self, pid: u32) -> io::Result<()> {
+        let patience = Instant::now() + STOP_TIMEOUT;
+        let mut asked = Vec::new();
+        loop {
+            // A thread that still runs can start another one.
+            let new: Vec<_> = threads(pid)
+                .filter(|thread| !asked.contains(thread))
+                .collect();
+            if new.is_empty() {
+                return Ok(());
+            }
+            let mut stopping = Vec::new();
+            for &thread in &new {
+                stopping.extend(ask(thread)?.then_some(thread));
+            }
+            for thread in stopping {
+                self.threads.extend(await_stop(pid, thread, patience)?);
+            }
+            asked.extend(new);
+        }
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        for Stopped { thread, signal } in &self.threads {
+            let _ = ptrace::detach(*thread, *signal);
+        }
+        if self.could_stop {
+            let _ = SigSet::from(Signal::SIGTSTP).thread_unblock();
+        }
+    }
+}
+
+/// The threads of a process; none if it has ended.
+fn threads(pid: u32) -> impl Iterator<Item = Pid> {
+    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    let numbers = tasks
+        .flatten()
+        .flatten()
+        .filter_map(|task| task.file_name().to_str()?.parse().ok());
+    numbers.map(Pid::from_raw)
+}
+
+/// Asks a thread to stop; `false` if it has ended.
+fn ask(thread: Pid) -> io::Result<bool> {
+    let asked =
+        ptrace::seize(thread, ptrace::Options::empty()).and_then(|()| ptrace::interrupt(thread));
+    match asked {
+        Err(Errno::ESRCH) => Ok(false),
+        // Nobody may trace a thread that is ending.
+        Err(Errno::EPERM) if has_ended(thread) => Ok(false),
+        Err(e) => Err(e.into()),
+        Ok(()) => Ok(true),
+    }
+}
+
+/// Whether a thread runs no code of its own any more.
+fn has_ended(thread: Pid) -> bool {
+    let thread = thread.as_raw().unsigned_abs();
+    procfs::is_ending(thread) || !procfs::is_alive(thread)
+}
+
+/// Waits until a thread has stopped; `None` if it has ended.
+fn await_stop(pid: u32, thread: Pid, patience: Instant) -> io::Result<Option<Stopped>> {
+    let how = WaitPidFlag::__WALL | WaitPidFlag::WNOHANG;
+    loop {
+        let signal = match waitpid(thread, Some(how)) {
+            Ok(WaitStatus::StillAlive) if Instant::now() > patience => {
+                let name = procfs::name(pid);
+                let what = format!("{name} (pid {pid}) does not stop");
+                return Err(io::Error::other(what));
+            }
+            Ok(WaitStatus::StillAlive) => {
+                thread::sleep(LOOK);
+                continue;
+            }
+            Ok(WaitStatus::Stopped(_, signal)) => Some(signal),
+            Ok(WaitStatus::PtraceEvent(..)) => None,
+            Ok(_) | Err(Errno::ECHILD) => return Ok(None),
+            Err(e) => return Err(e.into()),
+        };
+        return Ok(Some(Stopped { thread, signal }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn who_has_ended_need_not_be_stopped() {
+        let mut child = Command::new("true").spawn().unwrap();
+        // Without reaping it: it stays a zombie, which nobody may trace.
+        let pid = Pid::from_raw(child.id().try_into().unwrap());
+        let how = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+        nix::sys::wait::waitid(nix::sys::wait::Id::Pid(pid), how).unwrap();
+        assert_eq!(
+            ptrace::seize(pid, ptrace::Options::empty()),
+            Err(Errno::EPERM)
+        );
+        let frozen = Frozen::new(&[child.id()]).map(|frozen| frozen.threads.len());
+        assert_eq!(frozen.unwrap(), 0);
+        child.wait().unwrap();
+    }
+}

@@ -1,0 +1,16 @@
+//! This process and others: daemonizing, child commands, signals, resource limits and `/proc`.
+
+pub mod accounts;
+#[cfg(mounts)]
+pub mod background;
+pub mod command;
+#[cfg(mounts)]
+pub mod fd_reserve;
+#[cfg_attr(not(target_os = "linux"), path = "no_freeze.rs")]
+pub mod freeze;
+pub mod limits;
+pub mod procfs;
+#[cfg(mounts)]
+pub mod root_fs;
+pub mod signals;
+pub mod timeout;

@@ -1,0 +1,244 @@
+//! Other processes, as `/proc` shows them: to name who is in the way. All of it is best effort:
+//! what this user may not see is left out.
+
+use std::fs;
+use std::os::fd::{AsFd, AsRawFd};
+use std::path::{Path, PathBuf};
+
+#[cfg(mounts)]
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+use crate::host::mount::mountinfo::Mount;
+use crate::view::visible::line;
+
+/// The hidden first argument of the process that asks a mount for its identity.
+pub const LEARN: &str = "--learn";
+
+/// The name of a process's command, such as `etcd`.
+pub fn name(pid: u32) -> String {
+    match fs::read(format!("/proc/{pid}/comm")) {
+        Ok(comm) => line(String::from_utf8_lossy(&comm).trim_end()).into_owned(),
+        Err(_) => "a process".to_owned(),
+    }
+}
+
+/// Word `number` of a process's command line, where word 0 is its own name.
+pub fn argument(pid: u32, number: usize) -> Option<String> {
+    let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let word = line.split(|&byte| byte == 0).nth(number)?;
+    Some(String::from_utf8_lossy(word).into_owned())
+}
+
+/// Whether there is such a process.
+pub fn is_alive(pid: u32) -> bool {
+    Path::new(&format!("/proc/{pid}")).exists()
+}
+
+/// Whether somebody has stopped it, as Ctrl-Z and SIGSTOP do, or a debugger.
+pub fn is_stopped(pid: u32) -> bool {
+    matches!(state(format!("/proc/{pid}/stat")), Some('T' | 't'))
+}
+
+/// Whether it was killed or is exiting, and the kernel has not released all that it held yet.
+pub fn is_ending(pid: u32) -> bool {
+    const PF_EXITING: u64 = 0x4;
+    const SIGKILL: u64 = 1 << (libc::SIGKILL - 1);
+    let fields = stat(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // proc(5): the state is field 3, the flags are field 9.
+    let flags = fields.split_whitespace().nth(9 - 3);
+    if flags.is_some_and(|flags| {
+        flags
+            .parse()
+            .is_ok_and(|flags: u64| flags & PF_EXITING != 0)
+    }) {
+        return true;
+    }
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let pending = status
+        .lines()
+        .filter_map(|line| {
+            line.strip_prefix("SigPnd:")
+                .or(line.strip_prefix("ShdPnd:"))
+        })
+        .filter_map(|signals| u64::from_str_radix(signals.trim(), 16).ok());
+    pending.fold(0, |all, signals| all | signals) & SIGKILL != 0
+}
+
+/// The state in a file `stat` of a process or thread; `None` if it has ended.
+fn state(path: impl AsRef<Path>) -> Option<char> {
+    stat(path)?.chars().next()
+}
+
+/// A file `stat` of a process or thread from its third field on, the state.
+fn stat(path: impl AsRef<Path>) -> Option<String> {
+    let stat = fs::read(path).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    // The name, in brackets, may hold anything.
+    Some(stat.rsplit_once(") ")?.1.to_owned())
+}
+
+/// A process that serves a mount, as far as can be seen from outside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Serving {
+    /// Its number.
+    pub pid: u32,
+    /// Somebody has stopped it.
+    pub stopped: bool,
+}
+
+/// The process that serves `mount`: of those that have its database and a connection to the
+/// kernel's FUSE open, one that is stopped, if there is one. For messages only: it may be
+/// another mount's of the same database.
+pub fn serving(mount: &Mount) -> Option<Serving> {
+    let serves = |&pid: &u32| has_open(pid, &mount.source) && serves_fuse(pid);
+    let found = all().into_iter().filter(serves).map(|pid| Serving {
+        pid,
+        stopped: is_stopped(pid),
+    });
+    found.max_by_key(|serving| serving.stopped)
+}
+
+/// Whether it has a connection to the kernel's FUSE.
+pub fn serves_fuse(pid: u32) -> bool {
+    has_open(pid, Path::new("/dev/fuse"))
+}
+
+/// Whether it has the file at `path` open. Touches no file.
+pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
+    let leads_there = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
+    descriptors(pid).into_iter().any(leads_there)
+}
+
+/// All others, in order.
+pub fn all() -> Vec<u32> {
+    let Ok(entries) = fs::read_dir("/proc") else {
+        return Vec::new();
+    };
+    let mut pids: Vec<u32> = entries
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+        .filter(|&pid| pid != std::process::id())
+        .collect();
+    pids.sort_unstable();
+    pids
+}
+
+/// The numbers and paths below `/proc/PID/fd`.
+pub(in crate::host) fn descriptors(pid: u32) -> Vec<(String, PathBuf)> {
+    let Ok(entries) = fs::read_dir(format!("/proc/{pid}/fd")) else {
+        return Vec::new();
+    };
+    entries
+        .filter_map(|entry| {
+            let entry = entry.ok()?;
+            Some((entry.file_name().into_string().ok()?, entry.path()))
+        })
+        .collect()
+}
+
+/// A process that holds a lock of flock(2) on a file.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Holder {
+    /// Its number.
+    pub pid: u32,
+    /// The path of the file as it has it open.
+    pub path: Option<PathBuf>,
+}
+
+/// Those of the processes that hold a lock of flock(2) on the file with this number in
+/// `/proc/locks`. The kernel lists the locks of an open file in its `fdinfo`, whoever took them; to
+/// read that, or where a link of `/proc` leads, touches no file.
+pub fn holders(pids: impl IntoIterator<Item = u32>, number: &str) -> Vec<Holder> {
+    let locks = |pid, descriptor: &str| {
+        let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}"));
+        info.is_ok_and(|info| info.lines().any(|line| is_lock(line, number)))
+    };
+    let holder = |pid| {
+        let mut open = descriptors(pid).into_iter();
+        let (_, link) = open.find(|(descriptor, _)| locks(pid, descriptor))?;
+        let path = fs::read_link(link).ok();
+        Some(Holder { pid, path })
+    };
+    pids.into_iter().filter_map(holder).collect()
+}
+
+/// A line reads `lock: 1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
+fn is_lock(line: &str, number: &str) -> bool {
+    let fields: Vec<_> = line.split_whitespace().collect();
+    matches!(fields[..], ["lock:", _, "FLOCK", _, _, _, file, ..] if file == number)
+}
+
+/// The number of the mount that an open file lies on.
+pub fn mount_of(file: &impl AsFd) -> Option<u64> {
+    let number = file.as_fd().as_raw_fd();
+    mount_in(&format!("/proc/self/fdinfo/{number}"))
+}
+
+/// A path to what one of our descriptors leads to, whatever its name leads to by now.
+pub fn path_of_descriptor(place: &impl AsRawFd) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", place.as_raw_fd()))
+}
+
+/// Whether the other side of a connection, a process or the kernel, is still there.
+#[cfg(mounts)]
+pub fn is_connected(connection: &impl AsFd) -> bool {
+    let mut asked = [PollFd::new(connection.as_fd(), PollFlags::empty())];
+    let is_told = poll(&mut asked, PollTimeout::ZERO).is_ok_and(|n| n > 0);
+    let [asked] = asked;
+    let gone = PollFlags::POLLHUP | PollFlags::POLLERR;
+    !(is_told && asked.revents().is_some_and(|e| e.intersects(gone)))
+}
+
+/// The number of the mount that a file `fdinfo` of `/proc` names.
+pub(in crate::host) fn mount_in(fdinfo: &str) -> Option<u64> {
+    fs::read_to_string(fdinfo)
+        .ok()?
+        .lines()
+        .find_map(|line| line.strip_prefix("mnt_id:")?.trim().parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_killed_process_is_ending_until_it_is_gone() {
+        let mut child = Command::new("sleep").arg("600").spawn().unwrap();
+        let before = is_ending(child.id());
+        child.kill().unwrap();
+        // Its parent has not asked for its status, so it stays.
+        let after = is_ending(child.id());
+        child.wait().unwrap();
+        assert!(!before && after);
+        assert!(!is_ending(child.id()));
+    }
+
+    #[test]
+    fn a_process_is_found_by_what_it_holds() {
+        let path = std::env::temp_dir().join(format!("boltfs-open-{}", std::process::id()));
+        let file = fs::File::create(&path).unwrap();
+        file.lock().unwrap();
+        let own = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).unwrap();
+        let lock = own.lines().find(|line| line.contains("FLOCK")).unwrap();
+        let number = lock.split_whitespace().nth(6).unwrap();
+        // It has the lock after us, though we took it.
+        let mut child = Command::new("sleep")
+            .arg("60")
+            .stdin(Stdio::from(file))
+            .spawn()
+            .unwrap();
+        // A process that another test is starting has all our files open for a moment.
+        let mut holders = holders(all(), number);
+        holders.retain(|holder| holder.pid == child.id());
+        let none = super::holders(all(), "00:00:1");
+        child.kill().unwrap();
+        child.wait().unwrap();
+        fs::remove_file(&path).unwrap();
+
+        let pid = child.id();
+        let path = Some(path);
+        assert_eq!(holders, [Holder { pid, path }]);
+        assert_eq!(none, []);
+        assert!(!is_alive(child.id()));
+    }
+}

@@ -1,0 +1,42 @@
+//! Standard output, which may be a terminal.
+
+use std::io::{self, IsTerminal, Write};
+
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress;
+use crate::view::visible::visible;
+
+/// Prints `text`, made safe for a terminal.
+///
+/// # Errors
+/// As [`printed`].
+pub fn print(text: &str) -> Result<()> {
+    drop(progress::erase());
+    let mut out = io::stdout().lock();
+    let written = out.write_all(visible(text).as_bytes());
+    printed(written.and_then(|()| out.flush()))
+}
+
+/// The outcome of writing to standard output, up to the last flush. It is no error that a reader
+/// such as `head` closes the pipe when it has enough.
+///
+/// # Errors
+/// Not all was written. On a full disk a file would end anywhere.
+pub fn printed(written: io::Result<()>) -> Result<()> {
+    match written {
+        Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(
+            format!("cannot write to standard output: {e}"),
+            "What is there is not all of it: write it to another place.",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Whether colours are wanted on standard output: it is a terminal that knows them, and `NO_COLOR`
+/// is not set.
+pub fn wants_colours() -> bool {
+    let set = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    std::io::stdout().is_terminal()
+        && set("NO_COLOR").is_none()
+        && set("TERM").is_some_and(|term| term != "dumb")
+}

@@ -1,0 +1,303 @@
+//! Objects in rows, as `kubectl get` prints them.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use jiff::Timestamp;
+
+use crate::etcd::mvcc::record::KeyValue;
+use crate::k8s::apply_form;
+use crate::k8s::node::{Node, Value};
+use crate::k8s::resources::Place;
+use crate::view::visible::line;
+
+/// What people look for in the common kinds: the heads of the columns, and how to fill them.
+const COLUMNS: [(&str, &str, Fill); 19] = [
+    ("Pod", "READY  STATUS  RESTARTS  NODE", pod),
+    ("Node", "STATUS  VERSION  INTERNAL-IP", node),
+    ("Namespace", "STATUS", |o| vec![state(o)]),
+    ("Deployment", "READY  AVAILABLE", |o| {
+        vec![ready(o), at(o, "status.availableReplicas")]
+    }),
+    ("StatefulSet", "READY", |o| vec![ready(o)]),
+    ("ReplicaSet", "READY", |o| vec![ready(o)]),
+    ("DaemonSet", "READY", daemon_set),
+    ("Job", "SUCCEEDED  FAILED", |o| {
+        both(o, "status.succeeded", "status.failed")
+    }),
+    ("CronJob", "SCHEDULE  SUSPEND", |o| {
+        both(o, "spec.schedule", "spec.suspend")
+    }),
+    ("Service", "TYPE  CLUSTER-IP", |o| {
+        both(o, "spec.type", "spec.clusterIP")
+    }),
+    ("Ingress", "CLASS  HOSTS", ingress),
+    ("PersistentVolume", "CAPACITY  STATUS  CLAIM", volume),
+    ("PersistentVolumeClaim", "STATUS  VOLUME", |o| {
+        vec![state(o), at(o, "spec.volumeName")]
+    }),
+    ("Secret", "TYPE  DATA", |o| {
+        vec![at(o, "type"), count(o, "data")]
+    }),
+    ("ConfigMap", "DATA", |o| vec![count(o, "data")]),
+    ("Event", "TYPE  REASON  MESSAGE", event),
+    ("Lease", "HOLDER", |o| vec![at(o, "spec.holderIdentity")]),
+    ("StorageClass", "PROVISIONER", |o| {
+        vec![at(o, "provisioner")]
+    }),
+    ("CustomResourceDefinition", "GROUP  KIND", |o| {
+        both(o, "spec.group", "spec.names.kind")
+    }),
+];
+
+type Fill = fn(&Node) -> Vec<String>;
+
+/// The objects in `found`, a table for each resource. Those of one namespace need no column for it.
+pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> String {
+    let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
+    for kv in found {
+        let Some(place) = Place::of(kv.key) else {
+            continue;
+        };
+        let object = apply_form::read(kv.value);
+        let (heads, fill) = columns(object.as_ref());
+        let rows = tables.entry(place.directory).or_default();
+        let (namespace, name) = place.names();
+        let namespace = namespace.filter(|_| !is_one_namespace);
+        if rows.is_empty() {
+            let first = namespace.map(|_| "NAMESPACE").into_iter().chain(["NAME"]);
+            let heads = heads.split("  ").filter(|head| !head.is_empty());
+            rows.push(
+                first
+                    .chain(heads)
+                    .chain(["AGE"])
+                    .map(str::to_owned)
+                    .collect(),
+            );
+        }
+        let mut row: Vec<String> = namespace
+            .into_iter()
+            .chain([name])
+            .map(str::to_owned)
+            .collect();
+        match &object {
+            Some(object) => {
+                row.extend(fill(object));
+                row.push(age(&at(object, "metadata.creationTimestamp"), now));
+            }
+            None => row.push("(cannot be read)".to_owned()),
+        }
+        rows.push(row);
+    }
+    let tables: Vec<String> = tables.into_values().map(|rows| aligned(&rows)).collect();
+    tables.join("\n")
+}
+
+fn columns(object: Option<&Node>) -> (&'static str, Fill) {
+    let kind = object.map(|object| at(object, "kind"));
+    let known = COLUMNS
+        .iter()
+        .find(|(known, ..)| kind.as_deref() == Some(known));
+    known.map_or(("", |_| Vec::new()), |(_, heads, fill)| (*heads, *fill))
+}
+
+fn aligned(rows: &[Vec<String>]) -> String {
+    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let width = |column: usize| {
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+    };
+    let widths: Vec<usize> = (0..columns).map(width).collect();
+    let mut text = String::new();
+    for row in rows {
+        for (cell, width) in row.iter().zip(&widths) {
+            // Writing into a String does not fail.
+            let _ = write!(text, "{:width$}   ", line(cell));
+        }
+        text.truncate(text.trim_end().len());
+        text.push('\n');
+    }
+    text
+}
+
+fn find<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
+    path.split('.')
+        .try_fold(object, |node, name| node.get(name))
+}
+
+/// The value at a path, as text; `-` if there is none.
+fn at(object: &Node, path: &str) -> String {
+    match find(object, path).map(|node| &node.value) {
+        Some(Value::Text(text) | Value::Plain(text) | Value::Number(text)) if !text.is_empty() => {
+            text.clone()
+        }
+        Some(Value::Bool(value)) => value.to_string(),
+        _ => "-".to_owned(),
+    }
+}
+
+fn both(object: &Node, one: &str, other: &str) -> Vec<String> {
+    vec![at(object, one), at(object, other)]
+}
+
+fn items<'n>(object: &'n Node, path: &str) -> &'n [Node] {
+    match find(object, path).map(|node| &node.value) {
+        Some(Value::List(items)) => items,
+        _ => &[],
+    }
+}
+
+fn count(object: &Node, path: &str) -> String {
+    let members = find(object, path).and_then(Node::members);
+    members.map_or(0, <[_]>::len).to_string()
+}
+
+/// The phase of an object, or that it is being deleted.
+fn state(object: &Node) -> String {
+    match find(object, "metadata.deletionTimestamp") {
+        Some(_) => "Terminating".to_owned(),
+        None => at(object, "status.phase"),
+    }
+}
+
+fn of(some: &str, all: &str) -> String {
+    let number = |text: &str| {
+        if text == "-" {
+            "0".to_owned()
+        } else {
+            text.to_owned()
+        }
+    };
+    format!("{}/{}", number(some), number(all))
+}
+
+fn ready(object: &Node) -> String {
+    of(
+        &at(object, "status.readyReplicas"),
+        &at(object, "spec.replicas"),
+    )
+}
+
+fn daemon_set(object: &Node) -> Vec<String> {
+    let (some, all) = ("status.numberReady", "status.desiredNumberScheduled");
+    vec![of(&at(object, some), &at(object, all))]
+}
+
+fn pod(object: &Node) -> Vec<String> {
+    let containers = items(object, "status.containerStatuses");
+    let is_ready = |container: &&Node| at(container, "ready") == "true";
+    let ready = containers.iter().filter(is_ready).count();
+    let restarts = containers
+        .iter()
+        .map(|container| at(container, "restartCount"));
+    let restarts: u64 = restarts.filter_map(|count| count.parse::<u64>().ok()).sum();
+    // Why a container does not run says more than the phase.
+    let waits = containers
+        .iter()
+        .map(|container| at(container, "state.waiting.reason"));
+    let state = match (
+        state(object),
+        waits.into_iter().find(|reason| reason != "-"),
+    ) {
+        (state, Some(reason)) if state != "Terminating" => reason,
+        (state, _) => state,
+    };
+    let all = items(object, "spec.containers").len();
+    let node = at(object, "spec.nodeName");
+    vec![format!("{ready}/{all}"), state, restarts.to_string(), node]
+}
+
+fn node(object: &Node) -> Vec<String> {
+    let of_type = |path, wanted| {
+        let mut items = items(object, path).iter();
+        items.find(move |item| at(item, "type") == wanted)
+    };
+    let ready = of_type("status.conditions", "Ready").map(|condition| at(condition, "status"));
+    let mut state = match ready.as_deref() {
+        Some("True") => "Ready".to_owned(),
+        _ => "NotReady".to_owned(),
+    };
+    if at(object, "spec.unschedulable") == "true" {
+        state.push_str(",SchedulingDisabled");
+    }
+    let address = of_type("status.addresses", "InternalIP");
+    let address = address.map_or("-".to_owned(), |address| at(address, "address"));
+    vec![state, at(object, "status.nodeInfo.kubeletVersion"), address]
+}
+
+fn ingress(object: &Node) -> Vec<String> {
+    let hosts = items(object, "spec.rules")
+        .iter()
+        .map(|rule| at(rule, "host"));
+    let hosts: Vec<String> = hosts.collect();
+    vec![at(object, "spec.ingressClassName"), hosts.join(",")]
+}
+
+fn volume(object: &Node) -> Vec<String> {
+    let (namespace, name) = ("spec.claimRef.namespace", "spec.claimRef.name");
+    let claim = match find(object, name) {
+        Some(_) => format!("{}/{}", at(object, namespace), at(object, name)),
+        None => "-".to_owned(),
+    };
+    vec![at(object, "spec.capacity.storage"), state(object), claim]
+}
+
+fn event(object: &Node) -> Vec<String> {
+    ["type", "reason", "message"]
+        .map(|path| at(object, path))
+        .to_vec()
+}
+
+/// How long ago a time was, in one unit or two.
+fn age(created: &str, now: Timestamp) -> String {
+    let Ok(created) = created.parse::<Timestamp>() else {
+        return "-".to_owned();
+    };
+    let seconds = now.duration_since(created).as_secs().max(0);
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    let two = |large: i64, unit: &str, small: i64, other: &str| match small {
+        0 => format!("{large}{unit}"),
+        small => format!("{large}{unit}{small}{other}"),
+    };
+    match () {
+        () if minutes < 2 => format!("{seconds}s"),
+        () if minutes < 10 => two(minutes, "m", seconds % 60, "s"),
+        () if hours < 3 => format!("{minutes}m"),
+        () if hours < 8 => two(hours, "h", minutes % 60, "m"),
+        () if hours < 48 => format!("{hours}h"),
+        () if days < 8 => two(days, "d", hours % 24, "h"),
+        () if days < 2 * 365 => format!("{days}d"),
+        () if days < 8 * 365 => two(days / 365, "y", days % 365, "d"),
+        () => format!("{}y", days / 365),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_age_is_told_as_kubectl_tells_it() {
+        let created = "2026-01-01T00:00:00Z";
+        let from: Timestamp = created.parse().expect("a time");
+        let day = 86_400;
+        for (seconds, told) in [
+            (0, "0s"),
+            (119, "119s"),
+            (120, "2m"),
+            (200, "3m20s"),
+            (3600, "60m"),
+            (4 * 3600 + 60, "4h1m"),
+            (47 * 3600, "47h"),
+            (3 * day + 3600, "3d1h"),
+            (100 * day, "100d"),
+            (800 * day, "2y70d"),
+            (4000 * day, "10y"),
+        ] {
+            let now = from + jiff::SignedDuration::from_secs(seconds);
+            assert_eq!(age(created, now), told);
+        }
+        assert_eq!(age("-", from), "-");
+        assert_eq!(age("2027-01-01T00:00:00Z", from), "0s");
+    }
+}

@@ -1,0 +1,122 @@
+//! Objects that are stored as JSON or CBOR: custom resources, their definitions, API services.
+
+use std::collections::HashMap;
+
+use super::format::protobuf_encode::Encoder;
+use super::format::{cbor, json};
+use super::node::{Member, Node, Value};
+use super::scalar;
+use super::schema::{Kind, MessageId, Table};
+use super::validation_error::{Place, Reason, Refusal};
+use crate::view;
+
+/// Reads a stored value that is an object in JSON or CBOR; `None` for any other value.
+pub fn read(stored: &[u8]) -> Option<Node> {
+    let node = if stored.starts_with(cbor::MAGIC) {
+        cbor::read(stored).ok()?
+    } else {
+        let text = std::str::from_utf8(stored).ok()?;
+        // Spares other JSON the walk.
+        let may_be_one = text.starts_with('{') && text.contains("\"kind\"");
+        may_be_one.then(|| json::read(text).ok())??
+    };
+    let is_named = |name| {
+        node.get(name)
+            .and_then(Node::as_text)
+            .is_some_and(|text| !text.is_empty())
+    };
+    (is_named("apiVersion") && is_named("kind")).then_some(node)
+}
+
+/// The stored bytes of an object: CBOR if `was`, the value before, is that, else JSON. Its members
+/// stand in the order that `was` has them in, or sorted as Kubernetes writes them.
+///
+/// # Errors
+/// What a server would not read.
+pub fn encode(table: &Table, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, Refusal> {
+    let mut node = scalar::resolve(node, &Place::Object)?;
+    if let Some((id, metadata)) = metadata_type(table).zip(node.get("metadata")) {
+        let place = Place::Field(&Place::Object, "metadata");
+        let checked = Encoder { table }.message(id, metadata, &place, &[]);
+        // Of a custom resource, the server drops what it does not know there.
+        checked.map(drop).or_else(|refusal| match refusal.reason {
+            Reason::UnknownField => Ok(()),
+            _ => Err(refusal),
+        })?;
+    }
+    if was.is_some_and(|was| was.starts_with(cbor::MAGIC)) {
+        return cbor::write(&node);
+    }
+    arrange(&mut node, was.and_then(read).as_ref());
+    let mut compact = String::new();
+    json::write(&mut compact, &node);
+    let style = was.and_then(view::json::inspect).map(|shown| shown.style);
+    let styled = style.and_then(|style| view::json::collapse(compact.as_bytes(), style));
+    Ok(styled.unwrap_or_else(|| {
+        compact.push('\n');
+        compact.into_bytes()
+    }))
+}
+
+/// The type that the metadata of every object has.
+pub fn metadata_type(table: &Table) -> Option<MessageId> {
+    let config = table.message(table.kind("v1", "ConfigMap")?)?;
+    let field = config
+        .fields
+        .iter()
+        .find(|field| field.name == "metadata")?;
+    match field.kind {
+        Kind::Message(id) => Some(id),
+        _ => None,
+    }
+}
+
+/// Whether two objects say the same, in whatever order.
+pub fn is_same(one: &Node, other: &Node) -> bool {
+    let [one, other] = [one, other].map(|node| {
+        let (mut sorted, mut text) = (node.clone(), String::new());
+        json::sort(&mut sorted);
+        json::write(&mut text, &sorted);
+        text
+    });
+    one == other
+}
+
+/// Puts the members of each map into the order that they had before.
+fn arrange(node: &mut Node, before: Option<&Node>) {
+    match (&mut node.value, before.map(|before| &before.value)) {
+        (Value::Map(members), before) => {
+            let before: &[Member] = match before {
+                Some(Value::Map(before)) => before,
+                _ => &[],
+            };
+            let places = before.iter().enumerate();
+            let places: HashMap<&str, usize> = places
+                .map(|(place, member)| (&*member.name, place))
+                .collect();
+            if before.is_sorted_by(|one, other| one.name <= other.name) {
+                members.sort_by(|one, other| one.name.cmp(&other.name));
+            } else {
+                // What is new comes last.
+                let place = |member: &Member| places.get(&*member.name).copied();
+                members.sort_by_key(|member| place(member).unwrap_or(usize::MAX));
+            }
+            for member in members {
+                let before = places
+                    .get(&*member.name)
+                    .and_then(|&place| before.get(place));
+                arrange(&mut member.node, before.map(|member| &member.node));
+            }
+        }
+        (Value::List(items), before) => {
+            let before: &[Node] = match before {
+                Some(Value::List(before)) => before,
+                _ => &[],
+            };
+            for (index, item) in items.iter_mut().enumerate() {
+                arrange(item, before.get(index));
+            }
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,56 @@
+//! What a person writes to the file of an encrypted object, until it is committed: the journal of a
+//! mount must not have it in the clear.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use super::cipher::{self, Provider};
+use super::keyring::Keys;
+use crate::keyspace::keyring::{Closed, Secrets};
+
+/// What encrypted content in a journal starts with.
+pub const MARK: &[u8] = b"boltfs:enc:v1:";
+/// What its key is made for.
+const PURPOSE: &[u8] = b"boltfs journal";
+
+impl Keys {
+    /// What `secrets` are here.
+    pub fn of(secrets: Option<Arc<dyn Secrets>>) -> Arc<Keys> {
+        let any: Option<Arc<dyn Any + Send + Sync>> = secrets.map(|secrets| secrets as _);
+        let keys = any.and_then(|any| any.downcast().ok());
+        keys.unwrap_or_default()
+    }
+}
+
+impl Secrets for Keys {
+    fn is_empty(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn can_seal(&self) -> bool {
+        !self.all().is_empty()
+    }
+
+    fn closed(&self, stored: &[u8]) -> Option<Closed> {
+        let closed = self.open_anywhere(stored).err()?;
+        Some(Closed {
+            why: closed.to_string(),
+            advice: closed.advice(),
+        })
+    }
+
+    fn seal_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
+        let secret = cipher::derived(&self.all().first()?.secret, PURPOSE)?;
+        let sealed = cipher::seal(Provider::SecretBox, &secret, PURPOSE, content)?;
+        Some([MARK, &sealed].concat())
+    }
+
+    fn open_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let sealed = bytes.strip_prefix(MARK)?;
+        let mut secrets = self.all().iter();
+        secrets.find_map(|key| {
+            let secret = cipher::derived(&key.secret, PURPOSE)?;
+            cipher::open(Provider::SecretBox, &secret, PURPOSE, sealed)
+        })
+    }
+}

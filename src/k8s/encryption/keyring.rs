@@ -1,0 +1,248 @@
+//! Which key opens a value, and which one seals it.
+
+use std::borrow::Cow;
+
+use super::cipher::{self, Provider};
+use super::error::Closed;
+use super::provider_config::{Entry, Key, Way};
+use super::{ENCRYPTED, resource};
+use crate::k8s::format::cbor;
+use crate::k8s::object::MAGIC;
+
+/// Between the name of a provider and that of a key.
+const VERSION: &[u8] = b":v1:";
+/// Longest name of a key that is told, in bytes.
+const LONGEST_NAME: usize = 100;
+
+/// The keys of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Keys {
+    keys: Vec<Key>,
+    /// What the first key file says of new objects.
+    entries: Vec<Entry>,
+}
+
+/// A stored value that is encrypted, in its parts.
+struct Sealed<'a> {
+    provider: Provider,
+    /// The name of the key, a colon, and data. The name can have colons.
+    rest: &'a [u8],
+}
+
+impl Keys {
+    /// The keys of one key file.
+    pub fn new(entries: Vec<Entry>) -> Keys {
+        let ways = entries.iter().flat_map(|entry| &entry.ways);
+        let mut keys: Vec<Key> = Vec::new();
+        for way in ways {
+            if let Way::Key(key) = way
+                && !keys.contains(key)
+            {
+                keys.push(key.clone());
+            }
+        }
+        Keys { keys, entries }
+    }
+
+    /// Adds the keys of another file: a cluster can have one for each of its servers. The first one
+    /// decides how new objects are stored.
+    pub fn add(&mut self, other: Keys) {
+        if self.entries.is_empty() {
+            self.entries = other.entries;
+        }
+        for key in other.keys {
+            if !self.keys.contains(&key) {
+                self.keys.push(key);
+            }
+        }
+    }
+
+    /// Whether nothing is known of the cluster: no key, and no other way for its objects.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.entries.is_empty()
+    }
+
+    /// The keys, in the order of the files.
+    pub fn all(&self) -> &[Key] {
+        &self.keys
+    }
+
+    /// The text of a value that is stored at `etcd_key`: the value itself if it is not encrypted.
+    ///
+    /// # Errors
+    /// Why it cannot be read.
+    pub fn open<'a>(&self, etcd_key: &[u8], stored: &'a [u8]) -> Result<Cow<'a, [u8]>, Closed> {
+        if !stored.starts_with(ENCRYPTED) {
+            return Ok(Cow::Borrowed(stored));
+        }
+        self.opened(etcd_key, stored)
+            .map(|(text, _)| Cow::Owned(text))
+    }
+
+    /// The text of a value of which nobody knows where it is stored: the object in it tells.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn open_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, Closed> {
+        match self.open(b"/registry/-/-", stored) {
+            Err(Closed::Elsewhere(key)) => self.open(key.as_bytes(), stored),
+            opened => opened,
+        }
+    }
+
+    fn opened(&self, etcd_key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, &Key), Closed> {
+        let sealed = Sealed::read(stored)?;
+        let fits = |key: &&Key| key.provider == sealed.provider;
+        let mut named = None;
+        for key in self.keys.iter().filter(fits) {
+            let Some(data) = sealed.data(key) else {
+                continue;
+            };
+            // The padding of aescbc is right by chance now and then.
+            let text = cipher::open(key.provider, &key.secret, etcd_key, data);
+            if let Some(text) = text.filter(|text| is_object(text)) {
+                return Ok((text, key));
+            }
+            let is_right = is_started(key, data);
+            // Two keys may have one name.
+            if named.is_none() || is_right {
+                named = Some((key, data, is_right));
+            }
+        }
+        Err(match named {
+            None => sealed.no_key(&self.keys),
+            Some((_, data, _)) if data.len() < sealed.provider.least() => Closed::Cut,
+            Some((key, _, false)) => Closed::OtherSecret {
+                provider: key.provider,
+                name: key.name.clone(),
+            },
+            Some((key, data, true)) => match resource::of_copy(etcd_key, key, data) {
+                Some(other) => Closed::Elsewhere(other),
+                None => Closed::Damaged,
+            },
+        })
+    }
+
+    /// The value to store for `text` at `etcd_key`, where `before` is stored: that one if it has
+    /// this text; otherwise encrypted as `before` was, and for a new key as the server would do it.
+    ///
+    /// # Errors
+    /// Only a plugin could encrypt it.
+    pub fn seal<'a>(
+        &self,
+        etcd_key: &[u8],
+        text: &'a [u8],
+        before: Option<&'a [u8]>,
+    ) -> Result<Cow<'a, [u8]>, Closed> {
+        let key = match before {
+            Some(before) if before.starts_with(ENCRYPTED) => match self.opened(etcd_key, before) {
+                Ok((known, _)) if known == text => return Ok(Cow::Borrowed(before)),
+                Ok((_, key)) => Some(key),
+                Err(_) => self.for_new(etcd_key, text)?,
+            },
+            Some(_) => None,
+            None => self.for_new(etcd_key, text)?,
+        };
+        // What was copied as it is stored.
+        let key = key.filter(|_| !text.starts_with(ENCRYPTED));
+        let sealed = key.and_then(|key| {
+            let data = cipher::seal(key.provider, &key.secret, etcd_key, text)?;
+            let provider = key.provider.name().as_bytes();
+            let name = key.name.as_bytes();
+            Some([ENCRYPTED, provider, VERSION, name, b":", &data].concat())
+        });
+        Ok(sealed.map_or(Cow::Borrowed(text), Cow::Owned))
+    }
+
+    /// The key that a new object gets; `None` for one that is stored in the clear.
+    fn for_new(&self, etcd_key: &[u8], text: &[u8]) -> Result<Option<&Key>, Closed> {
+        let Some(entry) = resource::entry(&self.entries, etcd_key, text) else {
+            return Ok(None);
+        };
+        // The server reads what any of the ways has made.
+        let mut plugin = None;
+        for way in &entry.ways {
+            match way {
+                Way::Identity => return Ok(None),
+                Way::Key(key) => return Ok(Some(key)),
+                Way::Plugin(name) => plugin = plugin.or(Some(name)),
+            }
+        }
+        plugin.map_or(Ok(None), |name| Err(Closed::Plugin(name.clone())))
+    }
+}
+
+impl<'a> Sealed<'a> {
+    fn read(stored: &'a [u8]) -> Result<Sealed<'a>, Closed> {
+        let rest = stored.strip_prefix(ENCRYPTED).ok_or(Closed::Cut)?;
+        let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
+        let after = rest.get(name.len()..).unwrap_or_default();
+        let shown = |bytes: &[u8]| {
+            let bytes = bytes.get(..LONGEST_NAME).unwrap_or(bytes);
+            String::from_utf8_lossy(bytes).into_owned()
+        };
+        if after.is_empty() {
+            return Err(Closed::Cut);
+        }
+        if name == b"kms" {
+            // ":v1:PLUGIN:" or ":v2:PLUGIN:"
+            let plugin = after.split(|&byte| byte == b':').nth(2);
+            return Err(Closed::Plugin(shown(plugin.unwrap_or_default())));
+        }
+        let mut all = Provider::ALL.into_iter();
+        let provider = all.find(|provider| provider.name().as_bytes() == name);
+        match (provider, after.strip_prefix(VERSION)) {
+            (Some(provider), Some(rest)) => Ok(Sealed { provider, rest }),
+            (Some(_), None) if VERSION.starts_with(after) => Err(Closed::Cut),
+            (Some(_), None) => {
+                let end = after.iter().skip(1).position(|&byte| byte == b':');
+                let version = end.and_then(|end| after.get(..end + 1)).unwrap_or(after);
+                Err(Closed::Provider(shown(&[name, version].concat())))
+            }
+            (None, _) => Err(Closed::Provider(shown(name))),
+        }
+    }
+
+    /// What follows the name of `key`, if the value has it.
+    fn data(&self, key: &Key) -> Option<&'a [u8]> {
+        let rest = self.rest.strip_prefix(key.name.as_bytes())?;
+        rest.strip_prefix(b":")
+    }
+
+    /// That none of `keys` has the name in the value. Where this ends is a guess: data follows it.
+    fn no_key(&self, keys: &[Key]) -> Closed {
+        let is_name = |&byte: &u8| byte.is_ascii_graphic();
+        let text = self
+            .rest
+            .iter()
+            .take(LONGEST_NAME)
+            .take_while(|b| is_name(b));
+        let text: Vec<u8> = text.copied().collect();
+        let Some(end) = text.iter().rposition(|&byte| byte == b':') else {
+            return Closed::Cut;
+        };
+        Closed::NoKey {
+            provider: self.provider,
+            name: String::from_utf8_lossy(text.get(..end).unwrap_or_default()).into_owned(),
+            given: keys.iter().map(|key| format!("{key:?}")).collect(),
+        }
+    }
+}
+
+/// Whether this is what the server stores: protobuf, JSON or CBOR.
+fn is_object(text: &[u8]) -> bool {
+    text.starts_with(MAGIC) || text.starts_with(b"{") || text.starts_with(cbor::MAGIC)
+}
+
+/// Whether the secret of `key` gives the start of an object, whatever follows.
+fn is_started(key: &Key, data: &[u8]) -> bool {
+    // Of the text, 16 bytes or a few more.
+    let first = data.get(..key.provider.least() + 15).unwrap_or(data);
+    let start = cipher::unproven(key.provider, &key.secret, first);
+    // Any secret makes a brace of one byte in 256: the names of its members follow it.
+    start.is_some_and(|start| {
+        start.starts_with(MAGIC)
+            || start.starts_with(cbor::MAGIC)
+            || start.starts_with(b"{") && start.iter().all(|byte| (b' '..=b'~').contains(byte))
+    })
+}

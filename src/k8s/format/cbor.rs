@@ -1,0 +1,220 @@
+//! Custom resources in CBOR, as kube-apiserver 1.32 and newer store them behind a feature gate.
+//!
+//! It writes texts and names as byte strings, numbers without a fraction as integers of 64 bits,
+//! each item in its shortest form and with its length, and the shortest name of a map first.
+
+use ciborium_ll::{Decoder, Encoder, Header, simple};
+
+use super::json;
+use super::json::MAX_DEPTH;
+use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::scalar;
+use crate::k8s::validation_error::{Place, Reason, Refusal};
+
+/// What every value starts with that is an object in CBOR.
+pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";
+
+/// Why there is no object to show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// A server cannot decode it.
+    Broken,
+    /// It has what no server writes, or is nested too deep for a text.
+    Foreign,
+}
+
+/// Reads a stored value. The members of its maps come in the order of the alphabet.
+///
+/// # Errors
+/// It is none that kube-apiserver has written.
+pub fn read(stored: &[u8]) -> Result<Node, Fault> {
+    let rest = stored.strip_prefix(MAGIC).ok_or(Fault::Broken)?;
+    let mut reader = Reader {
+        rest,
+        is_known: true,
+    };
+    match reader.value(0) {
+        Some(value) if reader.rest.is_empty() && reader.is_known => Ok(Node::new(value)),
+        Some(_) if reader.rest.is_empty() => Err(Fault::Foreign),
+        _ => Err(Fault::Broken),
+    }
+}
+
+/// Every step returns `None` for what a server cannot decode.
+struct Reader<'a> {
+    rest: &'a [u8],
+    /// Whether all that was read can be shown, and comes back the same.
+    is_known: bool,
+}
+
+impl<'a> Reader<'a> {
+    fn head(&mut self) -> Option<Header> {
+        let mut decoder = Decoder::from(self.rest);
+        let head = decoder.pull().ok()?;
+        self.rest = self.rest.get(decoder.offset()..)?;
+        Some(head)
+    }
+
+    fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
+        let (bytes, rest) = self.rest.split_at_checked(len)?;
+        self.rest = rest;
+        Some(bytes)
+    }
+
+    fn text(&mut self, len: usize) -> Option<String> {
+        let text = std::str::from_utf8(self.bytes(len)?);
+        self.is_known &= text.is_ok();
+        Some(text.unwrap_or_default().to_owned())
+    }
+
+    fn value(&mut self, depth: usize) -> Option<Value> {
+        if depth > MAX_DEPTH {
+            self.is_known = false;
+            return self.skip().map(|()| Value::Null);
+        }
+        Some(match self.head()? {
+            Header::Positive(number) => Value::Number(i64::try_from(number).ok()?.to_string()),
+            Header::Negative(number) => Value::Number((!i64::try_from(number).ok()?).to_string()),
+            Header::Float(number) if number.is_finite() => Value::Number(write_float(number)),
+            Header::Simple(simple::NULL) => Value::Null,
+            Header::Simple(simple::TRUE) => Value::Bool(true),
+            Header::Simple(simple::FALSE) => Value::Bool(false),
+            Header::Bytes(Some(len)) => Value::Text(self.text(len)?),
+            Header::Text(Some(len)) => Value::Text(self.text(len)?),
+            Header::Array(Some(len)) => {
+                let mut items = Vec::new();
+                for _ in 0..len {
+                    items.push(Node::new(self.value(depth + 1)?));
+                }
+                Value::List(items)
+            }
+            Header::Map(Some(len)) => Value::Map(self.members(len, depth)?),
+            Header::Tag(_) => {
+                self.is_known = false;
+                self.value(depth + 1)?
+            }
+            _ => return None,
+        })
+    }
+
+    fn members(&mut self, len: usize, depth: usize) -> Option<Vec<Member>> {
+        let mut members = Vec::new();
+        for _ in 0..len {
+            let Header::Bytes(Some(name)) = self.head()? else {
+                return None;
+            };
+            let name = self.text(name)?;
+            members.push(Member::new(name, Node::new(self.value(depth + 1)?)));
+        }
+        members.sort_by(|one, other| one.name.cmp(&other.name));
+        let is_double = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
+        // Names that are no text are all alike here.
+        let has_double = self.is_known && members.windows(2).any(is_double);
+        (!has_double).then_some(members)
+    }
+
+    /// Passes over one item, however deep it is.
+    fn skip(&mut self) -> Option<()> {
+        let mut left: usize = 1;
+        while left > 0 {
+            let inside = match self.head()? {
+                Header::Bytes(Some(len)) | Header::Text(Some(len)) => {
+                    self.bytes(len)?;
+                    0
+                }
+                Header::Array(Some(len)) => len,
+                Header::Map(Some(len)) => len.checked_mul(2)?,
+                Header::Tag(_) => 1,
+                Header::Positive(_) | Header::Negative(_) | Header::Float(_) => 0,
+                Header::Simple(simple::NULL | simple::TRUE | simple::FALSE) => 0,
+                _ => return None,
+            };
+            left = left.checked_add(inside)? - 1;
+        }
+        Some(())
+    }
+}
+
+/// A number as Go writes it, and with a fraction where it would have none: it stays what it is.
+fn write_float(number: f64) -> String {
+    if number != 0.0 && !(1e-6..1e21).contains(&number.abs()) {
+        let text = format!("{number:e}");
+        return match text.contains("e-") {
+            true => text,
+            false => text.replace('e', "e+"),
+        };
+    }
+    let text = number.to_string();
+    match text.contains('.') {
+        true => text,
+        false => text + ".0",
+    }
+}
+
+/// The stored bytes of an object.
+///
+/// # Errors
+/// It has a number that no server can store.
+pub fn write(node: &Node) -> Result<Vec<u8>, Refusal> {
+    let mut out = MAGIC.to_vec();
+    put(&mut out, node, &Place::Object)?;
+    Ok(out)
+}
+
+fn put(out: &mut Vec<u8>, node: &Node, place: &Place<'_>) -> Result<(), Refusal> {
+    match &node.value {
+        Value::Null => put_head(out, Header::Simple(simple::NULL)),
+        Value::Bool(true) => put_head(out, Header::Simple(simple::TRUE)),
+        Value::Bool(false) => put_head(out, Header::Simple(simple::FALSE)),
+        Value::Number(number) => match read_number(number) {
+            Some(head) => put_head(out, head),
+            None => {
+                let (wanted, found) = ("a number of 64 bits", scalar::describe(node));
+                return Err(place.refuse(node.line, Reason::Wanted { wanted, found }));
+            }
+        },
+        Value::Text(text) | Value::Plain(text) => put_text(out, text),
+        Value::List(items) => {
+            put_head(out, Header::Array(Some(items.len())));
+            for (index, item) in items.iter().enumerate() {
+                put(out, item, &Place::Item(place, index))?;
+            }
+        }
+        Value::Map(members) => {
+            put_head(out, Header::Map(Some(members.len())));
+            let mut members: Vec<&Member> = members.iter().collect();
+            members.sort_by_key(|member| (member.name.len(), &member.name));
+            for member in members {
+                put_text(out, &member.name);
+                put(out, &member.node, &Place::Field(place, &member.name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A number of JSON: what has neither a fraction nor an exponent is an integer, if it fits.
+fn read_number(text: &str) -> Option<Header> {
+    if let Ok(number) = text.parse::<i64>() {
+        return Some(match u64::try_from(number) {
+            Ok(number) => Header::Positive(number),
+            Err(_) => Header::Negative((!number).cast_unsigned()),
+        });
+    }
+    let number = json::is_number(text).then(|| text.parse::<f64>().ok())??;
+    number.is_finite().then_some(Header::Float(number))
+}
+
+fn put_text(out: &mut Vec<u8>, text: &str) {
+    put_head(out, Header::Bytes(Some(text.len())));
+    out.extend_from_slice(text.as_bytes());
+}
+
+fn put_head(out: &mut Vec<u8>, head: Header) {
+    let mut buffer = [0; 9]; // the longest head
+    let mut free = &mut buffer[..];
+    let written = Encoder::from(&mut free).push(head);
+    debug_assert!(written.is_ok(), "a head is longer than any");
+    let used = 9 - free.len();
+    out.extend_from_slice(buffer.get(..used).unwrap_or_default());
+}

@@ -1,0 +1,245 @@
+//! JSON, read with its lines and its numbers as they stand, and written as Go writes it.
+
+use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::validation_error::{Place, Reason, Refusal};
+
+/// Deepest nesting that is read, of JSON and YAML alike.
+pub const MAX_DEPTH: usize = 100;
+
+/// Reads one value of JSON.
+///
+/// # Errors
+/// Where it is none, or a name stands twice in one map.
+pub fn read(text: &str) -> Result<Node, Refusal> {
+    let mut reader = Reader {
+        text,
+        at: 0,
+        line: 1,
+    };
+    let node = reader.value(&Place::Object)?;
+    reader.skip_space();
+    match reader.peek() {
+        None => Ok(node),
+        Some(_) => Err(reader.fail(&Place::Object, "more follows after its end")),
+    }
+}
+
+struct Reader<'a> {
+    text: &'a str,
+    at: usize,
+    line: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn fail(&self, place: &Place<'_>, what: &str) -> Refusal {
+        place.refuse(self.line, Reason::Syntax(what.to_owned()))
+    }
+
+    fn peek(&self) -> Option<u8> {
+        self.text.as_bytes().get(self.at).copied()
+    }
+
+    fn skip_space(&mut self) {
+        while let Some(byte @ (b' ' | b'\n' | b'\r' | b'\t')) = self.peek() {
+            self.line += usize::from(byte == b'\n');
+            self.at += 1;
+        }
+    }
+
+    /// Whether `byte` comes next; then it is taken.
+    fn takes(&mut self, byte: u8) -> bool {
+        self.skip_space();
+        let is_it = self.peek() == Some(byte);
+        self.at += usize::from(is_it);
+        is_it
+    }
+
+    fn value(&mut self, place: &Place<'_>) -> Result<Node, Refusal> {
+        self.skip_space();
+        let line = self.line;
+        if place.depth() > MAX_DEPTH {
+            return Err(place.refuse(line, Reason::TooDeep));
+        }
+        let value = match self.peek() {
+            Some(b'{') => self.map(place)?,
+            Some(b'[') => self.list(place)?,
+            Some(b'"') => Value::Text(self.string(place)?),
+            Some(_) => self.word(place)?,
+            None => return Err(self.fail(place, "it ends where a value must stand")),
+        };
+        Ok(Node { line, value })
+    }
+
+    fn map(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+        self.at += 1;
+        let mut members: Vec<Member> = Vec::new();
+        let mut names = std::collections::HashMap::new();
+        while !self.takes(b'}') {
+            if !members.is_empty() && !self.takes(b',') {
+                return Err(self.fail(place, "a comma is missing in an object"));
+            }
+            self.skip_space();
+            let line = self.line;
+            if self.peek() != Some(b'"') {
+                return Err(self.fail(place, "a name in quotes must stand here"));
+            }
+            let name = self.string(place)?;
+            let below = Place::Field(place, &name);
+            if let Some(first) = names.insert(name.clone(), line) {
+                return Err(below.refuse(line, Reason::Doubled { first }));
+            }
+            if !self.takes(b':') {
+                return Err(self.fail(&below, "a colon is missing"));
+            }
+            let node = self.value(&below)?;
+            members.push(Member { name, line, node });
+        }
+        Ok(Value::Map(members))
+    }
+
+    fn list(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+        self.at += 1;
+        let mut items = Vec::new();
+        while !self.takes(b']') {
+            if !items.is_empty() && !self.takes(b',') {
+                return Err(self.fail(place, "a comma is missing in a list"));
+            }
+            let below = Place::Item(place, items.len());
+            items.push(self.value(&below)?);
+        }
+        Ok(Value::List(items))
+    }
+
+    fn string(&mut self, place: &Place<'_>) -> Result<String, Refusal> {
+        let rest = self.text.get(self.at..).unwrap_or_default();
+        let mut escaped = true; // passes over the opening quote
+        let end = rest.bytes().position(|byte| {
+            let is_end = byte == b'"' && !escaped;
+            escaped = byte == b'\\' && !escaped;
+            is_end
+        });
+        let quoted = end.and_then(|end| rest.get(..=end));
+        let Some(quoted) = quoted else {
+            return Err(self.fail(place, "a text has no closing quote"));
+        };
+        let text = serde_json::from_str(quoted)
+            .map_err(|_| self.fail(place, "a text has an escape or a character that cannot be"))?;
+        self.at += quoted.len();
+        Ok(text)
+    }
+
+    /// A number, or one of the three words.
+    fn word(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+        let rest = self.text.get(self.at..).unwrap_or_default();
+        let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
+        let end = rest.bytes().position(|byte| !is_part(byte));
+        let word = rest.get(..end.unwrap_or(rest.len())).unwrap_or_default();
+        let value = match word {
+            "null" => Value::Null,
+            "true" => Value::Bool(true),
+            "false" => Value::Bool(false),
+            number if is_number(number) => Value::Number(number.to_owned()),
+            _ => return Err(self.fail(place, "a value must stand here")),
+        };
+        self.at += word.len();
+        Ok(value)
+    }
+}
+
+/// Sorts the names of each map, as Go's encoder does: the order in which they stand means nothing.
+pub fn sort(node: &mut Node) {
+    match &mut node.value {
+        Value::List(items) => items.iter_mut().for_each(sort),
+        Value::Map(members) => {
+            members.sort_by(|a, b| a.name.cmp(&b.name));
+            members.iter_mut().for_each(|member| sort(&mut member.node));
+        }
+        _ => {}
+    }
+}
+
+/// Whether the text is a number of JSON.
+pub fn is_number(text: &str) -> bool {
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => (mantissa, Some(exponent)),
+        None => (unsigned, None),
+    };
+    let (whole, fraction) = match mantissa.split_once('.') {
+        Some((whole, fraction)) => (whole, Some(fraction)),
+        None => (mantissa, None),
+    };
+    let is_exponent = |text: &str| digits(text.strip_prefix(['+', '-']).unwrap_or(text));
+    digits(whole)
+        && (whole == "0" || !whole.starts_with('0'))
+        && fraction.is_none_or(digits)
+        && exponent.is_none_or(is_exponent)
+}
+
+/// Appends a value as Go's encoder writes it: compact, with `<`, `>`, `&` escaped. A plain scalar
+/// is written as text.
+pub fn write(out: &mut String, node: &Node) {
+    match &node.value {
+        Value::Null => out.push_str("null"),
+        Value::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
+        Value::Number(number) => out.push_str(number),
+        Value::Text(text) | Value::Plain(text) => write_text(out, text),
+        Value::List(items) => {
+            out.push('[');
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
+                    out.push(',');
+                }
+                write(out, item);
+            }
+            out.push(']');
+        }
+        Value::Map(members) => {
+            out.push('{');
+            for (index, member) in members.iter().enumerate() {
+                if index > 0 {
+                    out.push(',');
+                }
+                write_text(out, &member.name);
+                out.push(':');
+                write(out, &member.node);
+            }
+            out.push('}');
+        }
+    }
+}
+
+/// The escape that JSON and YAML write for a character alike; `None` for all others.
+pub fn escape(c: char) -> Option<&'static str> {
+    Some(match c {
+        '"' => "\\\"",
+        '\\' => "\\\\",
+        '\n' => "\\n",
+        '\r' => "\\r",
+        '\t' => "\\t",
+        _ => return None,
+    })
+}
+
+/// Appends a text in quotes.
+fn write_text(out: &mut String, text: &str) {
+    use std::fmt::Write;
+    out.push('"');
+    for c in text.chars() {
+        if let Some(escape) = escape(c) {
+            out.push_str(escape);
+            continue;
+        }
+        match c {
+            '\u{8}' => out.push_str("\\b"),
+            '\u{c}' => out.push_str("\\f"),
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
+                // Writing into a String does not fail.
+                let _ = write!(out, "\\u{:04x}", u32::from(c));
+            }
+            c => out.push(c),
+        }
+    }
+    out.push('"');
+}

@@ -1,0 +1,8 @@
+//! The serializations of an object: protobuf and CBOR as stored, JSON and YAML as edited.
+
+pub mod cbor;
+pub mod json;
+pub mod protobuf_decode;
+pub mod protobuf_encode;
+pub mod yaml_read;
+pub mod yaml_write;

@@ -1,0 +1,291 @@
+//! YAML, read with its lines and without deciding what a scalar without quotes means.
+//!
+//! Such a scalar stays [`Value::Plain`] until its type is known: `0644` and `yes` are a number
+//! and a boolean for Kubernetes' own reader (YAML 1.1), whatever was meant.
+
+use std::collections::HashMap;
+
+use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
+
+use super::json::MAX_DEPTH;
+use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::validation_error::{Place, Reason, Refusal};
+
+/// Reads a text of one document.
+///
+/// # Errors
+/// Where it is not YAML, or a form of it that objects do without.
+pub fn read(text: &str) -> Result<Node, Refusal> {
+    let mut options = Options::default();
+    options.emit_comments = false;
+    let mut reader = Reader {
+        parser: Parser::new_from_str_with_options(text, options),
+        line: 1,
+    };
+    loop {
+        match reader.next(&Place::Object)? {
+            Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
+            Event::StreamEnd { .. } => {
+                let reason = Reason::Wanted {
+                    wanted: "an object",
+                    found: "nothing".to_owned(),
+                };
+                return Err(Place::Object.refuse(0, reason));
+            }
+            event => {
+                let node = reader.node(event, &Place::Object)?;
+                reader.end()?;
+                return Ok(node);
+            }
+        }
+    }
+}
+
+struct Reader<'a> {
+    parser: Parser<'a, granit_parser::StrInput<'a>>,
+    /// The line of the event that came last.
+    line: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn next(&mut self, place: &Place<'_>) -> Result<Event<'a>, Refusal> {
+        match self.parser.next() {
+            Some(Ok((event, span))) => {
+                self.line = line(&span);
+                Ok(event)
+            }
+            Some(Err(e)) => {
+                let reason = Reason::Syntax(e.info());
+                Err(place.refuse(e.marker().line(), reason))
+            }
+            None => {
+                let reason = Reason::Syntax("the text ends too early".to_owned());
+                Err(place.refuse(self.line, reason))
+            }
+        }
+    }
+
+    /// After the document: nothing but its end, and documents without content.
+    fn end(&mut self) -> Result<(), Refusal> {
+        loop {
+            match self.next(&Place::Object)? {
+                Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
+                Event::Scalar {
+                    value,
+                    style: ScalarStyle::Plain { .. },
+                    anchor_id: 0,
+                    tag: None,
+                    ..
+                } if Plain::of(&value) == Plain::Null => {}
+                Event::StreamEnd { .. } => return Ok(()),
+                _ => return Err(Place::Object.refuse(self.line, Reason::SecondDocument)),
+            }
+        }
+    }
+
+    fn node(&mut self, event: Event<'a>, place: &Place<'_>) -> Result<Node, Refusal> {
+        let line = self.line;
+        if place.depth() > MAX_DEPTH {
+            return Err(place.refuse(line, Reason::TooDeep));
+        }
+        let form = |what| Err(place.refuse(line, Reason::Form(what)));
+        const ANCHOR: &str = "anchors and aliases cannot be stored; write the value out";
+        let value = match event {
+            Event::Scalar { anchor_id, .. }
+            | Event::SequenceStart { anchor_id, .. }
+            | Event::MappingStart { anchor_id, .. }
+                if anchor_id != 0 =>
+            {
+                return form(ANCHOR);
+            }
+            Event::Alias { .. } | Event::UnresolvedAlias { .. } | Event::Anchor { .. } => {
+                return form(ANCHOR);
+            }
+            Event::Scalar {
+                value, style, tag, ..
+            } => match (tag, style) {
+                (None, ScalarStyle::Plain { .. }) if is_in_curly_quotes(&value) => {
+                    let reason = Reason::CurlyQuotes(value.into_owned());
+                    return Err(place.refuse(line, reason));
+                }
+                (None, ScalarStyle::Plain { .. }) => Value::Plain(value.into_owned()),
+                (None, _) => Value::Text(value.into_owned()),
+                (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into_owned()),
+                (Some(_), _) => return form("the tag cannot be stored; leave it out"),
+            },
+            Event::SequenceStart { tag: None, .. } => self.list(place)?,
+            Event::MappingStart { tag: None, .. } => self.map(place)?,
+            Event::SequenceStart { .. } | Event::MappingStart { .. } => {
+                return form("the tag cannot be stored; leave it out");
+            }
+            _ => return form("a value must stand here"),
+        };
+        Ok(Node { line, value })
+    }
+
+    fn list(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+        let mut items = Vec::new();
+        loop {
+            match self.next(place)? {
+                Event::SequenceEnd { .. } => return Ok(Value::List(items)),
+                event => {
+                    let below = Place::Item(place, items.len());
+                    items.push(self.node(event, &below)?);
+                }
+            }
+        }
+    }
+
+    fn map(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+        let (mut members, mut names) = (Vec::new(), HashMap::new());
+        loop {
+            let event = self.next(place)?;
+            let line = self.line;
+            let name = match event {
+                Event::MappingEnd { .. } => return Ok(Value::Map(members)),
+                Event::Scalar {
+                    value,
+                    style,
+                    anchor_id: 0,
+                    tag: None,
+                    ..
+                } => name_of(&value, style).map_err(|reason| place.refuse(line, reason))?,
+                _ => {
+                    let what = "the name of a field must be a text, without a tag or an anchor";
+                    return Err(place.refuse(line, Reason::Form(what)));
+                }
+            };
+            let below = Place::Field(place, &name);
+            if let Some(first) = names.insert(name.clone(), line) {
+                return Err(below.refuse(line, Reason::Doubled { first }));
+            }
+            let event = self.next(&below)?;
+            let node = self.node(event, &below)?;
+            members.push(Member { name, line, node });
+        }
+    }
+}
+
+/// A name in a map. Kubernetes' reader makes text of a number or boolean, as it reads it: `0644:`
+/// would become `420`.
+fn name_of(name: &str, style: ScalarStyle) -> Result<String, Reason> {
+    match (style, Plain::of(name)) {
+        (ScalarStyle::Plain { .. }, _) if is_in_curly_quotes(name) => {
+            Err(Reason::CurlyQuotes(name.to_owned()))
+        }
+        (ScalarStyle::Plain { .. }, Plain::Null | Plain::Bool(_)) => {
+            Err(Reason::Quotes(name.to_owned()))
+        }
+        (ScalarStyle::Plain { .. }, Plain::Number) if !super::json::is_number(name) => {
+            Err(Reason::Quotes(name.to_owned()))
+        }
+        _ => Ok(name.to_owned()),
+    }
+}
+
+/// Whether somebody meant quotes. What is written here never starts so without real ones.
+fn is_in_curly_quotes(text: &str) -> bool {
+    text.starts_with(['“', '”', '„', '‟', '‘', '’', '‚', '‛', '«', '»'])
+}
+
+fn line(span: &Span) -> usize {
+    span.start.line()
+}
+
+fn is_text_tag(tag: &Tag) -> bool {
+    tag.handle() == "tag:yaml.org,2002:" && tag.suffix() == "str"
+}
+
+/// What YAML 1.1 takes a scalar without quotes for, as Kubernetes' reader does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Plain {
+    /// No value.
+    Null,
+    /// True or false.
+    Bool(bool),
+    /// A number, of whatever form.
+    Number,
+    /// Text.
+    Text,
+}
+
+impl Plain {
+    /// What `text` is.
+    pub fn of(text: &str) -> Plain {
+        match text {
+            "" | "~" | "null" | "Null" | "NULL" => Plain::Null,
+            "true" | "True" | "TRUE" | "yes" | "Yes" | "YES" | "y" | "Y" | "on" | "On" | "ON" => {
+                Plain::Bool(true)
+            }
+            "false" | "False" | "FALSE" | "no" | "No" | "NO" | "n" | "N" | "off" | "Off"
+            | "OFF" => Plain::Bool(false),
+            _ if is_number(text) => Plain::Number,
+            _ => Plain::Text,
+        }
+    }
+}
+
+/// Whether any YAML reader takes the text for a number: decimal, octal, hexadecimal, binary,
+/// with underscores, sexagesimal, infinite.
+fn is_number(text: &str) -> bool {
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let lower = unsigned.to_ascii_lowercase();
+    if matches!(&*lower, ".inf" | ".nan") {
+        return true;
+    }
+    let Some(first) = lower.bytes().next() else {
+        return false;
+    };
+    if !first.is_ascii_digit() && first != b'.' {
+        return false;
+    }
+    let all = |text: &str, allowed: fn(u8) -> bool| {
+        !text.is_empty() && text.bytes().all(|byte| byte == b'_' || allowed(byte))
+    };
+    if let Some(digits) = lower.strip_prefix("0x") {
+        return all(digits, |byte| byte.is_ascii_hexdigit());
+    }
+    if let Some(digits) = lower
+        .strip_prefix("0o")
+        .or_else(|| lower.strip_prefix("0b"))
+    {
+        return all(digits, |byte| byte.is_ascii_digit());
+    }
+    let (mantissa, exponent) = lower.split_once('e').unwrap_or((&lower, "0"));
+    let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    mantissa.bytes().any(|byte| byte.is_ascii_digit())
+        && all(mantissa, |byte| {
+            byte.is_ascii_digit() || b".:".contains(&byte)
+        })
+        && mantissa.bytes().filter(|&byte| byte == b'.').count() <= 1
+        && all(exponent, |byte| byte.is_ascii_digit())
+}
+
+/// The whole number that a plain scalar is for Kubernetes' reader: `0644` is 420.
+pub fn whole_number(text: &str) -> Option<i128> {
+    if Plain::of(text) != Plain::Number {
+        return None;
+    }
+    let (sign, unsigned) = match text.strip_prefix('-') {
+        Some(rest) => (-1, rest),
+        None => (1, text.strip_prefix('+').unwrap_or(text)),
+    };
+    let digits = unsigned.replace('_', "");
+    let radix = |prefixes: [&str; 2]| {
+        prefixes
+            .iter()
+            .find_map(|prefix| digits.strip_prefix(prefix))
+    };
+    let size = if let Some(hex) = radix(["0x", "0X"]) {
+        i128::from_str_radix(hex, 16)
+    } else if let Some(octal) = radix(["0o", "0O"]) {
+        i128::from_str_radix(octal, 8)
+    } else if let Some(binary) = radix(["0b", "0B"]) {
+        i128::from_str_radix(binary, 2)
+    } else if digits.len() > 1 && digits.starts_with('0') {
+        i128::from_str_radix(&digits, 8)
+    } else {
+        digits.parse()
+    };
+    Some(sign * size.ok()?)
+}

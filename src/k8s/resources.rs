@@ -1,0 +1,243 @@
+//! The kinds of Kubernetes: what people call them, and where etcd has their objects.
+
+use std::sync::LazyLock;
+
+/// What the keys of a cluster start with: of Kubernetes, of OpenShift's Kubernetes, and of
+/// OpenShift's own objects.
+pub const ROOTS: [&str; 3] = ["/registry/", "/kubernetes.io/", "/openshift.io/"];
+
+/// Those that a server knows by itself, or knew in an earlier version, in a line each: the name of
+/// the resource, the kind, the group, and short names. A `-` stands for nothing.
+const BUILT_IN: &str = "\
+configmaps ConfigMap - cm
+endpoints Endpoints - ep
+events Event - ev
+limitranges LimitRange - limits
+namespaces Namespace - ns
+nodes Node - no
+persistentvolumeclaims PersistentVolumeClaim - pvc
+persistentvolumes PersistentVolume - pv
+pods Pod - po
+podtemplates PodTemplate - -
+replicationcontrollers ReplicationController - rc
+resourcequotas ResourceQuota - quota
+secrets Secret - -
+serviceaccounts ServiceAccount - sa
+services Service - svc
+mutatingadmissionpolicies MutatingAdmissionPolicy admissionregistration.k8s.io -
+mutatingadmissionpolicybindings MutatingAdmissionPolicyBinding admissionregistration.k8s.io -
+mutatingwebhookconfigurations MutatingWebhookConfiguration admissionregistration.k8s.io -
+validatingadmissionpolicies ValidatingAdmissionPolicy admissionregistration.k8s.io -
+validatingadmissionpolicybindings ValidatingAdmissionPolicyBinding admissionregistration.k8s.io -
+validatingwebhookconfigurations ValidatingWebhookConfiguration admissionregistration.k8s.io -
+customresourcedefinitions CustomResourceDefinition apiextensions.k8s.io crd,crds
+apiservices APIService apiregistration.k8s.io -
+controllerrevisions ControllerRevision apps -
+daemonsets DaemonSet apps ds
+deployments Deployment apps deploy
+replicasets ReplicaSet apps rs
+statefulsets StatefulSet apps sts
+auditsinks AuditSink auditregistration.k8s.io -
+horizontalpodautoscalers HorizontalPodAutoscaler autoscaling hpa
+cronjobs CronJob batch cj
+jobs Job batch -
+certificatesigningrequests CertificateSigningRequest certificates.k8s.io csr
+clustertrustbundles ClusterTrustBundle certificates.k8s.io -
+podcertificaterequests PodCertificateRequest certificates.k8s.io -
+leasecandidates LeaseCandidate coordination.k8s.io -
+leases Lease coordination.k8s.io -
+endpointslices EndpointSlice discovery.k8s.io -
+flowschemas FlowSchema flowcontrol.apiserver.k8s.io -
+prioritylevelconfigurations PriorityLevelConfiguration flowcontrol.apiserver.k8s.io -
+storageversions StorageVersion internal.apiserver.k8s.io -
+clustercidrs ClusterCIDR networking.k8s.io cc
+ingressclasses IngressClass networking.k8s.io -
+ingresses Ingress networking.k8s.io ing
+ipaddresses IPAddress networking.k8s.io ip
+networkpolicies NetworkPolicy networking.k8s.io netpol
+servicecidrs ServiceCIDR networking.k8s.io -
+runtimeclasses RuntimeClass node.k8s.io -
+oauthaccesstokens OAuthAccessToken oauth.openshift.io -
+oauthauthorizetokens OAuthAuthorizeToken oauth.openshift.io -
+poddisruptionbudgets PodDisruptionBudget policy pdb
+podsecuritypolicies PodSecurityPolicy policy psp
+clusterrolebindings ClusterRoleBinding rbac.authorization.k8s.io -
+clusterroles ClusterRole rbac.authorization.k8s.io -
+rolebindings RoleBinding rbac.authorization.k8s.io -
+roles Role rbac.authorization.k8s.io -
+deviceclasses DeviceClass resource.k8s.io -
+devicetaintrules DeviceTaintRule resource.k8s.io -
+podschedulingcontexts PodSchedulingContext resource.k8s.io -
+resourceclaims ResourceClaim resource.k8s.io -
+resourceclaimtemplates ResourceClaimTemplate resource.k8s.io -
+resourceclasses ResourceClass resource.k8s.io -
+resourceslices ResourceSlice resource.k8s.io -
+routes Route route.openshift.io -
+priorityclasses PriorityClass scheduling.k8s.io pc
+podpresets PodPreset settings.k8s.io -
+csidrivers CSIDriver storage.k8s.io -
+csinodes CSINode storage.k8s.io -
+csistoragecapacities CSIStorageCapacity storage.k8s.io -
+storageclasses StorageClass storage.k8s.io sc
+volumeattachments VolumeAttachment storage.k8s.io -
+volumeattributesclasses VolumeAttributesClass storage.k8s.io vac
+storageversionmigrations StorageVersionMigration storagemigration.k8s.io -
+";
+
+/// Directories of etcd that are not called like the resource.
+const DIRECTORIES: [(&str, &str); 8] = [
+    ("endpoints", "services/endpoints"),
+    ("ingresses", "ingress"),
+    ("nodes", "minions"),
+    ("oauthaccesstokens", "oauth/accesstokens"),
+    ("oauthauthorizetokens", "oauth/authorizetokens"),
+    ("podsecuritypolicies", "podsecuritypolicy"),
+    ("replicationcontrollers", "controllers"),
+    ("services", "services/specs"),
+];
+
+static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| BUILT_IN.lines().map(built_in).collect());
+
+/// A kind of object that a server stores.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resource {
+    /// The plural: `deployments`.
+    pub name: String,
+    /// `Deployment`
+    pub kind: String,
+    /// `apps`; empty for the core group.
+    pub group: String,
+    /// `deploy`, and the singular where it is not the kind in small letters.
+    pub short: Vec<String>,
+    /// Where etcd has its objects, below the root of the cluster's keys.
+    pub directory: String,
+}
+
+fn built_in(line: &str) -> Resource {
+    let mut words = line
+        .split(' ')
+        .map(|word| if word == "-" { "" } else { word });
+    let mut next = || words.next().unwrap_or_default();
+    let (name, kind, group, short) = (next(), next(), next(), next());
+    let mut known = DIRECTORIES.iter().filter(|(of, _)| *of == name);
+    let directory = match (known.next(), group) {
+        (Some((_, directory)), _) => (*directory).to_owned(),
+        // These two are served as custom resources are.
+        (None, "apiextensions.k8s.io" | "apiregistration.k8s.io") => format!("{group}/{name}"),
+        (None, _) => name.to_owned(),
+    };
+    Resource {
+        name: name.to_owned(),
+        kind: kind.to_owned(),
+        group: group.to_owned(),
+        short: short
+            .split(',')
+            .filter(|short| !short.is_empty())
+            .map(str::to_owned)
+            .collect(),
+        directory,
+    }
+}
+
+impl Resource {
+    /// Those that a server knows by itself.
+    pub fn built_in() -> &'static [Resource] {
+        &ALL
+    }
+
+    /// The one whose objects are of this kind.
+    pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Resource> {
+        let group = group_of(api_version);
+        ALL.iter()
+            .find(|known| known.kind == kind && known.group == group)
+    }
+}
+
+/// Where objects of a kind are, below the root of the cluster's keys. The name of a custom resource
+/// is in its CRD; nearly always it is this.
+pub fn directory_of(api_version: &str, kind: &str) -> String {
+    if let Some(known) = Resource::of_kind(api_version, kind) {
+        return known.directory.clone();
+    }
+    let (group, name) = (group_of(api_version), kind.to_lowercase());
+    let plural = match name.strip_suffix('y') {
+        Some(start) if !start.ends_with(['a', 'e', 'o', 'u']) => format!("{start}ies"),
+        _ if name.ends_with(['s', 'x', 'z']) || name.ends_with("ch") => format!("{name}es"),
+        _ => format!("{name}s"),
+    };
+    format!("{group}/{plural}")
+}
+
+/// The group in an `apiVersion`; empty for the core group.
+pub fn group_of(api_version: &str) -> &str {
+    api_version.split_once('/').map_or("", |(group, _)| group)
+}
+
+/// `deployments.apps`; of the core group `pods`.
+pub fn full_name(name: &str, group: &str) -> String {
+    match group {
+        "" => name.to_owned(),
+        group => format!("{name}.{group}"),
+    }
+}
+
+/// A key of etcd in its parts: `/registry/`, `services/specs`, `shop/web`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Place<'a> {
+    /// What all keys of the cluster start with.
+    pub root: &'a str,
+    /// Where the objects of one resource are.
+    pub directory: &'a str,
+    /// The namespace, if there is one, and the name.
+    pub object: &'a str,
+    /// The resource, if a server knows it by itself.
+    pub known: Option<&'static Resource>,
+}
+
+impl<'a> Place<'a> {
+    /// The parts of `key`; `None` if it is none of an object.
+    pub fn of(key: &'a [u8]) -> Option<Place<'a>> {
+        let key = std::str::from_utf8(key).ok()?;
+        let end = key.strip_prefix('/')?.find('/')? + 2;
+        let (root, below) = key.split_at_checked(end)?;
+        let object = |directory: &str| below.strip_prefix(directory)?.strip_prefix('/');
+        let known = ALL.iter().find(|known| object(&known.directory).is_some());
+        let directory = match (known, below.split_once('/')?) {
+            (Some(known), _) => known.directory.len(),
+            // Custom resources are sorted by their groups.
+            (None, (group, rest)) if group.contains('.') => {
+                group.len() + 1 + rest.split_once('/')?.0.len()
+            }
+            (None, (name, _)) => name.len(),
+        };
+        let (directory, object) = below.split_at_checked(directory)?;
+        Some(Place {
+            root,
+            directory,
+            object: object.strip_prefix('/')?,
+            known,
+        })
+    }
+
+    /// The name of the resource, and its group if the key tells it.
+    pub fn resource(&self) -> (&'a str, Option<&'a str>) {
+        match (self.known, self.directory.split_once('/')) {
+            (Some(known), _) => (&known.name, Some(&known.group)),
+            (None, Some((group, name))) => (name, Some(group)),
+            (None, None) => (self.directory, None),
+        }
+    }
+
+    /// Whether it is a key of Kubernetes, as far as its start tells.
+    pub fn is_kubernetes(&self) -> bool {
+        ROOTS.contains(&self.root)
+    }
+
+    /// The namespace and the name of the object.
+    pub fn names(&self) -> (Option<&'a str>, &'a str) {
+        match self.object.split_once('/') {
+            Some((namespace, name)) => (Some(namespace), name),
+            None => (None, self.object),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! What a single value means where its type is known: text, number, boolean.
+
+use super::format::json;
+use super::format::yaml_read::{Plain, whole_number};
+use super::node::{Member, Node, Value};
+use super::validation_error::{Place, Reason, Refusal};
+
+type Result<T> = std::result::Result<T, Refusal>;
+
+/// Longest part of a value that a message shows, in characters.
+const SHOWN: usize = 60;
+
+/// A value for a message.
+pub fn describe(node: &Node) -> String {
+    let shorten = |text: &str| match text.char_indices().nth(SHOWN) {
+        Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
+        None => text.to_owned(),
+    };
+    match &node.value {
+        Value::Null => "null".to_owned(),
+        Value::Bool(value) => value.to_string(),
+        Value::Number(number) => shorten(number),
+        Value::Text(text) => format!("{:?}", shorten(text)),
+        Value::Plain(text) if text.is_empty() => "nothing".to_owned(),
+        Value::Plain(text) => shorten(text),
+        Value::List(_) => "a list".to_owned(),
+        Value::Map(_) => "an object".to_owned(),
+    }
+}
+
+fn wanted(wanted: &'static str, node: &Node, place: &Place<'_>) -> Refusal {
+    let found = describe(node);
+    place.refuse(node.line, Reason::Wanted { wanted, found })
+}
+
+/// Whether it is no value.
+pub fn is_null(node: &Node) -> bool {
+    match &node.value {
+        Value::Null => true,
+        Value::Plain(text) => Plain::of(text) == Plain::Null,
+        _ => false,
+    }
+}
+
+/// Whether it is a number.
+pub fn is_number(node: &Node) -> bool {
+    match &node.value {
+        Value::Number(_) => true,
+        Value::Plain(text) => Plain::of(text) == Plain::Number,
+        _ => false,
+    }
+}
+
+/// The text.
+///
+/// # Errors
+/// It is none, or one that YAML takes for something else.
+pub fn text<'n>(node: &'n Node, place: &Place<'_>) -> Result<&'n str> {
+    match &node.value {
+        Value::Text(text) => Ok(text),
+        Value::Plain(text) => match Plain::of(text) {
+            Plain::Text => Ok(text),
+            Plain::Null => Err(wanted("text", node, place)),
+            _ => Err(place.refuse(node.line, Reason::Quotes(text.clone()))),
+        },
+        _ => Err(wanted("text", node, place)),
+    }
+}
+
+/// The boolean.
+///
+/// # Errors
+/// It is none.
+pub fn boolean(node: &Node, place: &Place<'_>) -> Result<bool> {
+    match &node.value {
+        Value::Bool(value) => Ok(*value),
+        Value::Plain(text) => match Plain::of(text) {
+            Plain::Bool(value) => Ok(value),
+            _ => Err(wanted("true or false", node, place)),
+        },
+        _ => Err(wanted("true or false", node, place)),
+    }
+}
+
+/// The whole number, as protobuf stores it.
+///
+/// # Errors
+/// It is none, or is out of the range of its type.
+pub fn int(node: &Node, place: &Place<'_>, bits: u8, signed: bool) -> Result<u64> {
+    let number = match &node.value {
+        Value::Number(text) => text.parse::<i128>().ok(),
+        Value::Plain(text) => whole_number(text),
+        _ => None,
+    };
+    let Some(number) = number else {
+        return Err(wanted("a whole number without quotes", node, place));
+    };
+    let (low, high) = match (bits, signed) {
+        (32, true) => (i128::from(i32::MIN), i128::from(i32::MAX)),
+        (32, false) => (0, i128::from(u32::MAX)),
+        (_, true) => (i128::from(i64::MIN), i128::from(i64::MAX)),
+        (_, false) => (0, i128::from(u64::MAX)),
+    };
+    if !(low..=high).contains(&number) {
+        let found = describe(node);
+        return Err(place.refuse(node.line, Reason::Range { low, high, found }));
+    }
+    // In the range of one of the two; a negative one is stored as its two's complement.
+    Ok(match i64::try_from(number) {
+        Ok(number) => number.cast_unsigned(),
+        Err(_) => u64::try_from(number).unwrap_or(u64::MAX),
+    })
+}
+
+/// The number.
+///
+/// # Errors
+/// It is none.
+pub fn double(node: &Node, place: &Place<'_>) -> Result<f64> {
+    let number = match &node.value {
+        Value::Number(text) | Value::Plain(text) if json::is_number(text) => text.parse().ok(),
+        _ => None,
+    };
+    match number {
+        Some(number) if f64::is_finite(number) => Ok(number),
+        _ => Err(wanted("a number", node, place)),
+    }
+}
+
+/// A value of any type: scalars without quotes become what kubectl takes them for.
+///
+/// # Errors
+/// A number that JSON does not have.
+pub fn resolve(node: &Node, place: &Place<'_>) -> Result<Node> {
+    let line = node.line;
+    let value = match &node.value {
+        Value::Plain(text) => match Plain::of(text) {
+            Plain::Null => Value::Null,
+            Plain::Bool(value) => Value::Bool(value),
+            Plain::Number if json::is_number(text) => Value::Number(text.clone()),
+            // Hours and minutes are numbers for YAML 1.1, and text for kubectl.
+            Plain::Number if text.contains(':') => Value::Text(text.clone()),
+            Plain::Number => match (whole_number(text), text.replace('_', "").parse::<f64>()) {
+                (Some(number), _) => Value::Number(number.to_string()),
+                (None, Ok(number)) if number.is_finite() => Value::Number(number.to_string()),
+                _ => return Err(place.refuse(line, Reason::Quotes(text.clone()))),
+            },
+            Plain::Text => Value::Text(text.clone()),
+        },
+        Value::List(items) => {
+            let items = items.iter().enumerate();
+            let items = items.map(|(index, item)| resolve(item, &Place::Item(place, index)));
+            Value::List(items.collect::<Result<_>>()?)
+        }
+        Value::Map(members) => {
+            let members = members.iter().map(|member| {
+                let below = Place::Field(place, &member.name);
+                Ok(Member {
+                    name: member.name.clone(),
+                    line: member.line,
+                    node: resolve(&member.node, &below)?,
+                })
+            });
+            Value::Map(members.collect::<Result<_>>()?)
+        }
+        value => value.clone(),
+    };
+    Ok(Node { line, value })
+}

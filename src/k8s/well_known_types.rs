@@ -1,0 +1,317 @@
+//! The types of Kubernetes whose JSON does not follow from their fields, as texts.
+
+/// Seconds from 1970 to the first and last moment that RFC 3339 can write.
+const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
+/// What Go takes for no time at all: the start of the year 1.
+const GO_ZERO: i64 = -62_135_596_800;
+/// A day in seconds.
+const DAY: i64 = 86_400;
+/// A second in nanoseconds.
+const SECOND: i64 = 1_000_000_000;
+
+/// A time as Kubernetes writes it: to the second, or to the microsecond, with what is finer left
+/// out. Older servers store that for leases. `None` if it cannot be written so.
+pub fn write_time(seconds: i64, nanos: i64, micros: bool) -> Option<String> {
+    let is_known = SECONDS.contains(&seconds) && seconds != GO_ZERO;
+    if !is_known || !(0..SECOND).contains(&nanos) || !micros && nanos != 0 {
+        return None;
+    }
+    let (year, month, day) = date(seconds.div_euclid(DAY));
+    let second = seconds.rem_euclid(DAY);
+    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let fraction = if micros {
+        format!(".{:06}", nanos / 1000)
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z"
+    ))
+}
+
+/// Reads a time of RFC 3339: seconds and nanoseconds. `None` if it is none, or is finer than the
+/// type.
+pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
+    let (date, clock) = text.split_once('T')?;
+    let (clock, offset) = match clock.strip_suffix('Z') {
+        Some(clock) => (clock, 0),
+        None => {
+            let (clock, zone) = clock.split_at_checked(clock.len().checked_sub(6)?)?;
+            let sign = match zone.get(..1)? {
+                "+" => 1,
+                "-" => -1,
+                _ => return None,
+            };
+            let [hours, minutes] = numbers(zone.get(1..)?, ':', [2, 2])?;
+            let is_zone = hours < 24 && minutes < 60;
+            (
+                clock,
+                is_zone.then_some(sign * (hours * 3600 + minutes * 60))?,
+            )
+        }
+    };
+    let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
+    let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
+    let [hour, minute, second] = numbers(clock, ':', [2, 2, 2])?;
+    let [nanos] = match fraction {
+        "" => return None,
+        digits => numbers(&format!("{digits:0<9}"), '.', [9])?,
+    };
+    let days = days(year, month, day)?;
+    if hour >= 24 || minute >= 60 || second >= 60 {
+        return None;
+    }
+    let seconds = days * DAY + hour * 3600 + minute * 60 + second - offset;
+    // What could not be shown again is not taken.
+    let is_exact = !micros || nanos % 1000 == 0;
+    write_time(seconds, nanos, micros).filter(|_| is_exact)?;
+    Some((seconds, nanos))
+}
+
+/// Numbers of so many digits each, with `between` between them.
+fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Option<[i64; N]> {
+    let (mut found, mut parts) = ([0; N], text.split(between));
+    for (number, digits) in found.iter_mut().zip(digits) {
+        let part = parts.next()?;
+        let is_number = part.len() == digits && part.bytes().all(|byte| byte.is_ascii_digit());
+        *number = is_number.then(|| part.parse().ok())??;
+    }
+    parts.next().is_none().then_some(found)
+}
+
+/// Days from 1970-01-01 to the first day of March in `year`, in which the years of this count
+/// begin: a leap day is then the last one of its year.
+fn march(year: i64) -> i64 {
+    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
+    year * 365 + leap_days - 719_468
+}
+
+/// Days from March 1 to the first day of a month, for March to February.
+const MONTHS: [i64; 12] = [0, 31, 61, 92, 122, 153, 184, 214, 245, 275, 306, 337];
+
+/// Days from 1970-01-01; `None` if there is no such day.
+fn days(year: i64, month: i64, day: i64) -> Option<i64> {
+    let before = MONTHS.get(usize::try_from((month + 9) % 12).ok()?)?;
+    let days = march(year - i64::from(month < 3)) + before + day - 1;
+    (date(days) == (year, month, day)).then_some(days)
+}
+
+/// Year, month and day of a day, counted from 1970-01-01.
+fn date(days: i64) -> (i64, i64, i64) {
+    // Too late by some years, as leap days are not counted.
+    let mut year = 1972 + days.div_euclid(365);
+    while march(year) > days {
+        year -= 1;
+    }
+    let day = days - march(year);
+    let index = MONTHS.partition_point(|&before| before <= day) - 1;
+    let month = (index as i64 + 2) % 12 + 1;
+    let first = MONTHS.get(index).copied().unwrap_or_default();
+    (year + i64::from(month < 3), month, day - first + 1)
+}
+
+/// A span of nanoseconds as Go writes it: `1h0m0s`, `1.5s`, `100ms`.
+pub fn write_duration(nanos: i64) -> String {
+    let sign = if nanos < 0 { "-" } else { "" };
+    let size = nanos.unsigned_abs();
+    const SECOND: u64 = super::well_known_types::SECOND.unsigned_abs();
+    let text = match size {
+        0 => return "0s".to_owned(),
+        1..1_000 => format!("{size}ns"),
+        1_000..1_000_000 => format!("{}µs", fraction(size, 1_000)),
+        1_000_000..SECOND => format!("{}ms", fraction(size, 1_000_000)),
+        _ => {
+            let minutes = size / (60 * SECOND);
+            let seconds = fraction(size % (60 * SECOND), SECOND);
+            match (minutes / 60, minutes % 60) {
+                (0, 0) => format!("{seconds}s"),
+                (0, minutes) => format!("{minutes}m{seconds}s"),
+                (hours, minutes) => format!("{hours}h{minutes}m{seconds}s"),
+            }
+        }
+    };
+    format!("{sign}{text}")
+}
+
+/// `size` in units of `unit`, a power of ten, without zeros at the end.
+fn fraction(size: u64, unit: u64) -> String {
+    let (whole, rest) = (size / unit, size % unit);
+    if rest == 0 {
+        return whole.to_string();
+    }
+    let width = unit.ilog10() as usize;
+    let digits = format!("{rest:0width$}");
+    format!("{whole}.{}", digits.trim_end_matches('0'))
+}
+
+/// Reads a span of time as Go does, in nanoseconds. `None` if it is none.
+pub fn read_duration(text: &str) -> Option<i64> {
+    let (sign, mut rest) = match text.strip_prefix('-') {
+        Some(rest) => (-1, rest),
+        None => (1, text.strip_prefix('+').unwrap_or(text)),
+    };
+    if rest == "0" {
+        return Some(0);
+    }
+    if rest.is_empty() {
+        return None;
+    }
+    const UNITS: [(&str, i128); 8] = [
+        ("ns", 1),
+        ("us", 1_000),
+        ("µs", 1_000),
+        ("μs", 1_000),
+        ("ms", 1_000_000),
+        ("s", 1_000_000_000),
+        ("m", 60_000_000_000),
+        ("h", 3_600_000_000_000),
+    ];
+    let mut total: i128 = 0;
+    while !rest.is_empty() {
+        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+        let (number, after) = rest.split_at_checked(end)?;
+        let (name, unit) = UNITS.iter().find(|(name, _)| after.starts_with(name))?;
+        rest = after.get(name.len()..)?;
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        if (whole.is_empty() && fraction.is_empty()) || whole.len() > 19 || fraction.contains('.') {
+            return None;
+        }
+        let read = |digits: &str| match digits {
+            "" => Some(0),
+            digits => digits.parse::<i128>().ok(),
+        };
+        // Nanoseconds are the finest there is: digits beyond mean nothing.
+        let fraction = fraction.get(..fraction.len().min(15))?;
+        let parts = 10_i128.pow(fraction.len() as u32);
+        total += read(whole)? * unit + read(fraction)? * unit / parts;
+    }
+    i64::try_from(sign * total).ok()
+}
+
+/// Whether Kubernetes reads the text as an amount: a number, and a unit or an exponent.
+pub fn is_quantity(text: &str) -> bool {
+    const UNITS: [&str; 16] = [
+        "", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei",
+    ];
+    let number = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let end = number
+        .find(|c: char| !c.is_ascii_digit() && c != '.')
+        .unwrap_or(number.len());
+    let (number, unit) = number.split_at_checked(end).unwrap_or_default();
+    let points = number.bytes().filter(|&byte| byte == b'.').count();
+    if points > 1 || number.len() == points {
+        return false;
+    }
+    if UNITS.contains(&unit) {
+        return true;
+    }
+    let Some(exponent) = unit.strip_prefix(['e', 'E']) else {
+        return false;
+    };
+    let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    // Go reads the exponent as a number of 64 bits; nothing real comes near.
+    !digits.is_empty() && digits.len() <= 9 && digits.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_come_back() {
+        for (text, micros) in [
+            ("2026-11-28T11:42:00Z", false),
+            ("1969-12-31T23:59:59Z", false),
+            ("2026-11-28T11:00:00.123456Z", true),
+            ("1969-12-31T23:59:59.500000Z", true),
+            ("2024-02-29T00:00:00Z", false),
+            ("1900-03-01T00:00:00Z", false),
+            ("0000-01-01T00:00:00Z", false),
+            ("0001-01-01T00:00:01Z", false),
+            ("9999-12-31T23:59:59Z", false),
+        ] {
+            let (seconds, nanos) = read_time(text, micros).expect(text);
+            assert_eq!(write_time(seconds, nanos, micros).as_deref(), Some(text));
+        }
+        assert_eq!(
+            read_time("2026-11-28T12:42:00+01:00", false),
+            read_time("2026-11-28T11:42:00Z", false)
+        );
+    }
+
+    #[test]
+    fn a_lease_of_an_older_server_has_nanoseconds_that_nobody_sees() {
+        let shown = write_time(1_766_495_533, 490_084_070, true);
+        assert_eq!(shown.as_deref(), Some("2025-12-23T13:12:13.490084Z"));
+        assert_eq!(write_time(0, 1, false), None);
+        assert_eq!(read_time("2025-12-23T13:12:13.490084070Z", true), None);
+    }
+
+    #[test]
+    fn what_is_no_time_is_refused() {
+        for text in [
+            "",
+            "yesterday",
+            "2026-11-28",
+            "2026-11-28 11:42:00Z",
+            "2026-11-28T11:42:00",
+            "2026-13-28T11:42:00Z",
+            "2026-11-28T25:42:00Z",
+            "2026-11-28T11:42Z",
+            "2026-11-28T11:42:00.5Z",
+            "2026-11-28T11:42:60Z",
+            "0001-01-01T00:00:00Z",
+            "2026-11-28T11:42:00Z[UTC]",
+            "12026-11-28T11:42:00Z",
+            "2026-02-29T11:42:00Z",
+            "1900-02-29T11:42:00Z",
+            "2026-00-28T11:42:00Z",
+            "2026-11-00T11:42:00Z",
+            "2026-11-31T11:42:00Z",
+            "2026-11-28T11:42:00.Z",
+            "2026-11-28T11:42:00+1:00",
+            "2026-11-28T11:42:00+24:00",
+            "2026-11-28T11:42:00é",
+            "9999-12-31T23:59:59-01:00",
+            "2026-11-28t11:42:00z",
+        ] {
+            assert_eq!(read_time(text, false), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn durations_come_back() {
+        for (nanos, text) in [
+            (0, "0s"),
+            (1, "1ns"),
+            (1_500, "1.5µs"),
+            (100_000_000, "100ms"),
+            (1_500_000_000, "1.5s"),
+            (3_600_000_000_000, "1h0m0s"),
+            (-90_000_000_000, "-1m30s"),
+            (i64::MAX, "2562047h47m16.854775807s"),
+            (i64::MIN, "-2562047h47m16.854775808s"),
+        ] {
+            assert_eq!(write_duration(nanos), text);
+            assert_eq!(read_duration(text), Some(nanos), "{text}");
+        }
+        assert_eq!(read_duration("1h"), Some(3_600_000_000_000));
+        for text in ["", "5", "1x", "1.2.3s", "-", ".s", "9999999999h", "1 s"] {
+            assert_eq!(read_duration(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn quantities_are_known_by_their_syntax() {
+        for text in [
+            "0", "1.5", "100m", "1Gi", "12e6", "1E", "1E3", ".5", "5.", "-1k", "+2",
+        ] {
+            assert!(is_quantity(text), "{text}");
+        }
+        for text in [
+            "", "1.5x", "1gb", "Gi", ".", "1 Gi", "1.2.3", "e3", "1e", "--1", "1KI", "0x1",
+        ] {
+            assert!(!is_quantity(text), "{text}");
+        }
+    }
+}

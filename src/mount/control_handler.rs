@@ -1,0 +1,191 @@
+//! The answers of the process that serves a mount to `boltfs status`, `diff`, `umount` and the
+//! like.
+
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::control::change;
+use crate::control::protocol::Refusal;
+use crate::control::report::{Order, Report};
+use crate::control::server::{Attempt, ChangesError, EachChange, Respond};
+use crate::host::mount::busy::users;
+use crate::host::mount::mountinfo::Mount;
+use crate::host::mount::own_mount::Ours;
+use crate::host::mount::syscall::Refused;
+use crate::host::process::timeout::{self, A_WHILE};
+use crate::host::terminal::progress::Listener;
+use crate::mount::commit_discard::Orders;
+use crate::mount::watch::Event;
+use crate::overlay::{Change, Selection};
+use crate::store::open_store::Store;
+use crate::vfs::Vfs;
+
+/// Answers for one mount.
+pub struct Answers {
+    /// The database that is mounted.
+    pub store: Arc<Store>,
+    /// What is mounted.
+    pub vfs: Arc<Vfs>,
+    /// The mount.
+    pub ours: Arc<Ours>,
+    /// Carries out `commit` and `discard`.
+    pub orders: Arc<Orders>,
+    /// For the mount of a command: the command's process number, once it runs.
+    pub command: Option<Arc<OnceLock<u32>>>,
+    /// Why small files are not read ahead, if they are not.
+    pub no_prefetch: Option<String>,
+    /// Takes whatever concerns the end of the mount.
+    pub events: Sender<Event>,
+}
+
+/// How often to try again if a mount is busy but no program is seen that uses it, and how long to
+/// wait in between.
+const ATTEMPTS: u32 = 10;
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+
+impl Answers {
+    /// Gets what programs have written to mapped files, unless the disk hangs: what is asked for is
+    /// known without it.
+    fn hand_over(&self) {
+        let orders = Arc::clone(&self.orders);
+        timeout::within(A_WHILE, move || orders.hand_over());
+    }
+
+    fn unmount_at(&self, place: &Mount, lazy: bool) -> Attempt {
+        let refused = |refused: Refused| {
+            Attempt::Refused(match refused {
+                Refused::Covered(by) => {
+                    Refusal::Covered(by.as_deref().map(|path| path.display().to_string()))
+                }
+                other => Refusal::Failed(other.to_string()),
+            })
+        };
+        match self.unmount_unless_used(place) {
+            Ok(()) => Attempt::Unmounted,
+            Err((Refused::NotMounted, _)) if !self.ours.is_alive() => Attempt::Ended,
+            Err((Refused::NotMounted, _)) => Attempt::NotHere,
+            Err((Refused::Busy, users)) if lazy => match self.ours.detach(place) {
+                Ok(()) | Err(Refused::NotMounted) => Attempt::Detached(users),
+                Err(other) => refused(other),
+            },
+            Err((Refused::Busy, users)) => Attempt::Refused(Refusal::Busy(users)),
+            Err((other, _)) => refused(other),
+        }
+    }
+
+    /// Unmounts if nothing uses the mount. A program that only looks at the mount point, such as
+    /// `ls` of the directory around it, makes it busy for a moment.
+    fn unmount_unless_used(&self, place: &Mount) -> Result<(), (Refused, Vec<String>)> {
+        for _ in 0..ATTEMPTS {
+            match self.ours.unmount(place) {
+                Err(Refused::Busy) => {}
+                other => return other.map_err(|refused| (refused, Vec::new())),
+            }
+            let users = users(place);
+            if !users.is_empty() {
+                return Err((
+                    Refused::Busy,
+                    users.iter().map(ToString::to_string).collect(),
+                ));
+            }
+            thread::sleep(RETRY_AFTER);
+        }
+        self.ours
+            .unmount(place)
+            .map_err(|refused| (refused, Vec::new()))
+    }
+}
+
+impl Respond for Answers {
+    fn command(&self) -> Option<Value> {
+        let pid = self.command.as_ref()?.get();
+        Some(json!({ "pid": pid }))
+    }
+
+    fn refusal(&self, force: bool) -> Option<Refusal> {
+        let refusal = self.store.refusal(&self.vfs.moment(), force)?;
+        Some(Refusal::Strict(refusal.to_string()))
+    }
+
+    fn is_alive(&self) -> bool {
+        self.ours.is_alive()
+    }
+
+    fn unmount(&self, point: &str, lazy: bool) -> Attempt {
+        let places = match self.ours.places() {
+            Ok(places) => places,
+            Err(e) => {
+                let why = format!("/proc/self/mountinfo cannot be read: {}", e.kind());
+                return Attempt::Refused(Refusal::Failed(why));
+            }
+        };
+        let asked = |place: &Mount| place.point.display().to_string() == point;
+        let place = match &places[..] {
+            [] if self.ours.is_alive() => return Attempt::NotHere,
+            [] => return Attempt::Ended,
+            [place] => place,
+            [place, ..] => {
+                let other = places.iter().find(|place| !asked(place)).unwrap_or(place);
+                let other = other.point.display().to_string();
+                return Attempt::Refused(Refusal::Elsewhere(other));
+            }
+        };
+        self.unmount_at(place, lazy)
+    }
+
+    fn unmounted(&self) {
+        let _ = self.events.send(Event::Unmounted);
+    }
+
+    fn obey(&self, order: Order, listener: Listener) -> Report {
+        self.orders.obey(order, listener)
+    }
+
+    fn status(&self, most: usize) -> Result<Value, String> {
+        self.hand_over();
+        self.vfs.look_back();
+        let info = self.vfs.info().map_err(|e| e.to_string())?;
+        let mut changes = Vec::new();
+        self.vfs
+            .pending(Selection::All, &mut |change| {
+                if changes.len() < most {
+                    changes.push(change::to_json(&change.pending));
+                }
+            })
+            .map_err(|e| e.to_string())?;
+        let damage = self.vfs.damage();
+        let damage = damage.get(..most).unwrap_or(&damage);
+        let lost = self.vfs.lost();
+        let lost = lost.get(..most).unwrap_or(&lost);
+        Ok(json!({
+            "info": info, "changes": changes, "damage": damage, "lost": lost,
+            "no_prefetch": self.no_prefetch,
+        }))
+    }
+
+    fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError> {
+        let mut broken = None;
+        let mut tell = |change: Change<'_>| {
+            if broken.is_none() {
+                let told = change::to_json(&change.pending);
+                let values = change.values();
+                broken = each(told, values.each_ref().map(Option::as_deref)).err();
+            }
+        };
+        self.hand_over();
+        // The reader may be slow. A moment does not keep edits waiting.
+        let moment = self.vfs.moment();
+        let all = self.vfs.pending_at(&moment, Selection::All, &mut tell);
+        match broken {
+            Some(e) => Err(ChangesError::Io(e)),
+            None => match all {
+                Ok(()) => Ok(json!({})),
+                Err(e) => Err(ChangesError::Unreadable(e.to_string())),
+            },
+        }
+    }
+}

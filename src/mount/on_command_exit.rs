@@ -1,0 +1,97 @@
+//! Decides about the edits of a command when it has ended.
+
+use std::fs::OpenOptions;
+use std::io::{BufRead, BufReader, Write};
+use std::os::fd::AsFd;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, TryRecvError};
+use std::thread;
+use std::time::Duration;
+
+use nix::sys::signal::{SigSet, Signal};
+use os_display::Quotable;
+
+use crate::host::process::command::Exit;
+use crate::mount::watch::Event;
+use crate::store::commit::finish::{self, End};
+use crate::store::open_store::Store;
+use crate::view::visible::visible;
+
+/// How often to look whether an answer was typed.
+const POLL: Duration = Duration::from_millis(100);
+
+/// Decides by how the command has ended. If it failed, the person is asked, but only if `can_ask`:
+/// the standard input is a terminal. `None`: nothing speaks against a commit.
+pub fn decide(exit: Exit, can_ask: bool, store: &Store, happened: &Receiver<Event>) -> Option<End> {
+    if exit.hung_up {
+        return Some(End::Keep);
+    }
+    if exit.status == 0 {
+        return None;
+    }
+    if !can_ask || store.staged() == Some(0) {
+        return Some(End::CommandFailed);
+    }
+    let target = store.target().maybe_quote();
+    let pending = match store.staged() {
+        Some(1) => format!("1 change to {target} is pending"),
+        Some(n) => format!("{n} changes to {target} are pending"),
+        None => format!("changes to {target} are pending"),
+    };
+    let question = format!(
+        "boltfs: the command ended with exit status {}, and {pending}: {}.\nCommit [c], discard \
+         [d], or keep them in the journal for later [k]? ",
+        exit.status,
+        finish::names(store)
+    );
+    Some(ask(&question, happened))
+}
+
+/// Asks on the terminal. Without an answer the edits are kept.
+fn ask(question: &str, happened: &Receiver<Event>) -> End {
+    let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
+        return End::Keep;
+    };
+    take_terminal(&terminal);
+    let question = visible(question).into_owned();
+    let (answered, answers) = mpsc::channel();
+    let asking = move || {
+        let mut lines = BufReader::new(&terminal).lines();
+        while (&terminal).write_all(question.as_bytes()).is_ok() {
+            let end = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
+                Some("c" | "C" | "commit") => End::Commit { force: false },
+                Some("d" | "D" | "discard") => End::CommandFailed,
+                Some("k" | "K" | "keep") | None => End::Keep,
+                Some(_) => continue,
+            };
+            let _ = answered.send(end);
+            return;
+        }
+    };
+    if thread::Builder::new().spawn(asking).is_err() {
+        return End::Keep;
+    }
+    loop {
+        match answers.try_recv() {
+            Ok(end) => return end,
+            Err(TryRecvError::Disconnected) => return End::Keep,
+            Err(TryRecvError::Empty) => {}
+        }
+        match happened.recv_timeout(POLL) {
+            Ok(Event::Signal(_)) => return End::Keep,
+            Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+            // No more events, but the answer may still come.
+            Err(RecvTimeoutError::Disconnected) => thread::sleep(POLL),
+        }
+    }
+}
+
+/// Makes this process the foreground job of the terminal, so that it can read. A shell that was
+/// killed has not given the terminal back.
+fn take_terminal(terminal: impl AsFd) {
+    let stop = SigSet::from(Signal::SIGTTOU);
+    if stop.thread_block().is_ok() {
+        // If this fails, reading fails and says why.
+        let _ = nix::unistd::tcsetpgrp(terminal, nix::unistd::getpgrp());
+        let _ = stop.thread_unblock();
+    }
+}

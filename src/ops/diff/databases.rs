@@ -1,0 +1,191 @@
+//! `boltfs diff DB1 DB2`: what is different between two databases.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::commands::ls::content;
+use crate::control::change::ShownChange;
+use crate::control::change_values::Side;
+use crate::etcd::directory::DataDir;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::{self, Doing, Progress};
+use crate::ops::diff::Printer;
+use crate::ops::direct::Source;
+use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
+use crate::ops::direct::path::{Entry, each_inside, lookup, root};
+use crate::overlay::Look;
+use crate::store::database;
+use crate::store::open_store::Store;
+use crate::vfs::{self, Vfs};
+use crate::view::visible::line;
+
+/// Where a mount shows etcd's keys, and the bucket that has their records.
+const KEYS: [&str; 2] = [".etcd", "key"];
+
+/// Prints what is in `new` and not in `old`, and the other way round; `stat`: only how much it
+/// is. Of two databases of etcd it prints keys and objects, not their records. Returns the exit
+/// status.
+///
+/// # Errors
+/// One of them cannot be opened or read.
+pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Duration) -> Result<u8> {
+    let open = |database: PathBuf| {
+        // `--wal-dir` is for the side that has no WAL of its own.
+        let directory = DataDir::of_database(&database::find(&database, false)?);
+        let mut wal = look.wal.clone();
+        wal.dir = wal
+            .dir
+            .filter(|_| directory.is_some_and(|found| !found.has_wal()));
+        let source = Source {
+            database,
+            look: Look {
+                raw: true,
+                wal,
+                ..look.clone()
+            },
+            wait,
+        };
+        source.open_to_look()
+    };
+    let stores = [open(old.to_owned())?, open(new.to_owned())?];
+    let damaged = |e: vfs::Error| {
+        let [old, new] = stores.each_ref().map(|store| store.path().maybe_quote());
+        Failure::new(
+            format!("the databases cannot be compared: {e}"),
+            format!("See which one is damaged: boltfs check {old}; boltfs check {new}"),
+        )
+    };
+    let [old, new] = stores.each_ref().map(Store::vfs);
+    let mut printer = Printer::new(look.raw, stat);
+    let progress = Progress::shown(stores[1].path());
+    let mut compared = counter(&progress, &new);
+    let trees = stores.each_ref().map(|store| as_objects(store, look));
+    let trees = trees.each_ref();
+    let keys = trees.map(|vfs| lookup(vfs, KEYS[0].as_ref()));
+    let [a, b] = keys;
+    let keys = [a.map_err(damaged)?, b.map_err(damaged)?];
+    let has_keys = keys.iter().all(Option::is_some);
+    if has_keys {
+        print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
+    }
+    let mut buckets: BTreeMap<Vec<u8>, [Option<Entry>; 2]> = BTreeMap::new();
+    for (side, vfs) in [&old, &new].into_iter().enumerate() {
+        let root = root(&stores[side])?;
+        let listed = each_inside(vfs, &root, &mut |entry| {
+            let is_left_out = has_keys && entry.name == KEYS[1].as_bytes();
+            if !is_left_out
+                && let Some(there) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
+            {
+                *there = Some(entry);
+            }
+            true
+        });
+        listed.map_err(damaged)?;
+    }
+    for pair in buckets.into_values() {
+        print_bucket([&old, &new], pair, &mut compared, &mut printer).map_err(damaged)?;
+    }
+    drop(progress::erase());
+    printer.end()
+}
+
+/// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The
+/// total is an estimate: it includes free pages and the unused parts of pages.
+fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
+    let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
+    let (mut done, mut report) = (0u64, progress.of(Doing::Comparing));
+    move |bytes| {
+        done = done.saturating_add(bytes);
+        report(done, total);
+    }
+}
+
+/// The same state, with objects as a mount shows them.
+fn as_objects(store: &Store, look: &Look) -> Vfs {
+    let vfs = store.vfs();
+    let mut options = vfs.options().clone();
+    Arc::make_mut(&mut options.look).raw = look.raw;
+    Vfs::new(vfs.snapshot().clone(), options)
+}
+
+/// Prints which of etcd's keys differ. Their directories are no buckets: nothing is said of them.
+fn print_keys(
+    trees: [&Vfs; 2],
+    pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+    printer: &mut Printer,
+) -> vfs::Result<()> {
+    let mut left = vec![pair];
+    while let Some(pair) = left.pop()
+        && !printer.has_failed()
+    {
+        differences_with_progress(trees, pair, compared, &mut |a, b| match (a, b) {
+            (Some(a), None) if a.is_bucket() => {
+                left.push([Some(a.clone()), None]);
+                Ok(true)
+            }
+            (None, Some(b)) if b.is_bucket() => Ok(true),
+            _ => show(trees, [a, b], printer),
+        })?;
+    }
+    Ok(())
+}
+
+/// Prints how a bucket of the root differs, and what is in it.
+fn print_bucket(
+    trees: [&Vfs; 2],
+    pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+    printer: &mut Printer,
+) -> vfs::Result<()> {
+    let [a, b] = pair.each_ref().map(Option::as_ref);
+    if !is_same_entry(trees, [a, b])? && !show(trees, [a, b], printer)? || b.is_none() {
+        return Ok(());
+    }
+    differences_with_progress(trees, pair, compared, &mut |a, b| {
+        show(trees, [a, b], printer)
+    })
+}
+
+/// Prints one difference. Returns whether more can be printed.
+fn show(trees: [&Vfs; 2], [a, b]: [Option<&Entry>; 2], printer: &mut Printer) -> vfs::Result<bool> {
+    let change = change(trees, [a, b])?;
+    let values = [value(trees[0], a)?, value(trees[1], b)?];
+    let sides = values
+        .each_ref()
+        .map(|value| value.as_deref().map(Side::of));
+    let _no_progress_line = progress::erase();
+    Ok(printer.show(&change, sides))
+}
+
+fn value(vfs: &Vfs, entry: Option<&Entry>) -> vfs::Result<Option<Vec<u8>>> {
+    entry.map_or(Ok(None), |entry| content(vfs, entry))
+}
+
+fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&Entry>; 2]) -> vfs::Result<ShownChange> {
+    let entry = b.or(a);
+    let number = |vfs, entry: Option<&Entry>| match entry {
+        Some(entry) if entry.is_bucket() => sequence(vfs, entry),
+        _ => Ok(None),
+    };
+    let numbers = [number(old, a)?, number(new, b)?].map(|number| number.unwrap_or(0));
+    let kind = match (a, b) {
+        (None, _) => "added",
+        (_, None) => "deleted",
+        _ => "changed",
+    };
+    Ok(ShownChange {
+        kind: kind.to_owned(),
+        path: line(&entry.map(Entry::shown).unwrap_or_default()).into_owned(),
+        bucket: entry.is_some_and(Entry::is_bucket),
+        from: None,
+        old_len: None,
+        new_len: None,
+        sequence: (b.is_some() && numbers[0] != numbers[1]).then_some(numbers),
+        remarks: Vec::new(),
+    })
+}

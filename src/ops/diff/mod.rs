@@ -1,0 +1,90 @@
+//! `boltfs diff`: what is different between two states of a database.
+
+pub mod databases;
+pub mod list;
+mod stat;
+mod unified;
+
+use std::io::{self, BufWriter, StdoutLock, Write};
+
+use crate::control::change::{self, ShownChange};
+use crate::control::change_values::Side;
+use crate::host::failure::Result;
+use crate::host::terminal::stdout::{printed, wants_colours};
+use crate::overlay::Change;
+use stat::Stat;
+use unified::Diff;
+
+/// Exit status if nothing is different.
+const SAME: u8 = 0;
+/// Exit status if something is.
+const DIFFERENT: u8 = 1;
+
+/// Prints changes on standard output.
+pub struct Printer {
+    diff: Diff<BufWriter<StdoutLock<'static>>>,
+    /// Collects how much is different, if only that is printed.
+    stat: Option<Stat>,
+    is_different: bool,
+    /// Why no more can be printed. A reader such as `head` closes the pipe when it has enough.
+    failed: Option<io::Error>,
+}
+
+impl Printer {
+    /// Prints values as a mount shows them, or, if `raw`, as they are stored; with `stat` only how
+    /// much is different.
+    pub fn new(raw: bool, stat: bool) -> Printer {
+        Printer {
+            diff: Diff {
+                out: BufWriter::new(io::stdout().lock()),
+                raw,
+                colours: wants_colours(),
+            },
+            stat: stat.then(Stat::default),
+            is_different: false,
+            failed: None,
+        }
+    }
+
+    /// Prints a staged change.
+    pub fn change(&mut self, change: &Change<'_>) {
+        if let Some(shown) = change::from_json(&change::to_json(&change.pending)) {
+            let values = change.values();
+            let [old, new] = values
+                .each_ref()
+                .map(|value| value.as_deref().map(Side::of));
+            self.show(&shown, [old, new]);
+        }
+    }
+
+    /// Prints a change with its old and its new value. Returns whether more can be printed.
+    pub fn show(&mut self, change: &ShownChange, sides: [Option<Side<'_>>; 2]) -> bool {
+        self.is_different = true;
+        if let Some(stat) = &mut self.stat {
+            stat.add(change, &sides, self.diff.raw);
+        } else if self.failed.is_none() {
+            self.failed = self.diff.show(change, sides).err();
+        }
+        self.failed.is_none()
+    }
+
+    /// Whether no more can be printed.
+    pub fn has_failed(&self) -> bool {
+        self.failed.is_some()
+    }
+
+    /// Prints what is left. Returns the exit status.
+    ///
+    /// # Errors
+    /// Not all could be printed.
+    pub fn end(mut self) -> Result<u8> {
+        let out = &mut self.diff.out;
+        let written = match (self.failed, self.stat) {
+            (Some(e), _) => Err(e),
+            (None, Some(stat)) => out.write_all(stat.to_string().as_bytes()),
+            (None, None) => Ok(()),
+        };
+        printed(written.and_then(|()| out.flush()))?;
+        Ok(if self.is_different { DIFFERENT } else { SAME })
+    }
+}

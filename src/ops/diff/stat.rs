@@ -1,0 +1,121 @@
+//! How much is different, one line for each key and bucket.
+
+use std::fmt;
+
+use similar::ChangeTag;
+
+use super::unified::{compare, lines, text_of};
+use crate::control::change::ShownChange;
+use crate::control::change_values::Side;
+use crate::view::plural::count;
+
+/// The column of paths is at most this wide, in characters.
+const MAX_WIDTH: usize = 60;
+
+/// What was counted so far.
+#[derive(Default)]
+pub struct Stat {
+    /// Path, and what became of it.
+    rows: Vec<(String, String)>,
+    added: usize,
+    removed: usize,
+}
+
+impl Stat {
+    /// Counts a change with its old and its new value.
+    pub fn add(&mut self, change: &ShownChange, sides: &[Option<Side<'_>>; 2], raw: bool) {
+        let words = match (&change.from, &change.sequence) {
+            _ if !change.bucket => self.lines(sides, raw).unwrap_or_else(|| lengths(sides)),
+            (Some(from), _) => format!("moved from {from}"),
+            (None, Some([old, new])) if change.kind == "changed" => {
+                format!("sequence {old} → {new}")
+            }
+            _ => format!("bucket {}", change.kind),
+        };
+        self.rows.push((change.path.clone(), words));
+    }
+
+    /// The lines that were added and removed, if both values are text.
+    fn lines(&mut self, sides: &[Option<Side<'_>>; 2], raw: bool) -> Option<String> {
+        let [old, new] = sides.each_ref().map(|side| match side {
+            Some(side) => text_of(side, raw),
+            None => Some(String::new()),
+        });
+        let (old, new) = (old?, new?);
+        let (old, new) = (lines(&old), lines(&new));
+        let diff = compare(&old, &new);
+        let of = |tag| diff.iter_all_changes().filter(|c| c.tag() == tag).count();
+        let (added, removed) = (of(ChangeTag::Insert), of(ChangeTag::Delete));
+        self.added += added;
+        self.removed += removed;
+        Some(format!("+{added} -{removed}"))
+    }
+}
+
+/// The lengths of values that are no text.
+fn lengths(sides: &[Option<Side<'_>>; 2]) -> String {
+    let [old, new] = sides.each_ref().map(|side| side.as_ref().map(Side::length));
+    match (old, new) {
+        (Some(old), Some(new)) => format!("{old} → {}", count(new, "byte")),
+        (Some(old), None) => format!("{} deleted", count(old, "byte")),
+        (None, new) => format!("{} added", count(new.unwrap_or(0), "byte")),
+    }
+}
+
+impl fmt::Display for Stat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.rows.is_empty() {
+            return Ok(());
+        }
+        let widths = self.rows.iter().map(|(path, _)| path.chars().count());
+        let width = widths.max().unwrap_or(0).min(MAX_WIDTH);
+        for (path, words) in &self.rows {
+            writeln!(f, " {path:<width$} | {words}")?;
+        }
+        let rows = count(self.rows.len() as u64, "change");
+        let (added, removed) = (self.added as u64, self.removed as u64);
+        writeln!(
+            f,
+            " {rows}, {} added, {} removed",
+            count(added, "line"),
+            count(removed, "line")
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_change_has_a_line() {
+        let change = |kind: &str, path: &str| ShownChange {
+            kind: kind.to_owned(),
+            path: path.to_owned(),
+            bucket: path.ends_with('/'),
+            from: None,
+            old_len: None,
+            new_len: None,
+            sequence: None,
+            remarks: Vec::new(),
+        };
+        let mut stat = Stat::default();
+        assert_eq!(stat.to_string(), "");
+        let side = |bytes: &'static [u8]| Some(Side::of(bytes));
+        stat.add(
+            &change("changed", "b/k"),
+            &[side(b"a\nb\n"), side(b"a\nc\nd\n")],
+            false,
+        );
+        stat.add(
+            &change("changed", "b/json"),
+            &[side(b"{\"a\":1}"), side(b"{\"a\":2}")],
+            false,
+        );
+        stat.add(&change("deleted", "b/binary"), &[side(b"\0"), None], false);
+        stat.add(&change("added", "new/"), &[None, None], false);
+        let wanted = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n new/     \
+                      | bucket added\n 4 changes, 3 lines added, 2 lines removed\n";
+        assert_eq!(stat.to_string(), wanted);
+    }
+}

@@ -1,0 +1,419 @@
+//! A unified diff of what a mount shows.
+//!
+//! Text is compared by lines, so that `patch` can apply the output. Other values are shown in hex,
+//! as `xxd` does, or by length and hash if they are long.
+
+use std::borrow::Cow;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use similar::{ChangeTag, TextDiff};
+
+use crate::control::change::ShownChange;
+use crate::control::change_values::Side;
+use crate::view::plural::count;
+use crate::view::text;
+use crate::view::visible::visible;
+
+/// Length of the longest value that is shown in hex, in bytes.
+const MAX_HEX: usize = 256;
+
+/// How long the exact comparison of two values may take. After that it becomes coarser.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Parts of the output, each with its colour.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Header,
+    Hunk,
+    Removed,
+    Added,
+    Plain,
+}
+
+/// Writes one change after the other.
+pub struct Diff<W> {
+    pub out: W,
+    /// Values are shown as stored.
+    pub raw: bool,
+    pub colours: bool,
+}
+
+impl<W: Write> Diff<W> {
+    /// Writes a change with its old and its new value.
+    ///
+    /// # Errors
+    /// Those of `out`.
+    pub fn show(&mut self, change: &ShownChange, sides: [Option<Side<'_>>; 2]) -> io::Result<()> {
+        for remark in &change.remarks {
+            self.line(
+                Part::Header,
+                &format!("Note on b/{}: {remark}", change.path),
+            )?;
+        }
+        if change.bucket {
+            return self.bucket(change);
+        }
+        let [old, new] = sides;
+        let texts = [&old, &new].map(|side| side.as_ref().map(|side| text_of(side, self.raw)));
+        match texts {
+            [None, None] => Ok(()),
+            [Some(None), _] | [_, Some(None)] => self.bytes(change, "differ", &old, &new),
+            [old_text, new_text] => {
+                let [a, b] = [old_text, new_text].map(Option::flatten);
+                let lines = [&a, &b].map(|text| lines(text.as_deref().unwrap_or_default()));
+                if lines[0] == lines[1] {
+                    let how = "are shown alike and stored differently";
+                    return self.bytes(change, how, &old, &new);
+                }
+                self.header(&change.path, a.is_some(), b.is_some())?;
+                self.hunks(&lines)
+            }
+        }
+    }
+
+    fn bucket(&mut self, change: &ShownChange) -> io::Result<()> {
+        let path = &change.path;
+        let text = match (change.kind.as_str(), &change.from) {
+            ("added", _) => Some(format!("Bucket b/{path} is new")),
+            ("deleted", _) => Some(format!("Bucket a/{path} is deleted with all that is in it")),
+            ("moved", Some(from)) => Some(format!("Bucket a/{from} is moved to b/{path}")),
+            _ => None,
+        };
+        if let Some(text) = text {
+            self.line(Part::Header, &text)?;
+        }
+        if let Some([old, new]) = change.sequence {
+            let text = format!("Sequence of bucket b/{path} is {new}, was {old}");
+            self.line(Part::Header, &text)?;
+        }
+        Ok(())
+    }
+
+    /// Shows values that are not compared by lines.
+    fn bytes(
+        &mut self,
+        change: &ShownChange,
+        how: &str,
+        old: &Option<Side<'_>>,
+        new: &Option<Side<'_>>,
+    ) -> io::Result<()> {
+        let path = &change.path;
+        let text = match (old.as_ref().map(summary), new.as_ref().map(summary)) {
+            (Some(old), Some(new)) => {
+                format!("Values a/{path} and b/{path} {how}: {old}; {new}")
+            }
+            (Some(old), None) => format!("Key a/{path} is deleted: {old}"),
+            (None, Some(new)) => format!("Key b/{path} is new: {new}"),
+            (None, None) => return Ok(()),
+        };
+        self.line(Part::Header, &text)?;
+        for (side, sign, part) in [(old, '-', Part::Removed), (new, '+', Part::Added)] {
+            for line in side.as_ref().and_then(short).into_iter().flat_map(hex) {
+                self.line(part, &format!("{sign}{line}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn header(&mut self, path: &str, old: bool, new: bool) -> io::Result<()> {
+        // As diff(1) does: a tab marks the end of a name with spaces.
+        let end = if path.contains(' ') { "\t" } else { "" };
+        let name = |side, there| {
+            if there {
+                format!("{side}/{path}{end}")
+            } else {
+                "/dev/null".to_owned()
+            }
+        };
+        self.line(Part::Header, &format!("--- {}", name('a', old)))?;
+        self.line(Part::Header, &format!("+++ {}", name('b', new)))
+    }
+
+    fn hunks(&mut self, lines: &[Vec<&str>; 2]) -> io::Result<()> {
+        let [old, new] = lines;
+        let diff = compare(old, new);
+        for hunk in diff.unified_diff().context_radius(3).iter_hunks() {
+            self.line(Part::Hunk, &hunk.header().to_string())?;
+            for change in hunk.iter_changes() {
+                let (sign, part) = match change.tag() {
+                    ChangeTag::Equal => (' ', Part::Plain),
+                    ChangeTag::Delete => ('-', Part::Removed),
+                    ChangeTag::Insert => ('+', Part::Added),
+                };
+                let whole = change.value().strip_suffix('\n');
+                let text = visible(whole.unwrap_or(change.value()));
+                self.line(part, &format!("{sign}{text}"))?;
+                if whole.is_none() {
+                    self.line(Part::Plain, "\\ No newline at end of file")?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn line(&mut self, part: Part, text: &str) -> io::Result<()> {
+        let colour = match part {
+            Part::Header => "\x1b[1m",
+            Part::Hunk => "\x1b[36m",
+            Part::Removed => "\x1b[31m",
+            Part::Added => "\x1b[32m",
+            Part::Plain => "",
+        };
+        if self.colours && part != Part::Plain {
+            writeln!(self.out, "{colour}{text}\x1b[m")
+        } else {
+            writeln!(self.out, "{text}")
+        }
+    }
+}
+
+/// Returns what a mount shows of a value, if that is text; `raw`: as it is stored.
+pub fn text_of(side: &Side<'_>, raw: bool) -> Option<String> {
+    let Side::Whole(bytes) = side else {
+        return None;
+    };
+    let shown = match text::shown(bytes, raw) {
+        Cow::Owned(text) => text,
+        Cow::Borrowed(bytes) => bytes.to_vec(),
+    };
+    let text = String::from_utf8(shown).ok()?;
+    // Log files may contain colours and form feeds. Any other control character means that these
+    // bytes are text only by chance.
+    let odd = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c' | '\x1b');
+    (!text.contains(odd)).then_some(text)
+}
+
+/// Compares two texts by their lines.
+pub fn compare<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
+    TextDiff::configure()
+        .timeout(COMPARE_TIMEOUT)
+        .diff_slices(old, new)
+}
+
+/// Returns the bytes of a value that is short enough to be shown in hex.
+fn short<'a>(side: &'a Side<'_>) -> Option<&'a [u8]> {
+    match side {
+        Side::Whole(bytes) if bytes.len() <= MAX_HEX => Some(bytes),
+        _ => None,
+    }
+}
+
+/// Returns the length of a value, and its hash if its bytes are not shown.
+fn summary(side: &Side<'_>) -> String {
+    let len = match side.length() {
+        0 => return "empty".to_owned(),
+        len => count(len, "byte"),
+    };
+    match short(side) {
+        Some(_) => len,
+        None => format!("{len}, sha256 {}", side.sha256()),
+    }
+}
+
+/// Returns the lines that `xxd` prints for these bytes.
+fn hex(bytes: &[u8]) -> impl Iterator<Item = String> {
+    bytes.chunks(16).enumerate().map(|(index, line)| {
+        let pairs = line.chunks(2).map(|pair| {
+            let digits = pair.iter().map(|byte| format!("{byte:02x}"));
+            digits.collect::<String>()
+        });
+        let pairs = pairs.collect::<Vec<_>>().join(" ");
+        let text: String = line
+            .iter()
+            .map(|&byte| match byte {
+                b' '..=b'~' => char::from(byte),
+                _ => '.',
+            })
+            .collect();
+        format!("{:08x}: {pairs:<39}  {text}", index * 16)
+    })
+}
+
+/// Returns the lines of a text, each with its line end.
+pub fn lines(text: &str) -> Vec<&str> {
+    text.split_inclusive('\n').collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(kind: &str, path: &str) -> ShownChange {
+        ShownChange {
+            kind: kind.to_owned(),
+            path: path.to_owned(),
+            bucket: path.ends_with('/'),
+            from: None,
+            old_len: None,
+            new_len: None,
+            sequence: None,
+            remarks: Vec::new(),
+        }
+    }
+
+    fn shown_with(
+        change: &ShownChange,
+        values: [Option<&[u8]>; 2],
+        raw: bool,
+        colours: bool,
+    ) -> String {
+        let out = Vec::new();
+        let mut diff = Diff { out, raw, colours };
+        diff.show(change, values.map(|value| value.map(Side::of)))
+            .unwrap();
+        String::from_utf8(diff.out).unwrap()
+    }
+
+    fn shown(path: &str, old: Option<&str>, new: Option<&str>) -> String {
+        let values = [old, new].map(|value| value.map(str::as_bytes));
+        shown_with(&change("", path), values, false, false)
+    }
+
+    #[test]
+    fn text_is_shown_by_its_lines() {
+        assert_eq!(
+            shown("b/k", Some("a\nb\n"), Some("a\nc\n")),
+            "--- a/b/k\n+++ b/b/k\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n"
+        );
+        assert_eq!(
+            shown("b/k", Some("a"), Some("b\n")),
+            "--- a/b/k\n+++ b/b/k\n@@ -1 +1 @@\n-a\n\\ No newline at end of file\n+b\n"
+        );
+        assert_eq!(
+            shown("b/k", None, Some("x")),
+            "--- /dev/null\n+++ b/b/k\n@@ -0,0 +1 @@\n+x\n\\ No newline at end of file\n"
+        );
+        assert_eq!(
+            shown("b/a b", Some("x\n"), None),
+            "--- a/b/a b\t\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n"
+        );
+        assert_eq!(shown("b/k", None, Some("")), "Key b/b/k is new: empty\n");
+        assert_eq!(
+            shown("b/k", Some(""), None),
+            "Key a/b/k is deleted: empty\n"
+        );
+    }
+
+    #[test]
+    fn json_is_shown_indented_unless_raw() {
+        let values = [Some(&br#"{"a":1,"b":2}"#[..]), Some(br#"{"a":1,"b":3}"#)];
+        assert_eq!(
+            shown_with(&change("", "k"), values, false, false),
+            "--- a/k\n+++ b/k\n@@ -1,4 +1,4 @@\n {\n   \"a\": 1,\n-  \"b\": 2\n+  \"b\": 3\n }\n"
+        );
+        let no_end = "\n\\ No newline at end of file\n";
+        assert_eq!(
+            shown_with(&change("", "k"), values, true, false),
+            format!(
+                "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-{{\"a\":1,\"b\":2}}{no_end}\
+                 +{{\"a\":1,\"b\":3}}{no_end}"
+            )
+        );
+        let alike = shown("k", Some(r#"{"a":1}"#), Some("{\"a\": 1}\n"));
+        let wanted = "Values a/k and b/k are shown alike and stored differently: 7 bytes; 9 bytes\n\
+                      -00000000: 7b22 6122 3a31 7d                        {\"a\":1}\n\
+                      +00000000: 7b22 6122 3a20 317d 0a                   {\"a\": 1}.\n";
+        assert_eq!(alike, wanted);
+    }
+
+    #[test]
+    fn short_values_that_are_no_text_are_shown_in_hex() {
+        let shown_bytes = |old: Option<&[u8]>, new: Option<&[u8]>| {
+            shown_with(&change("", "k"), [old, new], false, false)
+        };
+        assert_eq!(
+            shown("k", Some("abc"), Some("\0")),
+            "Values a/k and b/k differ: 3 bytes; 1 byte\n\
+             -00000000: 6162 63                                  abc\n\
+             +00000000: 00                                       .\n"
+        );
+        assert_eq!(
+            shown_bytes(None, Some(b"\x0a\x05hello\x12 and more")),
+            "Key b/k is new: 17 bytes\n\
+             +00000000: 0a05 6865 6c6c 6f12 2061 6e64 206d 6f72  ..hello. and mor\n\
+             +00000010: 65                                       e\n"
+        );
+        assert_eq!(
+            shown_bytes(Some(b"\xfc"), None),
+            "Key a/k is deleted: 1 byte\n\
+             -00000000: fc                                       .\n"
+        );
+        assert_eq!(
+            shown_bytes(Some(b"\xfc"), Some(b"")),
+            "Values a/k and b/k differ: 1 byte; empty\n\
+             -00000000: fc                                       .\n"
+        );
+        let coloured = shown_with(&change("", "k"), [Some(b"\x1b\xff"), None], false, true);
+        assert!(
+            coloured.contains("\x1b[31m-00000000: 1bff "),
+            "{coloured:?}"
+        );
+    }
+
+    #[test]
+    fn long_values_that_are_no_text_are_told_by_length_and_hash() {
+        let long = [0; MAX_HEX + 1];
+        let found = shown_with(&change("", "k"), [Some(&long), Some(b"\0")], false, false);
+        let (first, rest) = found.split_once('\n').unwrap();
+        let wanted = "Values a/k and b/k differ: 257 bytes, sha256 ";
+        assert!(
+            first.starts_with(wanted) && first.ends_with("; 1 byte"),
+            "{first}"
+        );
+        assert_eq!(
+            rest,
+            "+00000000: 00                                       .\n"
+        );
+    }
+
+    #[test]
+    fn nothing_acts_on_the_terminal() {
+        let text = shown("k", Some("a\r\n"), Some("\x1b[2Ja\rb\x0c\n"));
+        assert_eq!(text, "--- a/k\n+++ b/k\n@@ -1 +1 @@\n-a^M\n+^[[2Ja^Mb^L\n");
+        let values = [None, Some(&b"\x1b]0;x\n"[..])];
+        let coloured = shown_with(&change("", "k"), values, false, true);
+        let plain = coloured.replace("\x1b[1m", "").replace("\x1b[36m", "");
+        let plain = plain.replace("\x1b[32m", "").replace("\x1b[m", "");
+        assert!(
+            !plain.contains('\x1b') && coloured.len() > plain.len(),
+            "{coloured:?}"
+        );
+    }
+
+    #[test]
+    fn buckets_are_told_in_words() {
+        let shown = |change: &ShownChange| shown_with(change, [None, None], false, false);
+        assert_eq!(shown(&change("added", "n/")), "Bucket b/n/ is new\n");
+        assert_eq!(
+            shown(&change("deleted", "o/")),
+            "Bucket a/o/ is deleted with all that is in it\n"
+        );
+        let mut moved = change("moved", "n/");
+        moved.from = Some("o/".to_owned());
+        moved.sequence = Some([0, 3]);
+        assert_eq!(
+            shown(&moved),
+            "Bucket a/o/ is moved to b/n/\nSequence of bucket b/n/ is 3, was 0\n"
+        );
+        let mut changed = change("changed", "n/");
+        changed.sequence = Some([4, 3]);
+        assert_eq!(shown(&changed), "Sequence of bucket b/n/ is 3, was 4\n");
+    }
+
+    #[test]
+    fn a_hard_pair_of_values_does_not_take_for_ever() {
+        let text = |salt: u64| {
+            let numbers = (0..400_000u64).map(|n| n.wrapping_mul(salt) % 977);
+            numbers.map(|n| format!("{n}\n")).collect::<String>()
+        };
+        let started = std::time::Instant::now();
+        let diff = shown("k", Some(&text(7919)), Some(&text(104_729)));
+        assert!(diff.starts_with("--- a/k\n"));
+        assert!(
+            started.elapsed() < COMPARE_TIMEOUT * 10,
+            "{:?}",
+            started.elapsed()
+        );
+    }
+}

@@ -1,0 +1,154 @@
+//! Compares two trees of keys, bucket by bucket.
+
+use std::cmp::Ordering;
+
+use super::path::{Entry, each_inside};
+use crate::commands::ls::{PIECE, each_piece};
+use crate::ops::worktree::sequence_xattr::SEQUENCE;
+use crate::vfs::{self, Attr, Error, Vfs};
+
+/// Takes what a place has in the one tree and in the other, and returns whether to go on.
+pub type Each<'f> = dyn FnMut(Option<&Entry>, Option<&Entry>) -> vfs::Result<bool> + 'f;
+
+/// A bucket's sequence number in decimal; `None` for what has none.
+pub fn sequence(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<u64>> {
+    match vfs.getxattr(entry.attr.ino, SEQUENCE.as_bytes()) {
+        Ok(digits) => Ok(String::from_utf8_lossy(&digits).parse().ok()),
+        Err(Error::NoAttribute) => Ok(None),
+        Err(e) => Err(e),
+    }
+}
+
+/// Calls `each` for every key and bucket that is not the same below `pair`: a bucket that one of
+/// the trees may lack. What is in a bucket that only the new tree has follows it.
+///
+/// # Errors
+/// Damage, after all that can be compared before it; and those of `each`.
+pub fn differences(
+    trees: [&Vfs; 2],
+    pair: [Option<Entry>; 2],
+    each: &mut Each<'_>,
+) -> vfs::Result<()> {
+    differences_with_progress(trees, pair, &mut |_| {}, each)
+}
+
+/// Like [`differences`]. Calls `compared` with the size in bytes of each entry of the new tree.
+///
+/// # Errors
+/// As there.
+pub fn differences_with_progress(
+    [old, new]: [&Vfs; 2],
+    pair: [Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+    each: &mut Each<'_>,
+) -> vfs::Result<()> {
+    let mut buckets = vec![pair];
+    while let Some(pair) = buckets.pop() {
+        let listings = candidates([old, new], &pair, compared)?;
+        let [mut olds, mut news] = listings.map(|mut entries| {
+            entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+            entries.into_iter().peekable()
+        });
+        loop {
+            let order = match (olds.peek(), news.peek()) {
+                (None, None) => break,
+                (Some(old), Some(new)) => {
+                    (&old.name, old.is_bucket()).cmp(&(&new.name, new.is_bucket()))
+                }
+                (old, _) => match old {
+                    Some(_) => Ordering::Less,
+                    None => Ordering::Greater,
+                },
+            };
+            let a = olds.next_if(|_| order.is_le());
+            let b = news.next_if(|_| order.is_ge());
+            let is_same = is_same_entry([old, new], [a.as_ref(), b.as_ref()])?;
+            if !is_same && !each(a.as_ref(), b.as_ref())? {
+                return Ok(());
+            }
+            if b.as_ref().is_some_and(Entry::is_bucket) {
+                buckets.push([a, b]);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether a place has the same in both trees. What is in a bucket is not compared.
+pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&Entry>; 2]) -> vfs::Result<bool> {
+    match pair {
+        [None, None] => Ok(true),
+        [Some(a), Some(b)] if a.is_bucket() != b.is_bucket() => Ok(false),
+        [Some(a), Some(b)] if a.is_bucket() => Ok(sequence(old, a)? == sequence(new, b)?),
+        [Some(a), Some(b)] => is_same_value([old, new], [a, b]),
+        _ => Ok(false),
+    }
+}
+
+/// Lists the entries of a pair of buckets that may differ. Where possible the stored bytes are
+/// compared first, so that equal keys get no name and take no memory.
+fn candidates(
+    [old, new]: [&Vfs; 2],
+    pair: &[Option<Entry>; 2],
+    compared: &mut dyn FnMut(u64),
+) -> vfs::Result<[Vec<Entry>; 2]> {
+    if let [Some(a), Some(b)] = pair
+        && let Some([in_a, in_b]) =
+            Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], compared)
+    {
+        let entries = |bucket: &Entry, listed: Vec<(Vec<u8>, Attr)>| {
+            let entry = |(name, attr): (Vec<u8>, Attr)| bucket.inside(&name, attr);
+            listed.into_iter().map(entry).collect()
+        };
+        return Ok([entries(a, in_a), entries(b, in_b)]);
+    }
+    let [a, b] = pair.each_ref().map(Option::as_ref);
+    Ok([inside(old, a, &mut |_| {})?, inside(new, b, compared)?])
+}
+
+/// Lists a bucket. Calls `listed` with the size in bytes of each entry.
+fn inside(
+    vfs: &Vfs,
+    bucket: Option<&Entry>,
+    listed: &mut dyn FnMut(u64),
+) -> vfs::Result<Vec<Entry>> {
+    let mut entries = Vec::new();
+    if let Some(bucket) = bucket {
+        each_inside(vfs, bucket, &mut |entry| {
+            listed(entry.name.len() as u64 + entry.attr.size);
+            entries.push(entry);
+            true
+        })?;
+    }
+    Ok(entries)
+}
+
+fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&Entry; 2]) -> vfs::Result<bool> {
+    if a.attr.size != b.attr.size {
+        return Ok(false);
+    }
+    let (mut offset, mut is_same) = (0, Ok(true));
+    let compared = each_piece(old, a, &mut |piece| {
+        if matches!(is_same, Ok(true)) {
+            is_same = new.read(b.attr.ino, offset, PIECE, |other| piece == other);
+        }
+        offset += piece.len() as u64;
+        Ok(())
+    })?;
+    compared.map_or(Ok(false), |()| is_same)
+}
+
+/// Whether a place has the same in both trees, with what is in it.
+///
+/// # Errors
+/// As [`differences`].
+pub fn is_same(trees: [&Vfs; 2], pair: [Option<&Entry>; 2]) -> vfs::Result<bool> {
+    let mut is_same = is_same_entry(trees, pair)?;
+    if is_same && pair[0].is_some_and(Entry::is_bucket) {
+        differences(trees, pair.map(|entry| entry.cloned()), &mut |_, _| {
+            is_same = false;
+            Ok(false)
+        })?;
+    }
+    Ok(is_same)
+}

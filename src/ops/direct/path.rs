@@ -1,0 +1,315 @@
+//! Paths in a database, as a mount names them.
+
+mod spelling;
+
+use std::borrow::Cow;
+use std::ffi::{OsStr, OsString};
+
+use glob::Pattern;
+use os_display::Quotable;
+
+use super::refused;
+use crate::host::failure::{Failure, Result};
+use crate::overlay::{Ino, Kind};
+use crate::store::open_store::Store;
+use crate::vfs::{self, Attr, Error, Vfs};
+use crate::view::visible::line;
+
+/// Where a mount has etcd's keys.
+pub const TREE: &str = ".etcd";
+
+/// A key or bucket that a path leads to.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// The bucket that it is in. The root is in itself.
+    pub dir: Ino,
+    /// Its name there; empty for the root.
+    pub name: Vec<u8>,
+    /// Its path.
+    pub path: String,
+    /// What the file system says of it.
+    pub attr: Attr,
+}
+
+impl Entry {
+    fn root(vfs: &Vfs) -> vfs::Result<Entry> {
+        Ok(Entry {
+            dir: Ino::ROOT,
+            name: Vec::new(),
+            path: String::new(),
+            attr: vfs.getattr(Ino::ROOT)?,
+        })
+    }
+
+    /// It is a bucket, or the root.
+    pub fn is_bucket(&self) -> bool {
+        self.attr.kind == Kind::Directory
+    }
+
+    /// Its path as it is shown; that of a bucket ends in `/`.
+    pub fn shown(&self) -> String {
+        let slash = if self.is_bucket() { "/" } else { "" };
+        format!("{}{slash}", self.path)
+    }
+
+    /// The path of what is called `name` in this bucket.
+    pub fn path_of(&self, name: &[u8]) -> String {
+        let name = String::from_utf8_lossy(name);
+        match self.path.as_str() {
+            "" => name.into_owned(),
+            path => [path, "/", &name].concat(),
+        }
+    }
+
+    /// What is called `name` in this bucket.
+    pub fn inside(&self, name: &[u8], attr: Attr) -> Entry {
+        Entry {
+            dir: self.attr.ino,
+            name: name.to_vec(),
+            path: self.path_of(name),
+            attr,
+        }
+    }
+}
+
+/// The root of the database.
+///
+/// # Errors
+/// Damage.
+pub fn root(store: &Store) -> Result<Entry> {
+    Entry::root(&store.vfs()).map_err(|e| refused(store, "/", &e))
+}
+
+/// The names that a path consists of.
+pub fn names(path: &OsStr) -> Vec<&[u8]> {
+    let names = path.as_encoded_bytes().split(|&byte| byte == b'/');
+    names
+        .filter(|name| !name.is_empty() && *name != b".")
+        .collect()
+}
+
+/// The path that `given` means: one of etcd's keys, `/registry/…`, is in the tree of keys.
+pub fn meant<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
+    let vfs = store.vfs();
+    let is_there = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
+    let has_slash = given.as_encoded_bytes().starts_with(b"/");
+    match names(given).first() {
+        Some(first) if has_slash && !is_there(first) && is_there(TREE.as_bytes()) => {
+            let mut path = OsString::from(TREE);
+            path.push(given);
+            Cow::Owned(path)
+        }
+        _ => Cow::Borrowed(given),
+    }
+}
+
+/// The entry with this path; `None` if there is none. No pattern is matched.
+///
+/// # Errors
+/// Damage on the way.
+pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<Entry>> {
+    let mut entry = Entry::root(vfs)?;
+    for name in names(path) {
+        if !entry.is_bucket() {
+            return Ok(None);
+        }
+        entry = match vfs.lookup(entry.attr.ino, name) {
+            Ok(attr) => entry.inside(name, attr),
+            Err(Error::NotFound | Error::NameTooLong) => return Ok(None),
+            Err(e) => return Err(e),
+        };
+    }
+    Ok(Some(entry))
+}
+
+/// As [`lookup`], with an error for a person.
+///
+/// # Errors
+/// Damage on the way.
+pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<Entry>> {
+    let found = lookup(&store.vfs(), path);
+    found.map_err(|e| refused(store, &path.to_string_lossy(), &e))
+}
+
+/// Finds what `given` means. `*`, `?` and `[…]` match names, unless an entry is called so.
+///
+/// # Errors
+/// There is nothing, or a bucket on the way is damaged.
+pub fn find(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
+    let found = matches(store, given)?;
+    if found.is_empty() {
+        return Err(missing(store, given));
+    }
+    Ok(found)
+}
+
+/// As [`find`], where there may be nothing.
+///
+/// # Errors
+/// A bucket on the way is damaged.
+pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
+    let mut found = Vec::new();
+    each_match(store, given, &mut |entry| {
+        found.push(entry);
+        true
+    })?;
+    Ok(found)
+}
+
+/// Calls `each` with the entries that `given` means, until it returns `false`. Unlike [`find`],
+/// this does not keep the matches of the last name in memory.
+///
+/// # Errors
+/// As [`find`].
+pub fn find_each(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool) -> Result<()> {
+    let mut has_match = false;
+    each_match(store, given, &mut |entry| {
+        has_match = true;
+        each(entry)
+    })?;
+    match has_match {
+        true => Ok(()),
+        false => Err(missing(store, given)),
+    }
+}
+
+fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool) -> Result<()> {
+    let (vfs, path) = (store.vfs(), meant(store, given));
+    let names = names(&path);
+    let mut buckets = vec![root(store)?];
+    if names.is_empty() {
+        buckets.pop().map(&mut *each);
+    }
+    let mut go_on = true;
+    for (depth, name) in names.iter().enumerate() {
+        for above in std::mem::take(&mut buckets) {
+            let stepped = step(&vfs, &above, name, &mut |entry| {
+                if depth + 1 == names.len() {
+                    go_on = each(entry);
+                } else if entry.is_bucket() {
+                    buckets.push(entry);
+                }
+                go_on
+            });
+            stepped.map_err(|e| refused(store, &above.shown(), &e))?;
+            if !go_on {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Finds the one entry that `given` names.
+///
+/// # Errors
+/// As [`find`], and if it matches several.
+pub fn find_one(store: &Store, given: &OsStr) -> Result<Entry> {
+    let mut found = find(store, given)?;
+    match (found.pop(), found.len()) {
+        (Some(entry), 0) => Ok(entry),
+        (_, more) => Err(Failure::new(
+            format!(
+                "{} matches {} entries",
+                line(&given.to_string_lossy()),
+                more + 1
+            ),
+            "Name one.",
+        )),
+    }
+}
+
+/// Calls `each` with the entries of `above` that `name` means, until it returns `false`.
+fn step(
+    vfs: &Vfs,
+    above: &Entry,
+    name: &[u8],
+    each: &mut dyn FnMut(Entry) -> bool,
+) -> vfs::Result<()> {
+    match vfs.lookup(above.attr.ino, name) {
+        Ok(attr) => drop(each(above.inside(name, attr))),
+        Err(Error::NotFound | Error::NameTooLong) => {
+            let Some(pattern) = pattern(name) else {
+                return Ok(());
+            };
+            each_inside(vfs, above, &mut |entry| {
+                let is_match =
+                    name == b"*" || pattern.matches(&String::from_utf8_lossy(&entry.name));
+                !is_match || each(entry)
+            })?;
+        }
+        Err(e) => return Err(e),
+    }
+    Ok(())
+}
+
+fn pattern(name: &[u8]) -> Option<Pattern> {
+    let name = str::from_utf8(name).ok()?;
+    let is_pattern = name.contains(['*', '?', '[']);
+    is_pattern.then(|| Pattern::new(name).ok()).flatten()
+}
+
+/// Calls `each` with what is in a bucket, until it returns `false`.
+///
+/// # Errors
+/// As [`Vfs::readdir`]: after all that can be read.
+pub fn each_inside(
+    vfs: &Vfs,
+    bucket: &Entry,
+    each: &mut dyn FnMut(Entry) -> bool,
+) -> vfs::Result<()> {
+    vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
+        let is_dots = entry.name == b"." || entry.name == b"..";
+        is_dots || each(bucket.inside(entry.name, entry.attr))
+    })
+}
+
+/// Says that there is no such path.
+fn missing(store: &Store, given: &OsStr) -> Failure {
+    let path = given.to_string_lossy();
+    let database = store.path().maybe_quote();
+    let below = path.trim_start_matches('/');
+    let in_tree = format!("{TREE}/{below}");
+    if !below.starts_with(TREE)
+        && matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
+    {
+        return Failure::new(
+            format!("{database} has no {}", path.maybe_quote()),
+            format!("It is one of etcd's keys: {}", in_tree.maybe_quote()),
+        );
+    }
+    Failure::new(
+        format!("{database} has no {}", path.maybe_quote()),
+        stored_as(store, given).unwrap_or_else(|| see_all(store)),
+    )
+}
+
+/// Says why `path` cannot be created, with the valid spelling if that is the reason.
+pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
+    match (e, spelling::escaped(path)) {
+        (Error::Invalid, Some(escaped)) => Failure::new(
+            format!("{} is not the encoded name of a key", path.maybe_quote()),
+            format!(
+                "For a key with that text, type {}. For other keys see: boltfs name --help",
+                escaped.maybe_quote()
+            ),
+        ),
+        _ => refused(store, path, e),
+    }
+}
+
+/// Says under which name the key exists that `given` spells differently, if there is one.
+pub fn stored_as(store: &Store, given: &OsStr) -> Option<String> {
+    let given = given.as_encoded_bytes();
+    let given = given.strip_prefix(b".boltfs/decoded/").unwrap_or(given);
+    let path = spelling::existing(&store.vfs(), given)?;
+    (path.as_bytes() != given).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
+}
+
+/// What to do where a path leads nowhere.
+pub fn see_all(store: &Store) -> String {
+    format!(
+        "See what there is: boltfs ls {}",
+        store.path().maybe_quote()
+    )
+}

@@ -1,0 +1,64 @@
+//! Finds the name that a mount gives to a key which somebody typed as the application sees it: with
+//! its slashes, with a plain `%`, or as a decimal ID.
+
+use crate::codec::hex;
+use crate::overlay::{Ino, Kind};
+use crate::vfs::Vfs;
+use crate::view::{ids, name};
+
+/// Look-ups after which the search gives up: a database can match a path in very many ways.
+const MAX_LOOKUPS: usize = 10_000;
+
+/// Returns the path of an existing entry that `typed` can mean.
+pub fn existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
+    let typed = typed.strip_prefix(b"/").unwrap_or(typed);
+    let mut todo = vec![(Ino::ROOT, Vec::new(), typed)];
+    let mut lookups = 0..MAX_LOOKUPS;
+    while let Some((dir, path, rest)) = todo.pop() {
+        let slashes = (0..rest.len()).filter(|&at| rest.get(at) == Some(&b'/'));
+        for end in slashes.chain([rest.len()]) {
+            let (key, after) = rest.split_at_checked(end)?;
+            let after = after.get(1..).unwrap_or_default();
+            for name in spellings(key, dir.is_root()) {
+                lookups.next()?;
+                let Ok(attr) = vfs.lookup(dir, &name) else {
+                    continue;
+                };
+                let found = [&path[..], &name].concat();
+                if after.is_empty() {
+                    return String::from_utf8(found).ok();
+                }
+                if attr.kind == Kind::Directory {
+                    todo.push((attr.ino, [&found[..], b"/"].concat(), after));
+                }
+            }
+        }
+    }
+    None
+}
+
+/// Returns the file names that `typed` can mean.
+fn spellings(typed: &[u8], at_root: bool) -> Vec<Vec<u8>> {
+    let lower = typed.to_ascii_lowercase();
+    let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
+    keys.extend(ids::binary_keys(typed));
+    // Hex in upper case, without its prefix, or with the dashes of a UUID.
+    let digits = lower.strip_prefix(b"0x").unwrap_or(&lower).iter().copied();
+    keys.extend(hex::decode(Vec::from_iter(digits.filter(|&b| b != b'-'))));
+    let names = keys.iter().map(|key| name::encode(key, at_root));
+    let mut names: Vec<_> = [typed.to_vec()].into_iter().chain(names).collect();
+    names.dedup();
+    names
+}
+
+/// Returns `typed` with each name that no key has replaced by the name of the key with that text.
+/// Returns `None` if all names are valid.
+pub fn escaped(typed: &str) -> Option<String> {
+    let names = typed.split('/').map(|typed| match typed.as_bytes() {
+        key @ [_, ..] if key != b"." && name::decode(key, false).is_err() => {
+            String::from_utf8_lossy(&name::encode(key, false)).into_owned()
+        }
+        _ => typed.to_owned(),
+    });
+    Some(Vec::from_iter(names).join("/")).filter(|escaped| escaped != typed)
+}

@@ -1,0 +1,228 @@
+//! `boltfs apply`: commits what was changed in an exported directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::exported::Exported;
+use super::intent::Noted;
+use super::interrupted::complete;
+use super::merge::{Merge, conflict};
+use crate::commands::args::{Lock, WalArgs};
+use crate::commands::put::commit;
+use crate::commands::source_args::EditArgs;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::keyspace::wal::WalOptions;
+use crate::store::commit::destination::Goal;
+use crate::store::database;
+use crate::store::open_store::Store;
+use crate::view::plural;
+
+/// Commit what was edited in an exported directory
+///
+/// In one transaction. It is refused if the database was changed since the export. Exit status:
+/// 0 done, or nothing to do; 1 nothing was changed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs apply files")]
+pub struct ApplyArgs {
+    /// A directory that boltfs export has made
+    #[arg(value_name = "DIRECTORY")]
+    directory: PathBuf,
+
+    /// Commit also if the database was changed since, but not in the same places
+    #[arg(long)]
+    merge: bool,
+
+    /// Where the database is now, if it was moved or renamed since
+    #[arg(long, value_name = "DB")]
+    database: Option<PathBuf>,
+
+    #[command(flatten)]
+    edit: EditArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: Lock,
+}
+
+impl ApplyArgs {
+    /// Commits what was changed in the directory since its export, and says so. Returns the exit
+    /// status.
+    ///
+    /// # Errors
+    /// Those of [`run_apply`].
+    pub fn run(self) -> Result<u8> {
+        let request = ApplyRequest {
+            goal: self.edit.goal(),
+            force: self.edit.force,
+            merge: self.merge,
+            database: self.database,
+            wait: self.lock.wait,
+            wal: self.wal.options(),
+        };
+        run_apply(&self.directory, &request)
+    }
+}
+
+/// How `boltfs apply` commits.
+#[derive(Debug, Clone)]
+pub struct ApplyRequest {
+    /// Where to.
+    pub goal: Goal,
+    /// Even what the program that the database belongs to could not read.
+    pub force: bool,
+    /// Also if the database was changed since the export, but not in the same places.
+    pub merge: bool,
+    /// Where the database is; `None`: where it was.
+    pub database: Option<PathBuf>,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+    /// Which writes of a WAL next to the database are included.
+    pub wal: WalOptions,
+}
+
+/// Commits what was changed in an exported `directory` since, in one transaction, and says so.
+/// Returns the exit status.
+///
+/// # Errors
+/// Nothing was changed: the directory was not exported, has something that no database can hold, or
+/// the database was changed meanwhile.
+pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
+    let writes = request.goal.writes_database();
+    let mut exported = Exported::open_to_apply(directory, writes, request.wait)?;
+    exported
+        .origin
+        .move_database(find_database(&exported, request)?);
+    let mut source = exported.origin.source(request.wait);
+    source.look.wal = request.wal.clone();
+    let store = source.open_to_edit(&request.goal)?;
+    let exported = complete(exported, &store, writes, request.wait)?;
+    let staged = exported.stage()?;
+    let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
+    let database = match is_whole {
+        true => Compared::default(),
+        false => compare(&exported, &store, request.merge)?,
+    };
+    // One that was killed after its commit has left nothing to do.
+    if !database.has_all {
+        for step in &staged.steps {
+            step.perform(&store, &exported.base)?;
+        }
+    }
+    let noted = writes.then(|| Noted::before(&exported, &store, &staged.buckets));
+    let noted = noted.transpose()?;
+    let report = commit(&store, request.force)?;
+    match noted {
+        Some(noted) if report.failed => noted.not_committed(),
+        Some(noted) => noted.committed(&store, database.is_changed),
+        None => {}
+    }
+    say(&report.message);
+    Ok(report.exit_status())
+}
+
+/// Where the database of an exported directory is.
+fn find_database(exported: &Exported, request: &ApplyRequest) -> Result<PathBuf> {
+    if let Some(database) = &request.database {
+        return database::find(database, false);
+    }
+    let (known, directory) = (exported.origin.database(), exported.directory.maybe_quote());
+    if known
+        .symlink_metadata()
+        .is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
+    {
+        return Err(Failure::new(
+            format!(
+                "{directory} was exported from {}, which is not there any more",
+                known.maybe_quote()
+            ),
+            format!(
+                "Nothing was changed. If it was renamed, say where it is: boltfs apply --database \
+                 DB {directory}"
+            ),
+        ));
+    }
+    Ok(known.to_owned())
+}
+
+/// What the database has that it did not have at the export.
+#[derive(Debug, Clone, Copy, Default)]
+struct Compared {
+    /// Changes of its own, of what was exported.
+    is_changed: bool,
+    /// All that was changed in the directory.
+    has_all: bool,
+}
+
+/// Compares the database with the directory.
+///
+/// # Errors
+/// The changes in the directory cannot be made beside them, or `merge` is not wanted.
+fn compare(exported: &Exported, store: &Store, merge: bool) -> Result<Compared> {
+    let compared = Merge::new(exported, store)?;
+    let changed = compared.changed_in_database()?;
+    let directory = exported.directory.maybe_quote();
+    let doubtful = compared.doubtful()?;
+    if !doubtful.is_empty() {
+        return Err(unknown_outcome(exported, store, &doubtful));
+    }
+    let found = Compared {
+        is_changed: !changed.is_empty(),
+        has_all: compared.is_done()?,
+    };
+    if found.has_all {
+        return Ok(found);
+    }
+    let conflicts = compared.conflicts()?;
+    if !changed.is_empty() && !merge {
+        let database = store.path().maybe_quote();
+        return Err(Failure::new(
+            format!(
+                "{database} was changed since the export: {}",
+                plural::names(&changed)
+            ),
+            format!(
+                "Nothing was committed. To commit your changes beside these: boltfs apply --merge \
+                 {directory}. Or export it again: boltfs export {database} NEW"
+            ),
+        ));
+    }
+    match conflicts.is_empty() {
+        true => Ok(found),
+        false => Err(conflict(store, &exported.directory, &conflicts)),
+    }
+}
+
+/// Refuses a directory that does not know what its last apply committed. The database differs from
+/// it at the `doubtful` paths.
+fn unknown_outcome(exported: &Exported, store: &Store, doubtful: &[String]) -> Failure {
+    let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
+    let (origin, paths) = (&exported.origin, plural::names(doubtful));
+    let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
+    let what = match (origin.is_behind, origin.buckets.is_empty()) {
+        (false, _) => format!(
+            "the last boltfs apply of {directory} was interrupted, and others have changed \
+             {database} after it: nobody knows which of them has changed {paths}"
+        ),
+        (true, true) => format!(
+            "{unrecorded}. That apply or another program has changed {database}: nobody knows \
+             which of them has changed {paths}"
+        ),
+        // A bucket that was never exported cannot be told from one that the apply has created.
+        (true, false) => format!(
+            "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
+             edits are already committed"
+        ),
+    };
+    let next = format!(
+        "Nothing was changed. Make a new export, and your changes there: boltfs export {database} \
+         NEW; diff -r {directory} NEW"
+    );
+    Failure::new(what, next)
+}

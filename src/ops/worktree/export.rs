@@ -1,0 +1,365 @@
+//! `boltfs export`: a directory tree as a mount would show it, of plain files.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use os_display::Quotable;
+use rustix::fs::{Mode, OFlags, openat};
+
+use super::metadata_dir::{BASE, DIRECTORY, Place};
+use super::origin::Origin;
+use super::sequence_xattr::set_number;
+use super::stat_cache::Stamps;
+use crate::bolt::compact::compact_some;
+use crate::bolt::{DbFile, Error};
+use crate::codec::hex;
+use crate::commands::exit::SUCCESS;
+use crate::commands::ls::each_piece;
+use crate::commands::source_args::SourceArgs;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::directory_to_fill;
+use crate::host::process::signals::Interrupt;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::{Doing, Progress};
+use crate::ops::direct::compare::sequence;
+use crate::ops::direct::path::{Entry, each_inside, find, lookup, root};
+use crate::ops::direct::{Source, refused};
+use crate::store::commit::progress_disk::Told;
+use crate::store::open_store::Store;
+use crate::vfs::{self, Vfs};
+use crate::view::plural;
+use crate::view::side_file;
+use crate::view::visible::line;
+
+/// Ending of the name that a directory has until it is complete.
+const PARTIAL: &str = ".boltfs-partial";
+
+/// Write all buckets and keys as plain files
+///
+/// Without a mount, and as a mount would show them. Edit the files, and commit with `boltfs
+/// apply`. Exit status: 0 done; 1 there is no new directory.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs export db files")]
+pub struct ExportArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    /// The new directory (never over another one)
+    #[arg(value_name = "DIRECTORY")]
+    directory: PathBuf,
+
+    /// Only these buckets, as a mount names them
+    #[arg(value_name = "BUCKET")]
+    buckets: Vec<OsString>,
+
+    /// Export etcd's keys alone, as a mount with --etcd shows them
+    #[arg(long, conflicts_with = "buckets")]
+    etcd: bool,
+}
+
+impl ExportArgs {
+    /// Writes these buckets, or everything if there are none, below the new directory, and says
+    /// so.
+    ///
+    /// # Errors
+    /// There is no such directory.
+    pub fn run(self) -> Result<u8> {
+        let mut source = self.source.source();
+        source.look.keys_alone = self.etcd;
+        run_export(&source, &self.directory, &self.buckets).map(|()| SUCCESS)
+    }
+}
+
+fn run_export(source: &Source, directory: &Path, buckets: &[OsString]) -> Result<()> {
+    let ([written, keys], _) = export_to(source, directory, buckets)?;
+    let shown = directory.maybe_quote();
+    let what = if buckets.is_empty() { "all" } else { "a part" };
+    say(&format!(
+        "{shown} has {what} of {}: {}, {}. Edit it with any tool, and commit with: \
+         boltfs apply {shown}",
+        source.database.maybe_quote(),
+        plural::count(written, "bucket"),
+        plural::count(keys, "key"),
+    ));
+    Ok(())
+}
+
+/// Writes these `buckets`, or everything if there are none, below `directory`. If `source` is shown
+/// read-only, its owner cannot write to the files. Returns the numbers of buckets and keys, and
+/// what has the signals from now on.
+///
+/// # Errors
+/// There is no such directory.
+pub fn export_to(
+    source: &Source,
+    directory: &Path,
+    buckets: &[OsString],
+) -> Result<([u64; 2], Interrupt)> {
+    if directory.symlink_metadata().is_ok() {
+        return Err(Failure::new(
+            format!(
+                "{} exists already, and is never replaced",
+                directory.maybe_quote()
+            ),
+            "Move it away, or give another name.",
+        ));
+    }
+    let store = source.open_to_look()?;
+    let wanted = wanted(&store, buckets)?;
+    let partial = side_file::path(directory, PARTIAL);
+    // Before this, a signal ends us as it would anybody.
+    let interrupt = Interrupt::listen().map_err(|e| cannot(directory, &e))?;
+    let _locked = directory_to_fill(&partial).map_err(|e| cannot(directory, &e))?;
+    let how = How {
+        source,
+        interrupt: &interrupt,
+    };
+    let done = export(&store, &how, &wanted, &partial).and_then(|counts| {
+        let renamed = interrupt
+            .check()
+            .and_then(|()| fs::rename(&partial, directory));
+        renamed.map_err(|e| cannot(directory, &e))?;
+        Ok(counts)
+    });
+    match done {
+        Ok(counts) => Ok((counts, interrupt)),
+        Err(failure) => {
+            let left =
+                fs::remove_dir_all(&partial).map_or("Remove what is left", |()| "Nothing is left");
+            Err(match interrupt.check() {
+                Err(e) => Failure::new(
+                    format!("{} was not made: {e}", directory.maybe_quote()),
+                    format!("{left} of {}.", partial.maybe_quote()),
+                ),
+                Ok(()) => failure,
+            })
+        }
+    }
+}
+
+/// How to export.
+struct How<'a> {
+    source: &'a Source,
+    interrupt: &'a Interrupt,
+}
+
+/// The paths of these buckets, each with its keys from the root down.
+fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8>>)>> {
+    let vfs = store.vfs();
+    let mut wanted = Vec::new();
+    for given in buckets {
+        for entry in find(store, given)? {
+            let shown = entry.shown();
+            let path = entry.path;
+            if !shown.ends_with('/') || path.is_empty() {
+                return Err(Failure::new(
+                    format!("{} is no bucket", line(&shown)),
+                    "Name buckets; without any, everything is exported.",
+                ));
+            }
+            let ends = path.match_indices('/').map(|(at, _)| at);
+            let ends = ends.chain([path.len()]);
+            let key = |end: usize| -> vfs::Result<Vec<u8>> {
+                let bucket = lookup(&vfs, path.get(..end).unwrap_or_default().as_ref())?;
+                let ino = bucket.ok_or(vfs::Error::NotFound)?.attr.ino;
+                let digits = vfs.getxattr(ino, b"user.bbolt.key")?;
+                hex::decode(digits).ok_or(vfs::Error::Invalid)
+            };
+            let keys: vfs::Result<_> = ends.map(key).collect();
+            let keys = keys.map_err(|e| refused(store, &shown, &e))?;
+            wanted.push((path, keys));
+        }
+    }
+    Ok(wanted)
+}
+
+/// Writes everything to `partial`. Returns the numbers of buckets and keys.
+fn export(
+    store: &Store,
+    how: &How<'_>,
+    wanted: &[(String, Vec<Vec<u8>>)],
+    partial: &Path,
+) -> Result<[u64; 2]> {
+    let made = DirBuilder::new()
+        .mode(0o700)
+        .create(partial.join(DIRECTORY));
+    let place = made.and_then(|()| Place::of(partial));
+    let place = place.map_err(|e| cannot(partial, &e))?;
+    let keys: Vec<_> = match wanted {
+        [] => vec![Vec::new()],
+        wanted => wanted.iter().map(|(_, keys)| keys.clone()).collect(),
+    };
+    let elements = write_base(store, &place, BASE, &keys, how.interrupt)?;
+    // What is written as files is the copy, so that both are the same whoever writes to the
+    // database now.
+    let mut base = Source {
+        database: place.path().join(BASE),
+        ..how.source.clone()
+    };
+    // The copy includes the writes of a WAL already.
+    base.look.wal = Default::default();
+    let base = base.open_to_look()?;
+    let progress = Progress::shown(store.path());
+    let written = progress.each(Doing::Exporting, elements);
+    let mut export = Export {
+        store: &base,
+        vfs: &base.vfs(),
+        stamps: Stamps::default(),
+        counts: [0; 2],
+        written: &written,
+        how,
+    };
+    export.all(partial)?;
+    let txid = base.vfs().snapshot().meta().txid;
+    let written = export.stamps.write(&place, txid);
+    written.map_err(|e| cannot(place.path(), &e))?;
+    let buckets: Vec<_> = wanted.iter().map(|(path, _)| path.clone()).collect();
+    let counts = export.counts;
+    Origin::of(store, how.source, &buckets, txid).write(&place)?;
+    Ok(counts)
+}
+
+/// Writes a database with these buckets of `store` to a new file. Returns how many keys and buckets
+/// it has.
+fn write_base(
+    store: &Store,
+    place: &Place,
+    name: &str,
+    wanted: &[Vec<Vec<u8>>],
+    interrupt: &Interrupt,
+) -> Result<u64> {
+    let path = place.path().join(name);
+    let file = place.create(name).map_err(|e| cannot(&path, &e))?;
+    let file = DbFile::from_file(file, &path);
+    let disk = Told::new(&file, 0, |_, _| interrupt.check());
+    let mut elements = 0;
+    let vfs = store.vfs();
+    let written = compact_some(vfs.snapshot(), &disk, wanted, &mut || elements += 1);
+    match written {
+        Ok(_) => Ok(elements),
+        Err(Error::Io { source, .. }) => Err(cannot(&path, &source)),
+        Err(e) => {
+            let database = store.path().maybe_quote();
+            Err(Failure::new(
+                format!("{database} is damaged, and an export would not have all of it: {e}"),
+                format!("Save what can be read, and export that: boltfs salvage {database} NEW"),
+            ))
+        }
+    }
+}
+
+/// Puts a new copy of the whole database in the place of the old one.
+///
+/// # Errors
+/// It cannot be written; the old one is still there.
+pub fn renew_base(store: &Store, place: &Place) -> Result<()> {
+    const NEW: &str = "base.new";
+    let all = [Vec::new()];
+    place.remove(NEW);
+    let written = write_base(store, place, NEW, &all, &Interrupt::default()).and_then(|_| {
+        let renamed = place.rename(NEW, BASE);
+        renamed.map_err(|e| cannot(&place.path().join(BASE), &e))
+    });
+    if written.is_err() {
+        place.remove(NEW);
+    }
+    written
+}
+
+fn cannot(path: &Path, e: &io::Error) -> Failure {
+    let next = match e.kind() {
+        io::ErrorKind::AlreadyExists => {
+            "That file system takes two names for one, perhaps as it ignores upper and lower case: \
+             give a directory on another one."
+        }
+        io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename => {
+            "That file system does not take all names: give a directory on another one."
+        }
+        io::ErrorKind::ResourceBusy => "Wait for that export, or give another name.",
+        _ => "Give a directory on a disk with enough room, where you can write.",
+    };
+    Failure::new(format!("cannot write {}: {e}", path.maybe_quote()), next)
+}
+
+struct Export<'a> {
+    store: &'a Store,
+    vfs: &'a Vfs,
+    stamps: Stamps,
+    /// Buckets and keys that are written.
+    counts: [u64; 2],
+    /// Called for each of both.
+    written: &'a dyn Fn(),
+    how: &'a How<'a>,
+}
+
+impl Export<'_> {
+    fn all(&mut self, directory: &Path) -> Result<()> {
+        let mut buckets = vec![(root(self.store)?, directory.to_owned())];
+        while let Some((bucket, directory)) = buckets.pop() {
+            let there = self.directory(&bucket, &directory)?;
+            let mut failed = None;
+            let listed = each_inside(self.vfs, &bucket, &mut |entry| {
+                if entry.is_bucket() {
+                    self.counts[0] += 1;
+                    let path = directory.join(OsStr::from_bytes(&entry.name));
+                    buckets.push((entry, path));
+                } else {
+                    self.counts[1] += 1;
+                    failed = self.key(&entry, &there, &directory).err();
+                }
+                (self.written)();
+                failed.is_none()
+            });
+            if let Some(failure) = failed {
+                return Err(failure);
+            }
+            listed.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
+        }
+        Ok(())
+    }
+
+    /// Makes the directory of a bucket. That of the root is there.
+    fn directory(&mut self, bucket: &Entry, path: &Path) -> Result<File> {
+        let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
+        let make = || -> io::Result<File> {
+            if !bucket.name.is_empty() {
+                DirBuilder::new().mode(mode).create(path)?;
+            }
+            File::open(path)
+        };
+        let made = make().map_err(|e| cannot(path, &e))?;
+        if !bucket.name.is_empty() {
+            let metadata = made.metadata().map_err(|e| cannot(path, &e))?;
+            self.stamps.add_bucket(&metadata, &bucket.path);
+            let number = sequence(self.vfs, bucket);
+            let number = number.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
+            if let Some(number) = number.filter(|number| *number > 0) {
+                set_number(&made, number).map_err(|e| cannot(path, &e))?;
+            }
+        }
+        Ok(made)
+    }
+
+    fn key(&mut self, entry: &Entry, directory: &File, path: &Path) -> Result<()> {
+        let mode = match self.how.source.look.read_only {
+            true => 0o400,
+            false => entry.attr.attrs.mode & 0o777 | 0o600,
+        };
+        let name = OsStr::from_bytes(&entry.name);
+        let failed = |e: io::Error| cannot(&path.join(name), &e);
+        self.how.interrupt.check().map_err(failed)?;
+        let how = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        let file = openat(directory, name, how, Mode::from_raw_mode(mode.into()));
+        let mut file = File::from(file.map_err(|e| failed(e.into()))?);
+        let written = each_piece(self.vfs, entry, &mut |piece| file.write_all(piece));
+        let written = written.map_err(|e| refused(self.store, &entry.shown(), &e))?;
+        let metadata = written.and_then(|()| file.metadata()).map_err(failed)?;
+        self.stamps.add_file(&metadata);
+        Ok(())
+    }
+}

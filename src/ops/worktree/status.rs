@@ -1,0 +1,91 @@
+//! `boltfs status` and `boltfs diff` of an exported directory.
+
+use std::path::Path;
+
+use os_display::Quotable;
+use serde_json::json;
+
+use super::exported::Exported;
+use super::metadata_dir::Place;
+use super::origin::Origin;
+use crate::control::change::{self, ShownChange};
+use crate::host::failure::Result;
+use crate::host::mount::mountinfo;
+use crate::host::terminal::stdout::print;
+use crate::ops::diff::Printer;
+use crate::ops::diff::list;
+use crate::ops::direct::refused;
+use crate::overlay::Selection;
+
+/// Whether `boltfs export` has made this directory. A mount is not looked into: its process may not
+/// answer.
+pub fn is_exported(directory: &Path) -> bool {
+    let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
+    let is_mount = matches!(found, Ok(mountinfo::Place::Ours(_)));
+    !is_mount && Place::of(directory).is_ok_and(|place| Origin::read(&place).is_ok())
+}
+
+/// What to do with an exported `directory` that was taken for a mount; `None` if it is none.
+pub fn instead_of_mount(directory: &Path) -> Option<String> {
+    let shown = directory.maybe_quote();
+    is_exported(directory).then(|| {
+        format!("It was exported. Commit it: boltfs apply {shown}; drop it: rm -r {shown}")
+    })
+}
+
+/// Prints what was changed in an exported `directory`; `as_json`: for scripts. Returns the exit
+/// status.
+///
+/// # Errors
+/// As [`run_apply`](super::apply::run_apply).
+pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
+    let exported = Exported::open(directory)?;
+    exported.stage()?;
+    let mut changes = Vec::new();
+    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+        changes.push(change::to_json(&change.pending));
+    });
+    listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
+    let origin = &exported.origin;
+    let (database, shown) = (origin.database().maybe_quote(), directory.maybe_quote());
+    if as_json {
+        let state = json!({
+            "directory": directory.to_string_lossy(),
+            "database": origin.database().to_string_lossy(),
+            "txid": origin.txid(),
+            "buckets": origin.buckets,
+            "changes": changes,
+        });
+        print(&format!("{state:#}\n"))?;
+        return Ok(0);
+    }
+    let txid = origin.txid();
+    let mut out = format!("{shown} was exported from {database} at transaction {txid}\n");
+    let changes: Vec<ShownChange> = changes.iter().filter_map(change::from_json).collect();
+    if changes.is_empty() {
+        out.push_str("Nothing was changed in it.\n");
+    } else {
+        let more = format!("boltfs diff {shown}");
+        out.push_str(&list::pending(&changes, changes.len() as u64, &more));
+        out.push_str(&format!(
+            "Look closer: boltfs diff {shown}; commit: boltfs apply {shown}\n"
+        ));
+    }
+    print(&out)?;
+    Ok(0)
+}
+
+/// Prints what was changed in an exported `directory` as a unified diff. Returns the exit status.
+///
+/// # Errors
+/// As [`run_status`].
+pub fn run_diff(directory: &Path, stat: bool) -> Result<u8> {
+    let exported = Exported::open(directory)?;
+    exported.stage()?;
+    let mut printer = Printer::new(exported.origin.look.raw, stat);
+    let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
+        printer.change(&change);
+    });
+    listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
+    printer.end()
+}

@@ -1,0 +1,6 @@
+//! Turns staged edits into the change set of a commit.
+
+pub mod changes;
+pub mod last_commit;
+pub mod startup_check;
+pub mod stored_value;

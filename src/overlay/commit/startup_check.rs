@@ -1,0 +1,41 @@
+//! What the program that the database belongs to could not start from.
+
+use crate::bolt::Element;
+use crate::bolt::page::BUCKET_FLAG;
+use crate::keyspace::Program;
+use crate::view::remark::Remark;
+
+/// Why `program` would not start with a key or bucket at `path`; a bucket has no value.
+pub(in crate::overlay) fn refusal(
+    program: &dyn Program,
+    path: &[Vec<u8>],
+    value: Option<&[u8]>,
+) -> Option<Remark> {
+    let [bucket, key] = path else {
+        return None;
+    };
+    let element = Element {
+        flags: if value.is_some() { 0 } else { BUCKET_FLAG },
+        key,
+        value: value.unwrap_or_default(),
+        offset: 0,
+        value_offset: 0,
+    };
+    let why = program.refusal(bucket, &element)?;
+    let title = program.title();
+    Some(Remark::Refused(format!(
+        "{title} does not start with it: {why}"
+    )))
+}
+
+/// Why `program` would not start if nothing were at `path` any more.
+pub(in crate::overlay) fn refusal_of_none(
+    program: &dyn Program,
+    path: &[Vec<u8>],
+) -> Option<Remark> {
+    let is_needed = matches!(path, [bucket] if program.needs(bucket));
+    is_needed.then(|| {
+        let title = program.title();
+        Remark::Refused(format!("{title} does not start without this bucket"))
+    })
+}

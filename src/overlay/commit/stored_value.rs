@@ -1,0 +1,351 @@
+//! Decides which value is stored for a staged file. This is the only place where content becomes a
+//! value.
+//!
+//! 1. Content that nobody has written to since the last commit keeps the value that was stored
+//!    then, even if the file was moved.
+//! 2. Content that is exactly what the mount showed after the last commit keeps that value too. And
+//!    so does what was copied back from the mounted state to where it was, after a commit has
+//!    changed it.
+//! 3. The rules of `view::text` turn any other content into a value. They follow the style of an
+//!    earlier value. That is the value which the database has at this key; or the one at the same
+//!    path, if the bucket was removed and made again; or the one that the file had before it was
+//!    moved.
+//!
+//! "The database" is the state that the last commit of this mount has made, or the mounted state
+//! before the first one.
+
+use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
+use crate::bolt::{BucketRef, Element, Error, Result};
+use crate::overlay::base::BaseDir;
+use crate::overlay::ino::Ino;
+use crate::overlay::key_tree::object_cache::SavedObjects;
+use crate::overlay::merged::Merged;
+use crate::overlay::staged::content::Content;
+use crate::overlay::staged::{Entry, Kind};
+use crate::view::text::{Note, Stored};
+use parking_lot::Mutex;
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What the decision depends on, beside the content itself.
+#[derive(Clone, Copy)]
+pub struct StoreRules<'a> {
+    /// What the last commit of this mount has changed in the database.
+    pub last_commit: &'a LastCommit,
+    /// How many revisions of a tree of keys the first commit leaves out: as this mount was told, or
+    /// an earlier one.
+    pub bump: Option<i64>,
+    /// What edited objects mean, as far as it was asked for before.
+    pub saved: &'a SavedObjects,
+    /// If given, a file whose content is lost keeps its old value and is added here. Otherwise lost
+    /// content is an error.
+    pub left_out: Option<&'a FileSet>,
+}
+
+/// A set of files, filled while changes are collected.
+#[derive(Debug, Default)]
+pub struct FileSet(Mutex<BTreeSet<Ino>>);
+
+impl FileSet {
+    /// All of them, in arbitrary order.
+    pub fn all(&self) -> Vec<Ino> {
+        self.0.lock().iter().copied().collect()
+    }
+
+    fn add(&self, ino: Ino) {
+        self.0.lock().insert(ino);
+    }
+}
+
+/// What is stored at a key.
+pub(in crate::overlay) enum StoredEntry<'a> {
+    /// No element.
+    Nothing,
+    /// A key with this value.
+    Value(Stored<'a>),
+    /// This bucket.
+    Bucket(Ino),
+}
+
+/// The element that the base has at one key, looked up once.
+#[derive(Default)]
+pub(in crate::overlay) struct BaseElement<'a>(Option<Option<Element<'a>>>);
+
+/// A directory in which something may be staged.
+#[derive(Clone)]
+pub(in crate::overlay) struct StagedDir<'a> {
+    pub tree: Merged<'a>,
+    dir: Ino,
+    base: Option<BaseDir<'a>>,
+    rules: StoreRules<'a>,
+    /// The bucket that the database has at the path of this one, once it was looked up.
+    same_path: OnceCell<Option<BucketRef>>,
+    /// The bucket that the mounted state has at the path of this one, once it was looked up.
+    mounted: OnceCell<Option<BucketRef>>,
+}
+
+impl<'a> StagedDir<'a> {
+    /// The directory `dir` of `tree`.
+    ///
+    /// # Errors
+    /// What is wrong with its bucket in the base.
+    pub fn new(tree: Merged<'a>, dir: Ino, rules: StoreRules<'a>) -> Result<StagedDir<'a>> {
+        let base = tree.base.dir(dir)?;
+        Ok(StagedDir {
+            tree,
+            dir,
+            base,
+            rules,
+            same_path: OnceCell::new(),
+            mounted: OnceCell::new(),
+        })
+    }
+
+    /// The base's element at `key`, where `entry` is staged, hidden or not.
+    pub fn base_element(
+        &self,
+        key: &[u8],
+        entry: Option<Entry>,
+        known: &mut BaseElement<'a>,
+    ) -> Result<Option<Element<'a>>> {
+        if let BaseElement(Some(known)) = *known {
+            return Ok(known);
+        }
+        let found = match (&self.base, self.edited_in_place(key, entry)?) {
+            (Some(dir), None) => self.tree.base.find(dir, key)?,
+            (_, edited) => edited,
+        };
+        *known = BaseElement(Some(found));
+        Ok(found)
+    }
+
+    /// The base's element if it was edited in place, as most are. The edit has verified that a
+    /// look-up finds this element, so none is needed here.
+    fn edited_in_place(&self, key: &[u8], entry: Option<Entry>) -> Result<Option<Element<'a>>> {
+        let (Some(Entry::Node { ino, .. }), Some(dir)) = (entry, &self.base) else {
+            return Ok(None);
+        };
+        if !dir.has(ino) {
+            return Ok(None);
+        }
+        Ok(self.tree.base.element(ino)?.filter(|e| e.key == key))
+    }
+
+    /// Whether a new text at `key` that ends in a newline is unlike the texts around it. Where
+    /// there are none, one line is, and several are not.
+    pub fn is_newline_odd(&self, key: &[u8], new: &[u8]) -> bool {
+        let last = self.rules.last_commit;
+        match last.has_newlines_near(self.tree.base, self.dir, key) {
+            Some(any) => !any,
+            None => new.iter().filter(|&&byte| byte == b'\n').count() == 1,
+        }
+    }
+
+    /// What is stored at `key`, where `entry` is staged. `known` belongs to the key and can be used
+    /// for several trees.
+    ///
+    /// # Errors
+    /// Damage of the database at this key.
+    pub fn stored(
+        &self,
+        key: &[u8],
+        entry: Option<Entry>,
+        known: &mut BaseElement<'a>,
+    ) -> Result<StoredEntry<'a>> {
+        match entry {
+            Some(Entry::Whiteout) => Ok(StoredEntry::Nothing),
+            None if self.tree.staged.is_removed(self.dir) => Ok(StoredEntry::Nothing),
+            None => self.stored_in_base(self.base_element(key, entry, known)?),
+            Some(Entry::Node { ino, .. }) => {
+                self.stored_node(key, ino, self.base_element(key, entry, known)?)
+            }
+        }
+    }
+
+    fn stored_in_base(&self, element: Option<Element<'a>>) -> Result<StoredEntry<'a>> {
+        Ok(match (element, &self.base) {
+            (Some(element), Some(dir)) if element.is_bucket() => {
+                StoredEntry::Bucket(dir.ino(&element)?)
+            }
+            (Some(element), _) => StoredEntry::Value(as_it_was(Cow::Borrowed(element.value))),
+            (None, _) => StoredEntry::Nothing,
+        })
+    }
+
+    /// What is stored for the node `ino` at `key`, where the base has `there`.
+    ///
+    /// # Errors
+    /// As [`stored`](Self::stored).
+    pub fn stored_node(
+        &self,
+        key: &[u8],
+        ino: Ino,
+        there: Option<Element<'a>>,
+    ) -> Result<StoredEntry<'a>> {
+        let tree = &self.tree;
+        let (node, own) = (tree.staged.node(ino), tree.base.element(ino)?);
+        let is_bucket = own.as_ref().is_some_and(Element::is_bucket);
+        if node.map_or(is_bucket, |node| node.kind == Kind::Directory) {
+            return Ok(StoredEntry::Bucket(ino));
+        }
+        let file = File {
+            key,
+            ino,
+            base_at_key: there.filter(|e| !e.is_bucket()).map(|e| e.value),
+            base_of_file: own.map(|e| e.value),
+        };
+        let Some(content) = node.and_then(|node| node.content.as_ref()) else {
+            let value = Cow::Borrowed(file.base_of_file.unwrap_or_default());
+            return Ok(StoredEntry::Value(as_it_was(value)));
+        };
+        match (self.stored_content(&file, content), self.rules.left_out) {
+            (Err(Error::LostEdit { .. }), Some(left_out)) => {
+                left_out.add(ino);
+                let before = match self.value_at_key(&file)? {
+                    Some(value) => Some(value),
+                    None => self.value_of_file(&file)?,
+                };
+                Ok(before.map_or(StoredEntry::Nothing, |value| {
+                    StoredEntry::Value(as_it_was(value))
+                }))
+            }
+            (stored, _) => stored.map(StoredEntry::Value),
+        }
+    }
+
+    /// The value that is stored for the `content` of a file.
+    fn stored_content(&self, file: &File<'_, 'a>, content: &'a Arc<Content>) -> Result<Stored<'a>> {
+        let (tree, last) = (&self.tree, self.rules.last_commit);
+        // Rule 1.
+        if last.has_same_content(file.ino, content)
+            && let Some(value) = last.value_of(tree.base, file.ino)?
+        {
+            return Ok(as_it_was(Cow::Owned(value)));
+        }
+        let content = tree.written(file.ino, content)?;
+        // Rule 2.
+        if last.had_content(self.dir, file.key, &content)
+            && let CommittedValue::Value(value) = last.value_at(tree.base, self.dir, file.key)?
+        {
+            return Ok(as_it_was(Cow::Owned(value)));
+        }
+        let form = self.tree.base.look().form(self.dir);
+        if let Some(value) = self.value_at_mounting(file.key)
+            && form.shown_len(&value) == content.len() as u64
+            && *form.shown(&value) == *content
+        {
+            return Ok(as_it_was(Cow::Owned(value)));
+        }
+        // Rule 3.
+        Ok(form.stored_of(content, self.value_before(file)?, self.rules.saved))
+    }
+
+    /// The value whose style the content of a file follows: the value that the key has in the
+    /// database. A new key follows the value that the file was made from.
+    fn value_before(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
+        if let Some(value) = self.value_at_key(file)? {
+            return Ok(Some(value));
+        }
+        match self.value_at_same_path(file.key) {
+            Some(value) => Ok(Some(Cow::Owned(value))),
+            None => self.value_of_file(file),
+        }
+    }
+
+    /// The value that the database has at the key of a file.
+    fn value_at_key(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
+        let latest = self.tree.base.latest_tree();
+        if let Some((_, keys)) = latest.filter(|_| self.dir.is_in_tree()) {
+            // Whatever directory stands there now.
+            let key = self.tree.key_of(self.dir, file.key);
+            let left = self.rules.last_commit.appended_value(&key);
+            let base = || keys.value(self.tree.base.snapshot(), &key);
+            return Ok(left.unwrap_or_else(base).map(Cow::Borrowed));
+        }
+        let (base, last) = (self.tree.base, self.rules.last_commit);
+        Ok(match last.value_at(base, self.dir, file.key)? {
+            CommittedValue::SameAsBase => file.base_at_key.map(Cow::Borrowed),
+            CommittedValue::Absent => None,
+            CommittedValue::Value(value) => Some(Cow::Owned(value)),
+        })
+    }
+
+    /// The value that the mounted state has at the same path, if there was a commit since.
+    fn value_at_mounting(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let (base, last) = (self.tree.base, self.rules.last_commit);
+        if last.is_none() || self.dir.is_in_tree() {
+            return None;
+        }
+        let bucket = self.mounted.get_or_init(|| {
+            let path = self.tree.path(self.dir)?;
+            find_bucket(base.snapshot(), &path).ok()?
+        });
+        find_value(base.snapshot(), (*bucket)?, key).ok()?
+    }
+
+    /// The value that the database has for a file, at whatever key.
+    fn value_of_file(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
+        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let value = last.value_of(base, file.ino)?;
+        Ok(value
+            .map(Cow::Owned)
+            .or(file.base_of_file.map(Cow::Borrowed)))
+    }
+
+    /// The value that the database has at the same path, if this directory is a new bucket in the
+    /// place of one that was removed. What is saved there follows the old value's style. A bucket
+    /// that was committed before is not new, wherever it was moved since.
+    fn value_at_same_path(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let (base, last) = (self.tree.base, self.rules.last_commit);
+        let is_committed = last.staged().node(self.dir).is_some();
+        if !self.dir.is_staged() || self.dir.is_in_tree() || is_committed {
+            return None;
+        }
+        let bucket = self.same_path.get_or_init(|| {
+            let path = self.tree.path(self.dir)?;
+            last.bucket_at(base, &path)
+        });
+        last.value_in(base, (*bucket)?, key)
+    }
+}
+
+/// The value that a commit stores for the file `ino`; `None` if it stands nowhere.
+///
+/// # Errors
+/// Damage of the database at its key; content that the journal has lost.
+pub fn value_to_store<'a>(
+    tree: Merged<'a>,
+    ino: Ino,
+    rules: StoreRules<'a>,
+) -> Result<Option<Vec<u8>>> {
+    let Some((dir, key)) = tree.place(ino) else {
+        return Ok(None);
+    };
+    let dir = StagedDir::new(tree, dir, rules)?;
+    let entry = tree.staged.entry(dir.dir, &key);
+    let there = dir.base_element(&key, entry, &mut BaseElement::default())?;
+    Ok(match dir.stored_node(&key, ino, there)? {
+        StoredEntry::Value(stored) => Some(stored.bytes.into_owned()),
+        StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+    })
+}
+
+/// A file that stands at a key.
+struct File<'k, 'a> {
+    key: &'k [u8],
+    ino: Ino,
+    /// The value that the base has at this key.
+    base_at_key: Option<&'a [u8]>,
+    /// The value that the base has for this file, at whatever key.
+    base_of_file: Option<&'a [u8]>,
+}
+
+/// A value that the database has already, and that nobody has changed.
+fn as_it_was(value: Cow<'_, [u8]>) -> Stored<'_> {
+    Stored {
+        bytes: value,
+        note: Note::Unchanged,
+    }
+}

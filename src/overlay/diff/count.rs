@@ -1,0 +1,66 @@
+//! Counts the keys and buckets by which two trees differ, by the same rules as the writer, which
+//! counts what a transaction does to the mounted tree.
+
+use super::pending::{Change, Kind};
+use crate::bolt::writer::Stats;
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::{Merged, Position};
+use crate::overlay::staged;
+
+/// Counts `change`, a difference between the trees `old` and `new`.
+///
+/// Those in a tree of keys are not among them: see [`Appended`](crate::keyspace::tree::Appended).
+pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Change<'_>) {
+    if change.objects.is_some() {
+        return;
+    }
+    let Stats {
+        keys_added,
+        keys_changed,
+        keys_deleted,
+        buckets_added,
+        buckets_deleted,
+        buckets_moved,
+        ..
+    } = stats;
+    let counter = match (change.pending.kind, change.pending.bucket) {
+        (Kind::Added, false) => keys_added,
+        (Kind::Changed, false) => keys_changed,
+        (Kind::Deleted, false) => keys_deleted,
+        (Kind::Added, true) => buckets_added,
+        (Kind::Moved, _) => buckets_moved,
+        (Kind::Changed, true) => return, // its sequence number
+        (Kind::Deleted, true) => {
+            if let Some(ino) = change.gone {
+                all_in(ino, old, new, keys_deleted, buckets_deleted);
+            }
+            return;
+        }
+    };
+    *counter += 1;
+}
+
+/// Counts the bucket `ino` of `old` with all that is in it, except buckets that `new` still has.
+/// Damaged parts that cannot be read are not counted.
+fn all_in(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buckets: &mut u64) {
+    let mut left = vec![ino];
+    while let Some(dir) = left.pop() {
+        *buckets += 1;
+        let Ok(list) = old.list(dir, Position::Start) else {
+            continue;
+        };
+        // A bucket that was moved out before its directory was removed. Nothing is staged for a
+        // directory that is gone.
+        let is_elsewhere = |ino| {
+            let place = new.place(ino).map(|(parent, _)| parent);
+            place.is_some_and(|parent| parent != dir) && new.is_linked(ino)
+        };
+        for found in list.flatten().map(|entry| entry.found) {
+            match found.kind {
+                staged::Kind::File => *keys += 1,
+                staged::Kind::Directory if is_elsewhere(found.ino) => {}
+                staged::Kind::Directory => left.push(found.ino),
+            }
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The differences between two states of the tree, as pending changes and as counts.
+
+pub mod compare;
+pub mod count;
+pub mod pending;

@@ -1,0 +1,45 @@
+//! What a server would set in objects that were written to a tree of keys.
+
+use super::new_keys::KeyChanges;
+use crate::keyspace::objects::Objects;
+use crate::keyspace::tree::{Finished, Tree};
+use crate::overlay::commit::stored_value::StoreRules;
+use crate::overlay::merged::Merged;
+use crate::view::text::{Note, Stored};
+use std::borrow::Cow;
+
+/// Completes the objects among the changes. One that is deleted by that is marked as gone.
+pub(in crate::overlay) fn finish_objects<'a>(
+    changes: &mut KeyChanges<'a>,
+    tree: Merged<'a>,
+    keys: &dyn Tree,
+    rules: StoreRules<'a>,
+) {
+    let look = tree.base.look();
+    if look.raw || look.objects == Objects::Raw {
+        return;
+    }
+    let snapshot = tree.base.snapshot();
+    for (key, value) in changes.iter_mut() {
+        let Some(value) = value
+            .as_mut()
+            .filter(|value| value.stored.note != Note::Unchanged)
+        else {
+            continue;
+        };
+        let before = rules
+            .last_commit
+            .appended_value(key)
+            .unwrap_or_else(|| keys.value(snapshot, key));
+        match keys.finish(snapshot, key, &value.stored.bytes, before) {
+            Finished::AsWritten => {}
+            Finished::Value(bytes) => {
+                value.stored = Stored {
+                    bytes: Cow::Owned(bytes),
+                    note: Note::AsWritten,
+                };
+            }
+            Finished::Removed => value.is_gone = true,
+        }
+    }
+}

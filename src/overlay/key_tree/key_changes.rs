@@ -1,0 +1,219 @@
+//! What the staged edits of a tree of keys come to, key by key.
+//!
+//! Its directories are not stored: one that was made and holds no key is no change, and one that
+//! was removed is the deletion of each key that it held.
+
+use super::defaults::finish_objects;
+use super::new_keys::{KeyChanges, NewValue, complete};
+use crate::bolt::Result;
+use crate::keyspace::step::{self, Target};
+use crate::keyspace::tree::{Appended, Tree};
+use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::overlay::diff::pending::{Change, Each, Kind, Pending, Selection};
+use crate::overlay::form::remarks_on_key;
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::Merged;
+use crate::overlay::naming::Naming;
+use crate::overlay::options::Look;
+use crate::overlay::staged::{Entry, Staged};
+use crate::view::leftover::is_leftover;
+use crate::view::remark::Remark;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::ops::{Bound, ControlFlow};
+
+/// What is said of an object whose last finalizer was taken off while it was being deleted.
+const RELEASED: &str = "is removed: it was being deleted, and its last finalizer is gone";
+
+/// What is staged in the tree of keys that `tree` has, if one is open.
+///
+/// # Errors
+/// Damage of the database where something is staged.
+pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyChanges<'a>> {
+    let mut changes = KeyChanges::new();
+    let Some((root, keys)) = tree.base.latest_tree() else {
+        return Ok(changes);
+    };
+    rules.saved.begin(tree.staged.version());
+    // An explicit stack: a key can have more slashes than calls can be nested.
+    let mut todo: Vec<(Ino, Vec<u8>)> = vec![(root, Vec::new())];
+    while let Some((dir, above)) = todo.pop() {
+        let Naming::Steps(level, _) = tree.naming(dir) else {
+            continue;
+        };
+        let staged = StagedDir::new(tree, dir, rules)?;
+        for (step, entry) in tree.staged.entries(dir, Bound::Unbounded) {
+            let Some(Target { key, is_directory }) = step::target(&above, &step, level) else {
+                continue;
+            };
+            let ino = match entry {
+                Entry::Whiteout => None,
+                Entry::Node { ino, .. } => Some(ino),
+            };
+            if !is_directory {
+                let stored = staged.stored(&step, Some(entry), &mut BaseElement::default())?;
+                let value = match stored {
+                    StoredEntry::Value(stored) => Some(NewValue {
+                        stored,
+                        lease: ino.map_or(0, |ino| tree.lease(ino)),
+                        remark: None,
+                        is_gone: false,
+                    }),
+                    StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+                };
+                // A key can have been removed at one step, and made at the other one that it has.
+                match value {
+                    Some(_) => drop(changes.insert(key, value)),
+                    None => drop(changes.entry(key).or_default()),
+                }
+                continue;
+            }
+            // Another directory in its place holds none of the keys that this one held.
+            if ino.is_none_or(|ino| ino.is_staged()) {
+                let gone = keys.keys_below(tree.base.snapshot(), &key);
+                for gone in gone {
+                    changes.entry(gone.to_vec()).or_default();
+                }
+            }
+            todo.extend(ino.map(|ino| (ino, key)));
+        }
+    }
+    complete(&mut changes, tree, keys, rules);
+    finish_objects(&mut changes, tree, keys, rules);
+    Ok(changes)
+}
+
+/// Hands the differences between the trees of keys of `old` and `new` to `each`, in the order of
+/// keys. As [`compare`](crate::overlay::diff::compare::compare) does with buckets.
+///
+/// # Errors
+/// As [`key_changes`].
+pub(in crate::overlay) fn compare_keys(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    rules: StoreRules<'_>,
+    selection: Selection,
+    each: &mut Each<'_>,
+) -> Result<ControlFlow<()>> {
+    let Some((_, tree)) = new.base.latest_tree() else {
+        return Ok(ControlFlow::Continue(()));
+    };
+    let (snapshot, look) = (new.base.snapshot(), new.base.look());
+    let (was, is) = (key_changes(old, rules)?, key_changes(new, rules)?);
+    let mut new_values = is.iter().filter_map(|(key, value)| {
+        let value = value.as_ref()?.bytes()?;
+        Some((&key[..], value))
+    });
+    let versions = [new.staged, rules.last_commit.staged()].map(Staged::version);
+    let reviewed = rules
+        .saved
+        .review(versions, || tree.review(snapshot, &mut new_values));
+    let is_silent = selection == Selection::WithoutDeletions;
+    let keys: BTreeSet<&Vec<u8>> = was.keys().chain(is.keys()).collect();
+    for key in keys {
+        let base = tree.value(snapshot, key);
+        let path = || path_of(new, tree, key);
+        let old = match was.get(key) {
+            Some(value) => value.as_ref().and_then(NewValue::bytes),
+            None => base,
+        };
+        let new = match is.get(key) {
+            Some(value) => value.as_ref().and_then(NewValue::bytes),
+            None => base,
+        };
+        let kind = match (old, new) {
+            _ if old == new => continue,
+            // There is nothing to be said of a deletion that somebody has made.
+            (_, None) if is_silent && is.get(key).is_none_or(Option::is_none) => continue,
+            (_, None) => Kind::Deleted,
+            (None, Some(_)) => Kind::Added,
+            (Some(_), Some(_)) => Kind::Changed,
+        };
+        let change = KeyChange { key, old, new };
+        let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
+        let remarks = change.remarks(is.get(key).and_then(Option::as_ref), look, found);
+        let pending = Pending {
+            kind,
+            bucket: false,
+            old_len: old.map(|value| value.len() as u64),
+            new_len: new.map(|value| value.len() as u64),
+            remarks,
+            from: None,
+            sequence: None,
+            look,
+            path: Cow::Owned(path()),
+        };
+        let go_on = each(Change {
+            old,
+            new,
+            objects: Some(look.objects),
+            ..Change::of(pending)
+        });
+        if go_on.is_break() {
+            return Ok(go_on);
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+/// Where the file of `key` is, from the root of the database.
+fn path_of(tree: Merged<'_>, keys: &dyn Tree, key: &[u8]) -> Vec<Vec<u8>> {
+    let root = tree.base.names().map(|names| names.tree.into());
+    let steps = keys.steps(tree.base.snapshot(), key);
+    tree.steps_now(root.into_iter().chain(steps).collect())
+}
+
+/// One key that differs.
+struct KeyChange<'a> {
+    key: &'a [u8],
+    old: Option<&'a [u8]>,
+    new: Option<&'a [u8]>,
+}
+
+impl KeyChange<'_> {
+    /// The remarks on it. `reviewed` are those on the new object; a refusal is the one that counts.
+    fn remarks(
+        &self,
+        value: Option<&NewValue<'_>>,
+        look: &Look,
+        reviewed: &[Remark],
+    ) -> Vec<Remark> {
+        let (new, value) = match (self.new, value) {
+            (Some(new), Some(value)) => (new, value),
+            (None, Some(_)) => return vec![Remark::Doubtful(RELEASED.to_owned())],
+            _ => return Vec::new(),
+        };
+        if reviewed.iter().any(Remark::is_refusal) {
+            return reviewed.to_vec();
+        }
+        let name = self.key.rsplit(|&byte| byte == b'/').next();
+        if self.old.is_none() && is_leftover(name.unwrap_or_default(), look.names) {
+            return [&[Remark::Leftover], reviewed].concat();
+        }
+        let mut remarks = remarks_on_key(self.old, new, value.stored.note);
+        remarks.extend(value.remark.iter().chain(reviewed).cloned());
+        remarks
+    }
+}
+
+/// What a commit appends to the records of a tree of keys for all that is staged in it.
+///
+/// # Errors
+/// Damage where something is staged, and at the end of the records.
+pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dyn Appended>>> {
+    let earlier = rules.last_commit.appended();
+    let changes = key_changes(tree, rules)?;
+    match tree.base.latest_tree() {
+        Some((_, keys)) if !(changes.is_empty() && earlier.is_none() && rules.bump.is_none()) => {
+            let mut values = changes.iter().map(|(key, value)| {
+                let value = value.as_ref();
+                let value = value.and_then(|value| Some((value.bytes()?, value.lease)));
+                (&key[..], value)
+            });
+            let snapshot = tree.base.snapshot();
+            keys.append(snapshot, &mut values, earlier, rules.bump)
+                .map(Some)
+        }
+        _ => Ok(None),
+    }
+}

@@ -1,0 +1,144 @@
+//! Look-ups by name in a tree of keys: which step a name stands for, and which key a step.
+
+use crate::bolt::Result;
+use crate::keyspace::names::{self, Beside};
+use crate::keyspace::step::{self, Level};
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::Merged;
+use crate::overlay::naming::Naming;
+use crate::overlay::staged::{Entry, Kind};
+use std::ops::Bound;
+
+impl Merged<'_> {
+    /// How the entries of `dir` are called.
+    pub fn naming(&self, dir: Ino) -> Naming {
+        let style = self.base.look().names;
+        if dir.is_root() {
+            return Naming::Root(style);
+        }
+        if !dir.is_in_tree() {
+            return Naming::Bucket(style);
+        }
+        let level = match self.place(dir) {
+            Some((above, step)) if above.tree().is_some() => Level::Root.after(&step),
+            Some(_) if dir.tree().is_none() => Level::Inner,
+            _ => Level::Root,
+        };
+        Naming::Steps(level, style)
+    }
+
+    /// The program's key at `step` of the directory `dir` of a tree of keys.
+    pub fn key_of(&self, dir: Ino, step: &[u8]) -> Vec<u8> {
+        let path = self.path(dir).unwrap_or_default();
+        let steps = path.iter().skip(1).map(|step| &**step);
+        step::key(steps.chain(std::iter::once(step)))
+    }
+
+    /// The lease of the file `ino` in a tree of keys; 0 for none.
+    pub fn lease(&self, ino: Ino) -> i64 {
+        let staged = self.staged.node(ino).and_then(|node| node.sequence);
+        match (staged, ino.element()) {
+            (Some(lease), _) => lease.cast_signed(),
+            (None, Some(_)) => self.base.lease(ino),
+            (None, None) => 0,
+        }
+    }
+
+    /// Whether the database has this lease, as it is edited.
+    pub fn has_lease(&self, lease: i64) -> bool {
+        let Some((_, keys)) = self.base.latest_tree() else {
+            return false;
+        };
+        let [bucket, key] = keys.path_of_lease(lease);
+        let leases = self.find(Ino::ROOT, &bucket).ok().flatten();
+        leases.is_some_and(|leases| matches!(self.find(leases.ino, &key), Ok(Some(_))))
+    }
+
+    /// The step to the entry that is called `name` in the directory `dir` of a tree of keys.
+    ///
+    /// # Errors
+    /// Damage that leaves open whether there is one.
+    pub fn step(&self, dir: Ino, name: &[u8]) -> Result<Option<Vec<u8>>> {
+        let naming = self.naming(dir);
+        let Ok(steps) = naming.steps(name) else {
+            return Ok(None);
+        };
+        for step in &steps {
+            if self.find(dir, step)?.is_some() {
+                return Ok(Some(step.clone()));
+            }
+        }
+        if !steps.is_empty() {
+            return Ok(None);
+        }
+        // The name is cut: only the entries tell.
+        let mut staged = self.staged.entries(dir, Bound::Unbounded);
+        let is_there = |entry| matches!(entry, Entry::Node { .. });
+        let named = staged.find(|(step, entry)| is_there(*entry) && naming.name(step) == name);
+        if let Some((step, _)) = named {
+            return Ok(Some(step.into_owned()));
+        }
+        let base_dir = self.base.dir(dir)?.and_then(|dir| dir.keys);
+        let found = base_dir.and_then(|dir| dir.find_name(name));
+        Ok(found.map(|entry| entry.key.to_vec()))
+    }
+
+    /// The step to a new entry of this kind that is to be called `name` in `dir`; `None` if no key
+    /// can have the name there. The step beside a directory can be there before the directory is,
+    /// since tools that copy make both in any order. The key may have a [twin](Self::twin).
+    ///
+    /// # Errors
+    /// Damage on the way to `dir`.
+    pub fn new_step(&self, dir: Ino, name: &[u8], kind: Kind) -> Result<Option<Vec<u8>>> {
+        let naming = self.naming(dir);
+        let steps = naming.steps(name).unwrap_or_default();
+        let is_of_kind = |step: &&Vec<u8>| naming.is_directory(step) == (kind == Kind::Directory);
+        let Some(step) = steps.iter().find(is_of_kind) else {
+            return Ok(None);
+        };
+        let is_inside = kind == Kind::File && step::other(step).is_none();
+        let can_be = !is_inside || self.has_key_inside(dir);
+        Ok(can_be.then(|| step.clone()))
+    }
+
+    /// The file that the key at `step` of `dir` has at its other step, and that step. A key has one
+    /// file at a time, so a new one takes the place of its twin.
+    ///
+    /// # Errors
+    /// Damage that leaves open whether there is one.
+    pub fn twin(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
+        let other = step::other(step).filter(|_| !self.naming(dir).is_directory(step));
+        let Some(other) = other else {
+            return Ok(None);
+        };
+        let found = self.find(dir, &other)?;
+        Ok(found.map(|found| (other, found.ino)))
+    }
+
+    /// Whether the key that the directory `dir` stands for has its file in there.
+    pub fn has_key_inside(&self, dir: Ino) -> bool {
+        self.place(dir).is_some_and(|(above, step)| {
+            let name = self.naming(above).name(&step);
+            above.is_in_tree() && names::beside(&name) == Beside::Inside
+        })
+    }
+
+    /// The steps to the key that the base has, or would have, at the end of `steps` from the root.
+    /// They are others if the key was made anew beside a directory, or without one.
+    pub fn steps_now(&self, mut steps: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+        let Some(other) = steps.last().and_then(|step| step::other(step)) else {
+            return steps;
+        };
+        let above = steps.iter().rev().skip(1).rev();
+        let dir = above.into_iter().try_fold(Ino::ROOT, |dir, step| {
+            let found = self.find(dir, step).ok().flatten();
+            found.map(|found| found.ino)
+        });
+        if dir.is_some_and(|dir| matches!(self.find(dir, &other), Ok(Some(_))))
+            && let Some(last) = steps.last_mut()
+        {
+            *last = other;
+        }
+        steps
+    }
+}

@@ -1,0 +1,88 @@
+//! What new keys of a tree of keys get beside their content: the bytes of the values that they are
+//! copies of, and the leases that they were moved or copied with.
+
+use crate::keyspace::objects::Objects;
+use crate::keyspace::tree::{Record, Tree};
+use crate::overlay::commit::stored_value::StoreRules;
+use crate::overlay::merged::Merged;
+use crate::overlay::staged::Staged;
+use crate::view::remark::Remark;
+use crate::view::text::{self, Note, Stored};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// The value that each changed key gets; `None` where it is deleted. Some may have it already.
+pub type KeyChanges<'a> = BTreeMap<Vec<u8>, Option<NewValue<'a>>>;
+
+/// What a changed key gets.
+pub struct NewValue<'a> {
+    /// Its value.
+    pub stored: Stored<'a>,
+    /// The lease that its file has; 0 for none. A key that the database has keeps its own.
+    pub lease: i64,
+    /// What is to be said of the lease.
+    pub remark: Option<Remark>,
+    /// A server would remove an object that is written so.
+    pub is_gone: bool,
+}
+
+impl NewValue<'_> {
+    /// The value; `None` if the key is deleted by it.
+    pub fn bytes(&self) -> Option<&[u8]> {
+        (!self.is_gone).then_some(&self.stored.bytes)
+    }
+}
+
+/// Completes those of the changes that make new keys.
+pub(in crate::overlay) fn complete<'a>(
+    changes: &mut KeyChanges<'a>,
+    tree: Merged<'a>,
+    keys: &'a dyn Tree,
+    rules: StoreRules<'a>,
+) {
+    let (snapshot, earlier) = (tree.base.longest(), rules.last_commit.appended());
+    let new = changes.iter_mut().filter_map(|(key, value)| {
+        let left = rules.last_commit.appended_value(key);
+        let is_new = left.unwrap_or_else(|| keys.value(snapshot, key)).is_none();
+        Some((&key[..], value.as_mut().filter(|_| is_new)?))
+    });
+    let new: Vec<_> = new.collect();
+    if new.is_empty() {
+        return;
+    }
+    let versions = [tree.staged, rules.last_commit.staged()].map(Staged::version);
+    let originals = rules.saved.originals(versions, || {
+        let texts = new.iter().map(|(key, value)| (*key, saved_text(value)));
+        let texts: Vec<_> = texts.collect();
+        let texts = texts.iter().map(|(key, text)| (*key, &**text));
+        keys.originals(snapshot, earlier, &texts.collect())
+    });
+    let look = tree.base.look();
+    let is_raw = look.raw || look.objects == Objects::Raw;
+    for (key, value) in new {
+        let original = originals.get(key);
+        let record = original.and_then(|original| keys.original(snapshot, earlier, original));
+        if let Some(Record { value: stored, .. }) = record
+            && !is_raw
+            && value.stored.note != Note::Unchanged
+        {
+            value.stored = Stored {
+                bytes: Cow::Borrowed(stored),
+                note: Note::Unchanged,
+            };
+        }
+        let had_lease = record.is_some_and(|record| record.lease != 0);
+        if value.lease != 0 && !tree.has_lease(value.lease) {
+            value.lease = 0;
+            value.remark = Some(Remark::LeaseEnded);
+        } else if value.lease == 0 && had_lease && original.is_some_and(|found| found.is_own) {
+            value.remark = Some(Remark::LeaseLeftOff);
+        }
+    }
+}
+
+/// What was saved for a new key.
+fn saved_text<'v>(value: &'v NewValue<'_>) -> Cow<'v, [u8]> {
+    let NewValue { stored, .. } = value;
+    text::shown(&stored.bytes, stored.note != Note::JsonCompacted)
+}

@@ -1,0 +1,329 @@
+//! The trees of keys that were opened over the mounted snapshot, by inode number.
+//!
+//! A tree is opened by its name before anything else can be asked of it, and stays for the life of
+//! the mount: the kernel may know its nodes. The directories that were visited have slots, as
+//! buckets have in [`Base`](crate::overlay::Base), in a table of their own.
+
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, RwLock};
+
+use crate::bolt::page::BUCKET_FLAG;
+use crate::bolt::{Element, Result, Snapshot};
+use crate::keyspace::tree::{Directory, Tree};
+use crate::keyspace::{HistorySource, OpenError, Program};
+use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, MAX_TREES, ROOT_SLOT};
+use crate::overlay::options::Look;
+
+/// The opened trees.
+pub struct Trees {
+    /// In the order in which they were opened.
+    opened: Box<[OnceLock<Opened>]>,
+    /// Held while one is opened, by nobody who answers for anything else.
+    opening: Mutex<()>,
+    dirs: RwLock<Dirs>,
+}
+
+/// A tree in a directory of the mount.
+struct Opened {
+    /// The root of the mount, or that of the tree as it was at mounting.
+    parent: Ino,
+    name: Box<[u8]>,
+    /// The revision that it shows; `None` for the latest.
+    revision: Option<i64>,
+    tree: Arc<dyn Tree>,
+    /// What it is read from, if the mounted snapshot lacks the revision.
+    state: Option<Snapshot>,
+}
+
+impl Opened {
+    /// What the tree is read from. `mounted` is the mounted snapshot.
+    fn state<'a>(&'a self, mounted: &'a Snapshot) -> &'a Snapshot {
+        let Some(state) = &self.state else {
+            return mounted;
+        };
+        // The mounted snapshot tells of what is lost from here on: they have the same file.
+        state.map().has_lost_since(0);
+        state
+    }
+}
+
+/// The directories that were visited.
+#[derive(Default)]
+struct Dirs {
+    slots: Vec<Dir>,
+    by_ino: HashMap<Ino, u32>,
+}
+
+#[derive(Clone, Copy)]
+struct Dir {
+    ino: Ino,
+    tree: usize,
+    directory: Directory,
+}
+
+/// A directory of a tree.
+#[derive(Clone, Copy)]
+pub struct KeyDir<'a> {
+    /// Its slot.
+    pub slot: u32,
+    /// The tree.
+    pub tree: &'a dyn Tree,
+    /// What it is read from.
+    pub snapshot: &'a Snapshot,
+    /// Where in the tree.
+    pub directory: Directory,
+}
+
+impl<'a> KeyDir<'a> {
+    /// The entry of this name.
+    pub fn find_name(&self, name: &[u8]) -> Option<Element<'a>> {
+        self.tree.find_name(self.snapshot, self.directory, name)
+    }
+}
+
+impl Default for Trees {
+    fn default() -> Trees {
+        Trees {
+            opened: (0..MAX_TREES).map(|_| OnceLock::new()).collect(),
+            opening: Mutex::default(),
+            dirs: RwLock::default(),
+        }
+    }
+}
+
+impl Trees {
+    /// Opens the tree that `program` has under this name in `parent`, if it is not open yet, with
+    /// its segments and values shown as `look` says. `past` knows of older revisions than the
+    /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that
+    /// others need may be held.
+    ///
+    /// # Errors
+    /// Why there is none.
+    pub fn open(
+        &self,
+        program: &dyn Program,
+        (snapshot, past): (&Snapshot, Option<&dyn HistorySource>),
+        parent: Ino,
+        name: &[u8],
+        look: &Look,
+    ) -> Result<(), OpenError> {
+        if self.position(parent, name).is_some() {
+            return Ok(());
+        }
+        let revision = program.names().revision(name).ok_or(OpenError::None)?;
+        // A bucket of this name would be hidden.
+        let is_free = matches!(snapshot.root().get(name), Ok(None));
+        if !is_free || (parent != Ino::ROOT && revision.is_some()) {
+            return Err(OpenError::None);
+        }
+        // Before the lock: what is beside the database can take long to read.
+        let older = revision.zip(past);
+        let older = older.map(|(revision, past)| past.state(revision));
+        let older = older.transpose()?.flatten();
+        let _opening = self.opening.lock();
+        if self.position(parent, name).is_some() {
+            return Ok(()); // another thread was faster
+        }
+        let known = self.all().find(|(_, opened)| *opened.name == *name);
+        let (state, tree) = match known {
+            Some((_, opened)) => (opened.state.clone(), Arc::clone(&opened.tree)),
+            None => {
+                let shown = older.as_ref().unwrap_or(snapshot);
+                let open = || program.open(shown, revision, look.opening(), look.names);
+                let tree = shown.map().steady(open)?;
+                (older, tree)
+            }
+        };
+        let index = self.all().count();
+        let place = self.opened.get(index).ok_or(OpenError::TooMany)?;
+        let root = Dir {
+            ino: Ino::of_tree(index),
+            tree: index,
+            directory: Directory::Root,
+        };
+        self.dirs.write().add(root);
+        let name = name.into();
+        let _ = place.set(Opened {
+            parent,
+            name,
+            revision,
+            tree,
+            state,
+        });
+        Ok(())
+    }
+
+    fn all(&self) -> impl Iterator<Item = (usize, &Opened)> {
+        self.opened.iter().map_while(OnceLock::get).enumerate()
+    }
+
+    fn position(&self, parent: Ino, name: &[u8]) -> Option<usize> {
+        let mut all = self.all();
+        let found = all.find(|(_, opened)| opened.parent == parent && *opened.name == *name);
+        found.map(|(index, _)| index)
+    }
+
+    /// The root of the tree called `name` in the directory with the number `slot` of the buckets,
+    /// if it is open.
+    pub fn find(&self, slot: u32, name: &[u8]) -> Option<Element<'_>> {
+        let parent = match slot {
+            ROOT_SLOT => Ino::ROOT,
+            BASE_ROOT_SLOT => Ino::BASE_ROOT,
+            _ => return None,
+        };
+        self.root(Ino::of_tree(self.position(parent, name)?))
+    }
+
+    /// The opened tree that `ino` is the root of, as an element of its directory.
+    fn root(&self, ino: Ino) -> Option<Element<'_>> {
+        let opened = self.opened.get(ino.tree()?)?.get()?;
+        Some(Element {
+            flags: BUCKET_FLAG,
+            key: &opened.name,
+            value: &[],
+            offset: ino.0,
+            value_offset: 0,
+        })
+    }
+
+    /// The directory that the base node `ino` is in, and where its record lies.
+    pub fn place<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Option<(KeyDir<'a>, u64)> {
+        let (slot, offset) = ino.element()?;
+        Some((self.at(snapshot, slot)?, offset))
+    }
+
+    /// The state with the most revisions that are known: `snapshot`, or one that has more.
+    pub fn longest<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
+        let mut states = self.all().filter(|(_, opened)| opened.state.is_some());
+        states
+            .next()
+            .map_or(snapshot, |(_, opened)| opened.state(snapshot))
+    }
+
+    /// The tree that edits go to, if it is open, with its root.
+    pub fn latest(&self) -> Option<(Ino, &dyn Tree)> {
+        let (index, opened) = self.latest_at(Ino::ROOT)?;
+        Some((Ino::of_tree(index), &*opened.tree))
+    }
+
+    fn latest_at(&self, parent: Ino) -> Option<(usize, &Opened)> {
+        let is_latest = |opened: &Opened| opened.parent == parent && opened.revision.is_none();
+        self.all().find(|(_, opened)| is_latest(opened))
+    }
+
+    /// Whether records of an open tree cannot be read, so that keys may be missing in it.
+    pub fn are_damaged(&self) -> bool {
+        let mut opened = self.opened.iter().filter_map(OnceLock::get);
+        opened.any(|opened| opened.tree.is_damaged())
+    }
+
+    /// The root of the tree at the latest revision in `parent`, if it is open.
+    pub fn latest_in(&self, parent: Ino) -> Option<Ino> {
+        self.latest_at(parent).map(|(index, _)| Ino::of_tree(index))
+    }
+
+    /// Whether the base node `ino` is of another tree than [that](Self::latest).
+    pub fn is_pristine(&self, ino: Ino) -> bool {
+        let tree = match ino.element() {
+            Some((slot, _)) => self
+                .dirs
+                .read()
+                .slots
+                .get(slot as usize)
+                .map(|dir| dir.tree),
+            None => ino.tree(),
+        };
+        tree.is_none() || tree != self.latest_at(Ino::ROOT).map(|(index, _)| index)
+    }
+
+    /// The entry that `ino` is; `None` for a number that was never given out.
+    ///
+    /// # Errors
+    /// Its record cannot be read.
+    pub fn element<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<Element<'a>>> {
+        let Some((slot, offset)) = ino.element() else {
+            return Ok(self.root(ino));
+        };
+        let Some(dir) = self.at(snapshot, slot) else {
+            return Ok(None);
+        };
+        let entry = dir.tree.entry(dir.snapshot, dir.directory, offset);
+        entry.map(Some)
+    }
+
+    fn at<'a>(&'a self, snapshot: &'a Snapshot, slot: u32) -> Option<KeyDir<'a>> {
+        let dir = *self.dirs.read().slots.get(slot as usize)?;
+        let opened = self.opened.get(dir.tree)?.get()?;
+        Some(KeyDir {
+            slot,
+            tree: &*opened.tree,
+            snapshot: opened.state(snapshot),
+            directory: dir.directory,
+        })
+    }
+
+    /// The directory `ino`; `None` for a file.
+    ///
+    /// # Errors
+    /// Its record cannot be read.
+    pub fn dir<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<KeyDir<'a>>> {
+        let known = self.dirs.read().by_ino.get(&ino).copied();
+        if let Some(slot) = known {
+            return Ok(self.at(snapshot, slot));
+        }
+        let above = ino.element().map(|(slot, _)| self.at(snapshot, slot));
+        let Some(above) = above.flatten() else {
+            return Ok(None);
+        };
+        let entry = self.element(snapshot, ino)?;
+        let directory = entry.filter(Element::is_bucket).and_then(|entry| {
+            above
+                .tree
+                .directory(above.snapshot, above.directory, &entry)
+        });
+        let Some(directory) = directory else {
+            return Ok(None);
+        };
+        let mut dirs = self.dirs.write();
+        let tree = dirs
+            .slots
+            .get(above.slot as usize)
+            .map_or(0, |dir| dir.tree);
+        let slot = dirs.add(Dir {
+            ino,
+            tree,
+            directory,
+        });
+        drop(dirs);
+        Ok(slot.and_then(|slot| self.at(snapshot, slot)))
+    }
+
+    /// Where `ino` is: its directory, and the step that leads from there to it.
+    pub fn origin<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Option<(Ino, &'a [u8])> {
+        if let Some(index) = ino.tree() {
+            let opened = self.opened.get(index)?.get()?;
+            return Some((opened.parent, &opened.name));
+        }
+        let (slot, _) = ino.element()?;
+        let parent = self.dirs.read().slots.get(slot as usize)?.ino;
+        Some((parent, self.element(snapshot, ino).ok()??.key))
+    }
+}
+
+impl Dirs {
+    /// The slot of `dir`; `None` if there are too many.
+    fn add(&mut self, dir: Dir) -> Option<u32> {
+        if let Some(&slot) = self.by_ino.get(&dir.ino) {
+            return Some(slot); // another thread was faster
+        }
+        let slot = u32::try_from(self.slots.len()).ok()?;
+        if slot >= MAX_SLOTS {
+            return None;
+        }
+        self.slots.push(dir);
+        self.by_ino.insert(dir.ino, slot);
+        Some(slot)
+    }
+}

@@ -1,0 +1,177 @@
+//! Where the edits of a mount are committed to: the database, a copy of it, or nowhere.
+
+use std::path::{Path, PathBuf};
+
+use nix::unistd::{AccessFlags, access};
+use os_display::Quotable;
+
+use crate::host::failure::{Failure, Result};
+use crate::journal;
+use crate::store::recovery::journal_file::is_in_use;
+use crate::store::recovery::journal_state;
+
+/// Where a commit writes to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Goal {
+    /// To the database.
+    Database {
+        /// `--backup`: keep a copy of the database from before the first commit here.
+        backup: Option<PathBuf>,
+    },
+    /// `--output`: to a copy of the database, which itself stays as it is.
+    Output {
+        /// The copy. The first commit makes it, or the end of the mount if there was no commit.
+        file: PathBuf,
+        /// `--backup`, as above.
+        backup: Option<PathBuf>,
+    },
+    /// `--dry-run`: only say what would be committed.
+    Nowhere,
+}
+
+impl Goal {
+    /// Returns true if commits change the database itself.
+    pub fn writes_database(&self) -> bool {
+        matches!(self, Goal::Database { .. })
+    }
+
+    /// Returns the same goal with absolute paths without links. `point` is the mount point of the
+    /// database, if it is to be mounted.
+    ///
+    /// # Errors
+    /// A file cannot be made at its path; see [`resolve_new`].
+    pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Goal> {
+        let resolve_backup = |given: &Option<PathBuf>| -> Result<Option<PathBuf>> {
+            given
+                .as_ref()
+                .map(|given| resolve_new(given, NewFileOption::Backup, database, point))
+                .transpose()
+        };
+        Ok(match self {
+            Goal::Nowhere => Goal::Nowhere,
+            Goal::Database { backup } => Goal::Database {
+                backup: resolve_backup(backup)?,
+            },
+            Goal::Output { file, backup } => {
+                let file = resolve_new(file, NewFileOption::Output, database, point)?;
+                let backup = resolve_backup(backup)?;
+                if backup.as_ref() == Some(&file) {
+                    let what = format!("{} is the output and the backup", file.maybe_quote());
+                    return Err(Failure::new(what, "Give two names."));
+                }
+                Goal::Output { file, backup }
+            }
+        })
+    }
+
+    /// The file of `--output`.
+    pub fn output(&self) -> Option<&Path> {
+        match self {
+            Goal::Output { file, .. } => Some(file),
+            _ => None,
+        }
+    }
+
+    /// The file of `--backup`.
+    pub fn backup(&self) -> Option<&Path> {
+        match self {
+            Goal::Database { backup } | Goal::Output { backup, .. } => backup.as_deref(),
+            Goal::Nowhere => None,
+        }
+    }
+}
+
+/// An option that names a file to be made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NewFileOption {
+    /// `--backup`
+    Backup,
+    /// `--output`
+    Output,
+    /// `--report`
+    Report,
+}
+
+impl std::fmt::Display for NewFileOption {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            NewFileOption::Backup => "backup",
+            NewFileOption::Output => "output",
+            NewFileOption::Report => "report",
+        })
+    }
+}
+
+/// Returns the absolute path, without links, of a file that `option` asks for. `point` is the mount
+/// point of the database, if it is to be mounted.
+///
+/// # Errors
+/// The file cannot be made: it exists already, would be inside the mount, or its directory is
+/// missing or cannot be written to.
+pub fn resolve_new(
+    given: &Path,
+    option: NewFileOption,
+    database: &Path,
+    point: Option<&Path>,
+) -> Result<PathBuf> {
+    let shown = given.maybe_quote();
+    let absolute = std::path::absolute(given)
+        .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "Give a file."))?;
+    let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name()) else {
+        let what = format!("the {option} file {shown} is no file name");
+        return Err(Failure::new(what, "Give a file."));
+    };
+    let cannot = |e: &dyn std::fmt::Display, next| {
+        let parent = parent.maybe_quote();
+        let what = format!("the {option} file {shown} cannot be made in {parent}: {e}");
+        Failure::new(what, next)
+    };
+    let directory = parent
+        .canonicalize()
+        .map_err(|e| cannot(&e, "Give a file in a directory that exists."))?;
+    let path = directory.join(name);
+    if point.is_some_and(|point| path.starts_with(point)) {
+        return Err(Failure::new(
+            format!("the {option} file {shown} would lie in the mount itself"),
+            "Give a file elsewhere.",
+        ));
+    }
+    if path.symlink_metadata().is_ok() || path == journal::path_of(database) {
+        let next = match option {
+            NewFileOption::Output => next_with_journal(&path, given, database),
+            NewFileOption::Backup | NewFileOption::Report => None,
+        };
+        return Err(Failure::new(
+            format!("the {option} file {shown} exists already, and is never replaced"),
+            next.unwrap_or("Move it away, or give another name.".to_owned()),
+        ));
+    }
+    access(&directory, AccessFlags::W_OK | AccessFlags::X_OK).map_err(|e| {
+        let next = "Give a file in a directory that you can write to.";
+        cannot(&e.desc(), next)
+    })?;
+    Ok(path)
+}
+
+/// Says what to do about an output file that exists, if there is a journal for it.
+fn next_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
+    let (journal, shown) = (journal::path_of(output), given.maybe_quote());
+    journal.symlink_metadata().ok()?;
+    if is_in_use(&journal) {
+        return Some(
+            "A mount commits to it now (see boltfs status): give another name.".to_owned(),
+        );
+    }
+    let holds = format!("{} holds edits of an earlier mount.", journal.maybe_quote());
+    if journal_state::fits(&journal, output) {
+        // The earlier mount made the file by a commit, and had edits after that.
+        return Some(format!(
+            "{holds} They belong to {shown} as it is: boltfs --recover {shown} MOUNTPOINT"
+        ));
+    }
+    journal_state::fits(&journal, database).then(|| {
+        format!(
+            "{holds} Move {shown} away first, then mount again with --output {shown} --recover."
+        )
+    })
+}

@@ -1,0 +1,118 @@
+//! Why a commit failed, in words, and what to do next.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::{CommitError, Error};
+use crate::host::failure::Failure;
+use crate::store::open_store::Store;
+
+impl Store {
+    /// Says why a commit failed.
+    pub(in crate::store) fn not_committed(&self, e: &CommitError) -> Failure {
+        let target = self.target().maybe_quote();
+        match e {
+            CommitError::NotCommitted(why) => self.unchanged(why),
+            CommitError::Changed { what } => Failure::new(
+                format!(
+                    "another program wrote to {target} while it was mounted, without taking the \
+                     lock ({what})"
+                ),
+                format!(
+                    "Nothing was written to it. See what it holds now: boltfs check {target} (your \
+                     edits fit the database as it was mounted, transaction {}).",
+                    self.vfs.snapshot().meta().txid
+                ),
+            ),
+            CommitError::Unknown { why, .. } => {
+                let room = match why {
+                    Error::Io { source, .. } => room_for(source),
+                    _ => None,
+                };
+                let first = room.unwrap_or("Its disk fails: copy the file to another one.");
+                Failure::new(
+                    format!("{target}: {e}"),
+                    format!("{first} See what it holds now: `boltfs check {target}`."),
+                )
+            }
+        }
+    }
+
+    /// Says why a commit failed that has changed nothing.
+    fn unchanged(&self, why: &Error) -> Failure {
+        let shown = self.path().maybe_quote();
+        let (bucket, next) = match why {
+            Error::LostEdit { .. } => (String::new(), WRITE_AGAIN.to_owned()),
+            // A command without a mount has none.
+            Error::Io { source, .. }
+                if self.needs_other_disk(source) && self.vfs.journal_path().is_none() =>
+            {
+                let next =
+                    "Make room on its disk, or have a copy made on another one: --output FILE.";
+                (String::new(), next.to_owned())
+            }
+            Error::Io { source, .. } if self.needs_other_disk(source) => {
+                let next = format!(
+                    "Make room on its disk. Or, once it is unmounted, put the edits into a copy on \
+                     another disk: boltfs --recover --output FILE {shown} MOUNTPOINT."
+                );
+                (String::new(), next)
+            }
+            Error::Io { source, .. } => {
+                let next = room_for(source).unwrap_or_default();
+                (String::new(), next.to_owned())
+            }
+            Error::Page { pgid, .. } => (self.damaged_bucket(*pgid), AVOID_DAMAGE.to_owned()),
+            _ => (String::new(), String::new()),
+        };
+        Failure::new(format!("{bucket}{why}. {shown} is as it was"), next)
+    }
+
+    /// Names the bucket in which page `pgid` is damaged, for the start of a message.
+    fn damaged_bucket(&self, pgid: u64) -> String {
+        let mut findings = self.check().findings.iter();
+        match findings.find(|finding| finding.pgid == Some(pgid)) {
+            Some(finding) => format!("{}: ", finding.place),
+            None => String::new(),
+        }
+    }
+
+    /// Returns true if the database's disk is full, so that a commit to a copy elsewhere would
+    /// help.
+    fn needs_other_disk(&self, e: &io::Error) -> bool {
+        let is_full = matches!(e.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        is_full && self.goal.writes_database()
+    }
+}
+
+/// What to do if the journal has lost what was written to a key.
+const WRITE_AGAIN: &str = "Write that key again, or take its old value back (see .boltfs/base), \
+                           and commit again.";
+
+/// What to do if an edit cannot be written because its bucket is damaged. `cp -r BUCKET` would stop
+/// at the damage and copy nothing.
+const AVOID_DAMAGE: &str = "That bucket is damaged, and it or one in it was edited: copy what it \
+                            shows to a new bucket (cp -r BUCKET/* NEW/) and remove it (rm -r, then \
+                            rmdir), or take back what was edited in it (see .boltfs/base), and \
+                            commit again.";
+
+/// The database is no longer at its path.
+pub(in crate::store) fn replaced(path: &Path) -> Failure {
+    let shown = path.maybe_quote();
+    let what = match path.symlink_metadata() {
+        Ok(_) => format!("another file was put in the place of {shown} while it was mounted"),
+        Err(_) => format!("{shown} was moved or deleted while it was mounted"),
+    };
+    Failure::new(what, "Nothing was written to it.")
+}
+
+/// Says how to make room for a file that could not grow; `None` for any other error.
+pub fn room_for(e: &io::Error) -> Option<&'static str> {
+    match e.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("Make room on its disk."),
+        ErrorKind::FileTooLarge => Some("Try again with a higher limit (ulimit -f)."),
+        _ => None,
+    }
+}

@@ -1,0 +1,13 @@
+//! Commits: their destination, the steps of writing, dry runs, and the report.
+
+pub mod destination;
+pub mod dry_run;
+pub mod errors;
+pub mod finish;
+pub mod lost_commit;
+pub mod notes;
+pub mod output_lock;
+pub mod progress_disk;
+pub mod rescue;
+pub mod staged;
+pub mod transaction;

@@ -1,0 +1,451 @@
+//! Commits what is staged, in one transaction: to the database, to a new file, or nowhere in a dry
+//! run.
+//!
+//! An etcd snapshot ends in a hash of everything before it. No order of writes in place would keep
+//! that hash right at every moment. So the file is copied, the transaction and the new hash are
+//! written to the copy, and the copy replaces the file. The mounted tree stays that of the old
+//! file.
+
+use std::io;
+use std::path::Path;
+use std::thread;
+
+use os_display::Quotable;
+
+use crate::bolt::writer::Stats;
+use crate::bolt::{
+    CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, OpenOptions, Snapshot, check,
+    writer,
+};
+use crate::host::failure::{Failure, Result};
+use crate::keyspace::tree::KeyStats;
+use crate::overlay::FileSet;
+use crate::panic_message;
+use crate::store::commit::destination::{Goal, NewFileOption};
+use crate::store::commit::dry_run::Rehearsal;
+use crate::store::commit::errors::replaced;
+use crate::store::commit::notes::{self, Survey, Surveyed};
+use crate::store::copy;
+use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::damage;
+use crate::store::open_store::{Stamp, Store, Written};
+use crate::store::proof::Proved;
+use crate::vfs::{Committing, Moment};
+
+/// What a commit did.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Outcome {
+    /// Number of the transaction.
+    pub txid: u64,
+    /// How many keys and buckets changed, and how much was written.
+    pub stats: Stats,
+    /// What was changed of a program's own keys. Their records are not counted in `stats`.
+    pub keys: Option<KeyStats>,
+    /// What the person should look at, such as leftovers of editors.
+    pub notes: Vec<String>,
+    /// It was a dry run: nothing was written.
+    pub dry: bool,
+}
+
+/// What becomes of the edits that are written to a copy.
+#[derive(Clone, Copy)]
+pub(in crate::store) enum EditsInCopy<'a> {
+    /// They are committed.
+    Commit(&'a Committing<'a>),
+    /// They stay staged. Files whose content is lost are left out and added to this set.
+    Rescue(&'a FileSet),
+}
+
+impl Store {
+    /// Commits what is staged. Returns `None` if there was nothing to commit; no file was changed
+    /// then. With `force` even what the database's program could not read.
+    ///
+    /// # Errors
+    /// Nothing was committed. The error says why, and what to do.
+    pub fn commit(&self, force: bool) -> Result<Option<Outcome>> {
+        if self.vfs.is_broken() {
+            return Err(Failure::new(
+                "boltfs failed in its own code while it answered a request, and what is pending \
+                 may be half done; please report this",
+                "Nothing was written.",
+            ));
+        }
+        // An error means damage, which the writer reports with its place.
+        if self.vfs.settle().is_ok_and(|settled| settled) && self.vfs.has_to_bump().is_none() {
+            return Ok(None);
+        }
+        // Edits that come from here on belong to the next commit.
+        let committing = self.vfs.begin_commit();
+        if let Some(refusal) = self.refusal(committing.moment(), force) {
+            return Err(refusal);
+        }
+        // The survey is only for the report, so it runs beside the writer.
+        let survey = || self.survey(committing.moment());
+        thread::scope(|scope| {
+            let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
+            let outcome = self.write(&committing);
+            let Surveyed {
+                notes,
+                breaks,
+                counted,
+            } = match surveyor {
+                Ok(surveyor) => surveyor
+                    .join()
+                    .unwrap_or_else(|panic| notes::failed(panic_message::of(&*panic))),
+                Err(_) => survey(),
+            };
+            let mut outcome = outcome?;
+            outcome.notes.splice(..0, notes);
+            if breaks && let Some(how) = self.how_to_take_back() {
+                outcome
+                    .notes
+                    .push(format!("to take this commit back, {how}"));
+            }
+            if let Some(since_last_commit) = counted {
+                // The writer counts all changes since the mount.
+                outcome.stats = Stats {
+                    pages_written: outcome.stats.pages_written,
+                    pages_freed: outcome.stats.pages_freed,
+                    bytes_written: outcome.stats.bytes_written,
+                    ..since_last_commit
+                };
+            }
+            Ok(Some(outcome))
+        })
+    }
+
+    fn write(&self, committing: &Committing<'_>) -> Result<Outcome> {
+        let mut written = self.written.lock();
+        if let Some(failure) = &written.unknown {
+            return Err(failure.clone());
+        }
+        self.verify_undisturbed(&written)?;
+        let mut notes = Vec::new();
+        if let Some(file) = self.goal.backup()
+            && !written.backed_up
+        {
+            copy::unchanged(&self.base, file, NewFileOption::Backup, &self.progress)?;
+            written.backed_up = true;
+            notes.push(format!(
+                "the database as it was before is kept in {}",
+                file.maybe_quote()
+            ));
+        }
+        let done = self.write_to_goal(&mut written, committing);
+        // A commit that failed may have written, too.
+        if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
+            written.stamp = Stamp::of(&metadata);
+        }
+        let done = done.map_err(|e| {
+            let failure = self.not_committed(&e);
+            if let CommitError::Unknown { txid, shows, .. } = e
+                && shows.is_none_or(|shown| shown == txid)
+            {
+                // If the commit is found to be in the database, everything in the journal counts as
+                // committed. So no more edits may follow.
+                committing.seal();
+                written.unknown = Some(failure.clone());
+            }
+            failure
+        })?;
+        notes.extend(self.notes_on(&done, written.prior.is_none()));
+        let dry = self.goal == Goal::Nowhere;
+        if !dry {
+            notes.extend(self.notes_on_result(&written, &done));
+            notes.extend(self.around.iter().flat_map(|around| around.notes()));
+        }
+        let keys = self.vfs.key_stats();
+        let mut stats = done.stats;
+        if let Some(keys) = keys {
+            stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
+            stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
+        }
+        if written.prior.is_none() && keys.is_some() && self.around.is_none() {
+            notes.extend(notes::one_of_several(self.vfs.members()));
+        }
+        let outcome = Outcome {
+            txid: done.meta.txid,
+            stats,
+            keys,
+            notes,
+            dry,
+        };
+        if !dry {
+            written.prior = Some(done);
+        }
+        Ok(outcome)
+    }
+
+    fn write_to_goal(
+        &self,
+        written: &mut Written,
+        committing: &Committing<'_>,
+    ) -> Result<Committed, CommitError> {
+        if self.goal == Goal::Nowhere {
+            return self.rehearse(written);
+        }
+        if !self.writes_new_file() {
+            return self.write_in_place(written, committing);
+        }
+        if let Some(around) = &self.around {
+            let (done, file) = around.write(self, written, committing)?;
+            written.file = Some(file);
+            return Ok(done);
+        }
+        let replace = self.goal.writes_database() || written.file.is_some();
+        let edits = EditsInCopy::Commit(committing);
+        let (done, file) = self.write_copy(written, self.target(), replace, edits)?;
+        written.file = Some(file);
+        Ok(done)
+    }
+
+    /// What a person should know about a transaction beside the edits in it. `is_first`: this mount
+    /// has not committed before.
+    fn notes_on(&self, done: &Committed, is_first: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        let base = self.vfs.snapshot();
+        if let Some(newer) = base.newer().filter(|_| is_first) {
+            notes.push(format!(
+                "it starts from transaction {} (meta page {}), and gives up transaction {}, which \
+                 was newer",
+                base.meta().txid,
+                base.slot(),
+                newer.txid
+            ));
+        }
+        // The list of an older state is never used, so whether it was wrong does not matter.
+        if done.freelist_abandoned && base.newer().is_none() {
+            notes.push(
+                "the stored list of free pages was wrong and is left out; bbolt makes a new one \
+                 when it opens the database"
+                    .to_owned(),
+            );
+        }
+        notes.extend(notes::unlisted_pages(done.pages_unlisted));
+        if self.writes_new_file() && self.trailer() == Trailer::Wrong {
+            notes.push(format!(
+                "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
+                 check` or a comparison must show whether the values are right"
+            ));
+        }
+        notes
+    }
+
+    /// What a person should know about the database that a commit has left.
+    fn notes_on_result(&self, written: &Written, done: &Committed) -> Option<String> {
+        let map = written.file_or(&self.base).map().ok()?;
+        let now = Snapshot::open(map, OpenOptions::default()).ok()?;
+        let before = self.vfs.snapshot();
+        let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
+        if self.goal.writes_database() && is_empty(&now) && !is_empty(before) {
+            let how = self.back_to(1 - done.slot.min(1));
+            return Some(format!("nothing is left in it. To take that back, {how}"));
+        }
+        notes::ends_program(before, &now)
+    }
+
+    fn write_in_place(
+        &self,
+        written: &Written,
+        committing: &Committing<'_>,
+    ) -> Result<Committed, CommitError> {
+        let prior = written.prior.as_ref();
+        self.write_proved(&self.base, prior, |disk, options| {
+            let note = |meta: &Meta| {
+                let doing = "write to the database";
+                if !self.base.is_in_place().map_err(|e| Error::io(doing, e))? {
+                    let what = "it was moved or replaced meanwhile";
+                    return Err(Error::io(doing, io::Error::other(what)));
+                }
+                options.before_meta.map_or(Ok(()), |note| note(meta))
+            };
+            let options = CommitOptions {
+                before_meta: Some(&note),
+                ..options
+            };
+            committing.commit(disk, |disk, base, changes| {
+                writer::commit(disk, base, prior, changes, &options)
+            })
+        })
+    }
+
+    /// Does everything that a commit does, except that the file stays as it is.
+    fn rehearse(&self, written: &Written) -> Result<Committed, CommitError> {
+        let dry = Rehearsal::new(&self.base)
+            .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
+        let options = CommitOptions::proven_by(self.check());
+        self.vfs.copy(&dry, None, |disk, base, changes| {
+            writer::commit(disk, base, written.prior.as_ref(), changes, &options)
+        })
+    }
+
+    /// Makes a new file at `path`: a copy of the last committed state, with the edits.
+    pub(in crate::store) fn write_copy(
+        &self,
+        written: &Written,
+        path: &Path,
+        replace: bool,
+        edits: EditsInCopy<'_>,
+    ) -> Result<(Committed, DbFile), CommitError> {
+        let source = written.file_or(&self.base);
+        let mounted = self.vfs.snapshot().file_len();
+        let (new, copy) = copy::start(source, path, mounted, &self.progress)?;
+        let put = |done: Committed| {
+            let trailer = self.trailer();
+            copy::finish(
+                (new, &copy),
+                source.file(),
+                &done.meta,
+                trailer,
+                replace,
+                &self.progress,
+            )?;
+            Ok(done)
+        };
+        let prior = written.prior.as_ref();
+        let done = self.write_proved(&copy, prior, |disk, options| match edits {
+            EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
+                let done = writer::commit(disk, base, prior, changes, &options);
+                done.map_err(copy::abandoned).and_then(put)
+            }),
+            EditsInCopy::Rescue(lost) => {
+                let options = CommitOptions {
+                    before_meta: None,
+                    ..options
+                };
+                self.vfs.copy(disk, Some(lost), |disk, base, changes| {
+                    let done = writer::commit(disk, base, prior, changes, &options);
+                    done.map_err(copy::abandoned).and_then(put)
+                })
+            }
+        })?;
+        Ok((done, copy))
+    }
+
+    /// Returns true if `--output` was given and no commit has made the file.
+    pub fn lacks_output(&self) -> bool {
+        self.goal.output().is_some() && self.written.lock().file.is_none()
+    }
+
+    /// Makes the file of `--output` with the mounted state, for a mount that had nothing to commit.
+    ///
+    /// # Errors
+    /// The file was not made.
+    pub fn copy_unchanged(&self) -> Result<()> {
+        let committing = self.vfs.begin_commit();
+        let written = self.written.lock();
+        self.verify_undisturbed(&written)?;
+        if self.vfs.snapshot().newer().is_none() {
+            let (base, target) = (&self.base, self.target());
+            return copy::unchanged(base, target, NewFileOption::Output, &self.progress);
+        }
+        // A plain copy would show the newer state.
+        let edits = EditsInCopy::Commit(&committing);
+        match self.write_copy(&written, self.target(), false, edits) {
+            Ok(_) => Ok(()),
+            Err(e) => Err(self.not_committed(&e)),
+        }
+    }
+
+    /// Has `commit` write to `file`, through the proof that lets a new state be seen. `prior` is
+    /// what this mount has committed there. The options let the writer use free pages again.
+    ///
+    /// # Errors
+    /// That of `commit`, or what is wrong with the new state.
+    pub fn write_proved<T>(
+        &self,
+        file: &DbFile,
+        prior: Option<&Committed>,
+        commit: impl FnOnce(&Proved<'_>, CommitOptions<'_>) -> Result<T, CommitError>,
+    ) -> Result<T, CommitError> {
+        // This reads the whole file, however large. Only a full walk shows that no damaged page
+        // refers to a page that the writer would take for free.
+        let report = self.check();
+        let (file, base) = (self.telling(file), self.vfs.snapshot());
+        let disk = Proved::mounted(&file, (base, report), prior, &self.progress);
+        let note = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
+        let options = CommitOptions {
+            before_meta: Some(&note),
+            ..CommitOptions::proven_by(report)
+        };
+        disk.judge(commit(&disk, options))
+    }
+
+    /// Returns the findings of a check of the mounted state. The first call reads all of it, and
+    /// warns of damage.
+    pub fn check(&self) -> &check::Report {
+        let base = self.vfs.snapshot();
+        let proof = self
+            .proof
+            .get_or_init(|| snapshot_hash::check(base, &self.progress));
+        damage::warn(&self.vfs, self.path(), proof);
+        proof
+    }
+
+    /// Returns what the person should look at, and, if this is not the first commit of the mount,
+    /// how much was changed since the last one.
+    fn survey(&self, moment: &Moment) -> Surveyed {
+        let mut survey = Survey::default();
+        let counted = self
+            .vfs
+            .survey_at(moment, &mut |change| survey.add(&change));
+        let mut surveyed = survey.finish(&self.vfs.options().about);
+        match counted {
+            Ok(counted) => surveyed.counted = counted,
+            Err(e) => surveyed.notes.extend(notes::failed(&e.to_string()).notes),
+        }
+        surveyed
+    }
+
+    /// How to get back to the state before the last commit, for the end of a sentence; `None` if
+    /// that is not in the file any more.
+    fn how_to_take_back(&self) -> Option<String> {
+        let written = self.written.lock();
+        let last = written.prior.as_ref()?;
+        let is_there = self.goal.writes_database() && written.file.is_none();
+        is_there.then(|| self.back_to(1 - last.slot.min(1)))
+    }
+
+    fn back_to(&self, slot: u8) -> String {
+        let database = self.path().maybe_quote();
+        format!("before anything else is committed: boltfs repair {database} --meta {slot}")
+    }
+
+    /// Verifies that the file is still at its path, and that nobody else has written to it.
+    ///
+    /// The time of the last change decides. A program that writes as bbolt does also changes a meta
+    /// page, which the writer would see. A program that writes into the middle of the file leaves
+    /// no other trace than the time. So a mere `touch` is refused as well. That loses no edit: the
+    /// next mount can recover them, because the meta pages are the same.
+    fn verify_undisturbed(&self, written: &Written) -> Result<()> {
+        let file = written.file_or(&self.base);
+        let placed = self.placed(written);
+        let gone = |e: io::Error| {
+            let what = format!(
+                "{} cannot be looked at any more: {e}",
+                file.path().maybe_quote()
+            );
+            Failure::new(what, "Its disk fails. Nothing was written.")
+        };
+        let must_stay = self.goal.writes_database() || written.file.is_some();
+        if must_stay && !placed.is_in_place().map_err(gone)? {
+            return Err(replaced(file.path()));
+        }
+        let was = written.stamp;
+        let is = Stamp::of(&file.file().metadata().map_err(gone)?);
+        let cut = match written.file {
+            None => self.vfs.snapshot().map().cut(),
+            Some(_) => None,
+        };
+        let cut = cut.unwrap_or(is.len);
+        let what = match cut.min(is.len) {
+            len if len < was.len => format!("it had {} bytes and was cut to {len}", was.len),
+            _ if is != was => {
+                "it was changed after the last time that we wrote or read, or its time was"
+                    .to_owned()
+            }
+            _ => return Ok(()),
+        };
+        Err(self.not_committed(&CommitError::Changed { what }))
+    }
+}

@@ -1,0 +1,255 @@
+//! One transaction of a command without a mount: to the database, to a copy, or nowhere.
+//!
+//! 1. The database is locked and checked.
+//! 2. The backup is made, if one is asked for.
+//! 3. The transaction is written, and proved before its meta is. A saved etcd snapshot is replaced
+//!    by a new file, as its hash must match at every moment.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::bolt::check::Report;
+use crate::bolt::{CommitError, Committed, DbFile, Disk, Error, OpenOptions, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::host::process::signals;
+use crate::host::terminal::progress::Progress;
+use crate::store::commit::destination::{NewFileOption, resolve_new};
+use crate::store::commit::dry_run::Rehearsal;
+use crate::store::commit::errors::room_for;
+use crate::store::commit::output_lock;
+use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::proof::{IsRight, Proved};
+use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
+use crate::store::{copy, database};
+
+type CommitResult = std::result::Result<Committed, CommitError>;
+
+/// A database, and where a command writes.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The meta page (0 or 1) to start from; `None` for the newer state.
+    pub meta: Option<u8>,
+    /// Where to keep a copy of the database from before the transaction.
+    pub backup: Option<PathBuf>,
+    /// Where to make a copy with the transaction; the database itself then stays as it is.
+    pub output: Option<PathBuf>,
+    /// Only say what would be done.
+    pub dry_run: bool,
+    /// Write even if that destroys a newer commit whose meta page is damaged.
+    pub force: bool,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+}
+
+/// A locked and checked database that gets one transaction.
+pub struct Transaction {
+    file: DbFile,
+    /// The state that the transaction starts from.
+    pub base: Snapshot,
+    /// What the check of `base` found.
+    pub report: Report,
+    backup: Option<PathBuf>,
+    output: Option<PathBuf>,
+    dry_run: bool,
+    /// Shows on the terminal how far it has come.
+    pub progress: Progress,
+}
+
+/// What was written.
+pub struct Done {
+    /// The transaction.
+    pub committed: Committed,
+    /// What the person should know beside that.
+    pub notes: Vec<String>,
+}
+
+impl Transaction {
+    /// Checks the database, which `open` opens and locks: by its path, for writing or not.
+    ///
+    /// # Errors
+    /// The database cannot be used, or a file that was asked for cannot be made.
+    pub fn open(
+        request: &Request,
+        open: impl FnOnce(&Path, bool, OpenOptions) -> Result<(DbFile, Snapshot)>,
+    ) -> Result<Transaction> {
+        signals::survive_limits();
+        let path = database::find(&request.database, false)?;
+        let resolve = |file: &Option<PathBuf>, option| {
+            let file = file.as_deref();
+            file.map(|file| resolve_new(file, option, &path, None))
+                .transpose()
+        };
+        let backup = resolve(&request.backup, NewFileOption::Backup)?;
+        let output = resolve(&request.output, NewFileOption::Output)?;
+        if output.is_some() && output == backup {
+            let what = "the output and the backup are the same file";
+            return Err(Failure::new(what, "Give two names."));
+        }
+        let writes = !request.dry_run && output.is_none();
+        let options = OpenOptions {
+            meta: request.meta,
+            allow_truncated: false,
+        };
+        let (file, base) = open(&path, writes, options)?;
+        if !request.dry_run {
+            refuse_beside_journal(output.as_deref().unwrap_or(&path))?;
+        }
+        if output.is_some() {
+            warn_of_edits(&path);
+        }
+        let progress = Progress::shown(&path);
+        let report = snapshot_hash::check(&base, &progress);
+        if base.map().has_lost_since(0) {
+            return Err(failed(&path, &CommitError::NotCommitted(Error::lost())));
+        }
+        Ok(Transaction {
+            file,
+            base,
+            report,
+            backup,
+            output,
+            dry_run: request.dry_run,
+            progress,
+        })
+    }
+
+    /// The database.
+    pub fn path(&self) -> &Path {
+        self.file.path()
+    }
+
+    /// The open database.
+    pub fn file(&self) -> &DbFile {
+        &self.file
+    }
+
+    /// The copy that the transaction goes to, if it does not go into the database.
+    pub fn output(&self) -> Option<&Path> {
+        self.output.as_deref()
+    }
+
+    /// The file that the transaction goes to.
+    pub fn target(&self) -> &Path {
+        self.output.as_deref().unwrap_or(self.file.path())
+    }
+
+    /// Returns true if nothing is to be written.
+    pub fn is_dry_run(&self) -> bool {
+        self.dry_run
+    }
+
+    /// Makes the file of `--output` if there is nothing to write: the person expects it.
+    ///
+    /// # Errors
+    /// It cannot be made.
+    pub fn copy_unchanged(&self) -> Result<()> {
+        if let (Some(output), false) = (&self.output, self.dry_run) {
+            let _claim = output_lock::claim(output)?;
+            self.copy_to(output, NewFileOption::Output)?;
+        }
+        Ok(())
+    }
+
+    /// Runs `write`, which commits to the disk that it gets. The new state must be sound, and
+    /// `is_right` may find more that is wrong with it. In a dry run nothing is written.
+    ///
+    /// # Errors
+    /// Nothing was written, or, if the message says so, nobody knows whether it was.
+    pub fn commit(
+        &self,
+        write: impl Fn(&dyn Disk) -> CommitResult,
+        is_right: &IsRight<'_>,
+    ) -> Result<Done> {
+        let mut notes = Vec::new();
+        if self.dry_run {
+            let cannot = |e| CommitError::NotCommitted(Error::io("read it", e));
+            let committed = Rehearsal::new(&self.file)
+                .map_err(cannot)
+                .and_then(|disk| write(&disk))
+                .map_err(|e| failed(self.path(), &e))?;
+            return Ok(Done { committed, notes });
+        }
+        if let Some(backup) = &self.backup {
+            self.copy_to(backup, NewFileOption::Backup)?;
+            notes.push(format!(
+                "the database as it was before is kept in {}",
+                backup.maybe_quote()
+            ));
+        }
+        let trailer = snapshot_hash::of(&self.base, &self.progress);
+        let replaces = self.output.is_none() && trailer != Trailer::None;
+        let write = |disk: &dyn Disk| {
+            let base = (&self.base, &self.report);
+            let disk = Proved::over(disk, base, is_right, &self.progress);
+            disk.judge(write(&disk))
+        };
+        if replaces {
+            notes.extend(copy::note_other_names(self.file.file(), self.path()));
+        }
+        let committed = if self.output.is_some() || replaces {
+            self.write_copy(trailer, replaces, write)?
+        } else {
+            write(&self.file).map_err(|e| failed(self.target(), &e))?
+        };
+        if trailer == Trailer::Wrong {
+            notes.push(format!(
+                "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
+            ));
+        }
+        Ok(Done { committed, notes })
+    }
+
+    /// Copies the database as it is.
+    fn copy_to(&self, file: &Path, option: NewFileOption) -> Result<()> {
+        copy::unchanged(&self.file, file, option, &self.progress)
+    }
+
+    fn write_copy(
+        &self,
+        trailer: Trailer,
+        replace: bool,
+        write: impl Fn(&dyn Disk) -> CommitResult,
+    ) -> Result<Committed> {
+        let _claim = self.output.as_deref().map(output_lock::claim).transpose()?;
+        let source = &self.file;
+        let write = || {
+            let (new, copy) = copy::start(source, self.target(), 0, &self.progress)?;
+            let done = write(&copy)?;
+            copy::finish(
+                (new, &copy),
+                source.file(),
+                &done.meta,
+                trailer,
+                replace,
+                &self.progress,
+            )?;
+            Ok(done)
+        };
+        write().map_err(|e| failed(self.target(), &e))
+    }
+}
+
+fn failed(path: &Path, e: &CommitError) -> Failure {
+    let room = match e {
+        CommitError::NotCommitted(Error::Io { source, .. })
+        | CommitError::Unknown {
+            why: Error::Io { source, .. },
+            ..
+        } => room_for(source),
+        _ => None,
+    };
+    let next = match (room, e) {
+        (Some(room), _) => room.to_owned(),
+        (None, CommitError::Unknown { .. }) => format!(
+            "Its disk fails: copy the file to another one, and see what it holds with `boltfs \
+             check {}`.",
+            path.maybe_quote()
+        ),
+        (None, _) => "Try it on a copy: --output FILE.".to_owned(),
+    };
+    Failure::new(format!("{}: {e}", path.maybe_quote()), next)
+}

@@ -1,0 +1,294 @@
+//! Salvages a damaged database into a new file: for `boltfs salvage`, and for a mount of all that
+//! is there.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::bolt::salvage::{Doubt, Kind, Log, Missing, Options, Salvage, Start, Stray};
+use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::lock;
+use crate::host::file::new_file::NewFile;
+use crate::host::terminal::progress::{Doing, Progress};
+use crate::keyspace::Program;
+use crate::programs;
+use crate::store::advice::unusable;
+use crate::store::proof::{Proved, any};
+use crate::store::{copy, database};
+use crate::view::plural;
+
+/// All that is left of a database, in a new one.
+pub struct Salvaged {
+    /// The damaged database, locked.
+    pub source: DbFile,
+    /// The new file, which has no name yet, and the same one as a database. It is proved sound.
+    pub new: (NewFile, DbFile),
+    /// The meta of the new database.
+    pub meta: Meta,
+    /// Which state was salvaged.
+    pub start: Start,
+    /// What is not as it was.
+    pub lost: Lost,
+}
+
+/// What is not as it was in a salvaged database.
+pub struct Lost {
+    /// Nothing is missing, and nothing has lost its place.
+    pub is_whole: bool,
+    /// What is missing, with what was found in its place.
+    pub missing: Vec<Missing>,
+    /// What shows an older value than it had, one sentence for each part.
+    pub older: Vec<String>,
+    /// What is in the bucket for what has lost its place.
+    pub strays: Vec<Stray>,
+    /// The name of that bucket, in the root bucket.
+    pub lost_and_found: Vec<u8>,
+}
+
+impl Lost {
+    /// What is not as it was, in a few words.
+    pub fn verdict(&self) -> String {
+        let count = |n: usize, one: &str, many: &str| match n {
+            0 => None,
+            1 => Some(format!("1 {one}")),
+            n => Some(format!("{n} {many}")),
+        };
+        let found = self
+            .missing
+            .iter()
+            .filter(|missing| missing.found.is_some())
+            .count();
+        let strays = self
+            .strays
+            .iter()
+            .filter(|stray| stray.kind != Kind::Free)
+            .count();
+        let parts = [
+            count(
+                self.missing.len() - found,
+                "place is missing",
+                "places are missing",
+            ),
+            count(found, "place was filled again", "places were filled again"),
+            count(
+                strays,
+                "part has no place and is in lost+found",
+                "parts have no place and are in lost+found",
+            ),
+        ];
+        let parts: Vec<_> = parts.into_iter().flatten().collect();
+        match (parts.is_empty(), self.older.is_empty()) {
+            (true, true) => "all content is there".to_owned(),
+            (true, false) => "all content of this state is there".to_owned(),
+            (false, _) => parts.join(", "),
+        }
+    }
+}
+
+/// Salvages the state of the database at `path` that `state` asks for, into a file that is to stand
+/// at `place`. Waits at most `wait` for the database's lock.
+///
+/// # Errors
+/// Why there is no new file, with what to do.
+pub fn salvage(
+    path: &Path,
+    place: &Path,
+    state: Options,
+    wait: Duration,
+    progress: &Progress,
+) -> Result<Salvaged> {
+    let source = database::open_file(path, false)?;
+    lock::take(&source, wait)?;
+    let map = source.map().map_err(|e| {
+        let what = format!("cannot map {}: {e}", path.maybe_quote());
+        Failure::new(what, "Copy it to a local disk and try there.")
+    })?;
+    let start = map.steady(|| Start::find(&map, state));
+    let start = start.map_err(|e| nothing(path, &map, state.meta, &e))?;
+
+    // Most pages are looked at three times.
+    let pages = map.len() as u64 / u64::from(start.page_size.max(1));
+    let tick = progress.each(Doing::Searching, pages.saturating_mul(3));
+    // What the disk could not read is known when it is looked at again.
+    let log = log(&map, &start, state.likely);
+    let salvage =
+        map.steady(|| Salvage::plan(&map, &start, log.as_ref().map(|(_, log)| log), &tick));
+    let written = progress.each(Doing::Salvaging, salvage.elements);
+    let write = || -> Result<_, CommitError> {
+        let new = copy::start_empty(place)?;
+        let disk = Unsynced(&new.1);
+        let disk = Proved::empty(&disk, &any, progress);
+        let meta = salvage.write(&disk, &mut || written());
+        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        Ok((new, meta))
+    };
+    let (new, meta) = write().map_err(|e| copy::failed(place, &e))?;
+    let mut older = log.map_or(Vec::new(), |log| older_values(&log, &salvage, &new.1));
+    let doubt = start.doubt.filter(|doubt| *doubt != Doubt::NoMeta);
+    older.extend(doubt.map(|doubt| doubt.to_string()));
+    let lost = Lost {
+        is_whole: salvage.is_whole() && doubt.is_none(),
+        older,
+        missing: salvage.missing,
+        strays: salvage.strays,
+        lost_and_found: salvage.lost_and_found,
+    };
+    Ok(Salvaged {
+        source,
+        new,
+        meta,
+        start,
+        lost,
+    })
+}
+
+/// Salvages the database at `path` into a file that goes with this process. Returns the database,
+/// without a lock, the new one, which is called by the path of the old one, and what is not in it.
+///
+/// # Errors
+/// As [`salvage`].
+pub fn open_copy(
+    path: &Path,
+    meta: Option<u8>,
+    wait: Duration,
+) -> Result<(DbFile, DbFile, Snapshot, Lost)> {
+    let place = copy::temporary();
+    let state = Options {
+        meta,
+        ..Options::default()
+    };
+    let salvaged = salvage(path, &place, state, wait, &Progress::default())?;
+    let open = || -> Result<_, CommitError> {
+        let file = copy::stand_in(salvaged.new, &salvaged.source)?;
+        let map = file.map().map_err(|e| Error::io("map the new file", e))?;
+        Ok((file, Snapshot::open(map, OpenOptions::default())?))
+    };
+    let (file, snapshot) = open().map_err(|e| copy::failed(&place, &e))?;
+    // Opened anew, without the lock: what is mounted does not depend on it.
+    let source = database::open_file(path, false)?;
+    Ok((source, file, snapshot, salvaged.lost))
+}
+
+/// What can be relied on in the records of a program, if these are in the database, and the current
+/// state is salvaged.
+fn log(map: &Map, start: &Start, likely: bool) -> Option<(&'static dyn Program, Log)> {
+    let state = |slot| {
+        let options = OpenOptions {
+            meta: Some(slot),
+            allow_truncated: true,
+        };
+        Snapshot::open(map.clone(), options).ok()
+    };
+    let slot = start.slot?;
+    let (now, other) = (state(slot)?, state(1 - slot.min(1)));
+    if now.newer().is_some() {
+        return None;
+    }
+    programs::log(&now, other.as_ref(), likely)
+}
+
+/// Says which revisions of `program` are missing in the new file `copy`: for what they changed, it
+/// has what was there before. And what is known of records from before the last compaction.
+fn older_values(
+    (program, log): &(&dyn Program, Log),
+    salvage: &Salvage<'_>,
+    copy: &DbFile,
+) -> Vec<String> {
+    let title = program.title();
+    let is_open =
+        |missing: &&Missing| missing.bucket == [log.bucket.clone()] && missing.found.is_none();
+    let open: Vec<_> = salvage.missing.iter().filter(is_open).collect();
+    // Nothing tells how many revisions there were behind the last record that is left.
+    let mut missing = salvage.missing.iter();
+    let has_lost_end =
+        missing.any(|missing| missing.bucket == [log.bucket.clone()] && missing.to.is_none());
+    if open.is_empty() && !has_lost_end {
+        return Vec::new();
+    }
+    let snapshot = copy.map().map_err(|e| Error::io("map the new file", e));
+    let snapshot = snapshot.and_then(|map| Snapshot::open(map, OpenOptions::default()));
+    let missing = snapshot.map_or(Vec::new(), |new| program.missing_revisions(&new));
+    let words = missing.iter().map(|revisions| {
+        let (first, last) = (revisions.start(), revisions.end());
+        let which = match first == last {
+            true => format!("revision {first} is missing"),
+            false => format!("revisions {first} to {last} are missing"),
+        };
+        format!(
+            "{title}: {which}: keys that were made there may be missing, and changed ones have the \
+             value of before"
+        )
+    });
+    let mut words: Vec<_> = words.collect();
+    if has_lost_end {
+        words.push(format!(
+            "{title}: the latest revisions may be missing: keys that were changed there have \
+                 the value of before, and deleted ones are back"
+        ));
+    }
+    let is_earlier = |missing: &&Missing| match (&missing.from, &log.kept_from) {
+        (Some(from), Some(kept)) => from < kept,
+        (None, Some(kept)) => !kept.is_empty(),
+        (_, None) => true,
+    };
+    match salvage.likely {
+        0 if log.likely || !open.iter().any(is_earlier) => {}
+        0 => words.push(format!(
+            "{title}: what may have been compacted is not put back but in lost+found; --likely \
+                 puts back what probably was not"
+        )),
+        likely => words.push(format!(
+            "{title}: {} put back that probably belong there: a key that was deleted long ago may \
+             be among them",
+            plural::count(likely as u64, "earlier record")
+        )),
+    }
+    words
+}
+
+/// There is no state to be salvaged.
+fn nothing(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
+    use OpenError::{Checksum, MetasLost, Truncated};
+    match e {
+        Error::Open(MetasLost { .. } | Checksum | Truncated { .. }) => {
+            let shown = path.maybe_quote();
+            Failure::new(
+                format!("{shown}: {e}; no page in it can be the root of a database"),
+                "Take another copy or a backup of the database.",
+            )
+        }
+        e => unusable(path, map, meta, e),
+    }
+}
+
+/// A file that is made durable when it gets its name, or never.
+struct Unsynced<'a>(&'a DbFile);
+
+impl Disk for Unsynced<'_> {
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
+
+    fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
+        self.0.read_exact_at(buf, offset)
+    }
+
+    fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
+        self.0.write_all_at(buf, offset)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn map(&self) -> io::Result<Map> {
+        self.0.map()
+    }
+}

@@ -1,0 +1,102 @@
+//! The end of an etcd snapshot: `etcdctl snapshot save` appends the SHA-256 of the database to it.
+//!
+//! ```text
+//! pages, hwm * page size bytes (a multiple of 512) | 32 bytes SHA-256 of them
+//! ```
+//!
+//! etcd recognises such a file by its length alone: 32 more than a multiple of 512.
+
+use crate::bolt::Snapshot;
+use crate::bolt::check::{self, Kind, Options, Report};
+use crate::host::terminal::progress::{Doing, Progress};
+use sha2::{Digest, Sha256};
+
+/// Length of the hash in bytes.
+pub const LEN: usize = 32;
+
+/// What a person is told about a snapshot whose hash is wrong.
+pub const WRONG_HASH: &str =
+    "the SHA-256 at its end, as of an etcd snapshot, does not match what is before it";
+
+/// Whether a file ends in the SHA-256 of what is before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trailer {
+    /// It ends in none: it is no etcd snapshot.
+    None,
+    /// It does.
+    Right,
+    /// It ends in another one.
+    Wrong,
+}
+
+/// Returns true if the file has the length of an etcd snapshot. The hash may be wrong.
+pub fn is_there(snapshot: &Snapshot) -> bool {
+    split(snapshot).is_some()
+}
+
+/// Returns what the file ends in. Reads all of an etcd snapshot, and tells `progress`.
+pub fn of(snapshot: &Snapshot, progress: &Progress) -> Trailer {
+    match split(snapshot) {
+        None => Trailer::None,
+        Some((content, hash)) if hash_of(content, progress) == *hash => Trailer::Right,
+        Some(_) => Trailer::Wrong,
+    }
+}
+
+/// Returns the hash that belongs at the end of a snapshot with this content.
+pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
+    /// Bytes that are read before somebody is told of it.
+    const PART: usize = 16 << 20;
+    let mut tell = progress.of(Doing::Hashing);
+    let mut hash = Sha256::new();
+    let mut done = 0;
+    for part in content.chunks(PART) {
+        hash.update(part);
+        done += part.len() as u64;
+        tell(done, content.len() as u64);
+    }
+    hash.finalize().into()
+}
+
+fn split(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
+    let file: &[u8] = snapshot.map();
+    let (content, hash) = file.split_last_chunk()?;
+    let need = snapshot.meta().bytes_in_use()?;
+    (content.len() % 512 == 0 && content.len() as u64 >= need).then_some((content, hash))
+}
+
+/// Checks all of a database, and tells `progress`. It also judges the hash of an etcd snapshot.
+pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
+    let mut tell = progress.of(Doing::Checking);
+    check::check(snapshot, check_options(), &mut |far| {
+        tell(far.done, far.pages);
+    })
+}
+
+/// Options of a check that also judges the hash of an etcd snapshot.
+pub fn check_options() -> Options {
+    Options {
+        trailing: Some(describe),
+        ..Options::default()
+    }
+}
+
+/// Returns the finding of a check about the hash of an etcd snapshot; `None` if it is not a
+/// snapshot.
+fn describe(snapshot: &Snapshot) -> Option<(Kind, String)> {
+    let (kind, text) = match of(snapshot, &Progress::default()) {
+        Trailer::None => return None,
+        Trailer::Right => (
+            Kind::Trailing,
+            "ends in a SHA-256 that matches all bytes before it: an etcd snapshot",
+        ),
+        Trailer::Wrong => (
+            Kind::SnapshotHash,
+            "ends in 32 bytes as an etcd snapshot does, and they are not the SHA-256 of \
+                    what is before them: it was changed after it was taken, or values in it are \
+                    damaged. `etcdutl snapshot restore` (before etcd 3.5 `etcdctl`) refuses it \
+                    without --skip-hash-check",
+        ),
+    };
+    Some((kind, text.to_owned()))
+}

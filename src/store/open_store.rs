@@ -1,0 +1,465 @@
+//! The open, locked database behind a mount, and what its commits have written.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use jiff::Timestamp;
+use nix::unistd::AccessFlags;
+use os_display::Quotable;
+use parking_lot::Mutex;
+
+use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, Snapshot, check};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file;
+use crate::host::file::permissions;
+use crate::host::terminal::progress::Progress;
+use crate::keyspace::OpenError;
+use crate::overlay::{Look, Owner};
+use crate::store::commit::destination::Goal;
+use crate::store::commit::notes;
+use crate::store::commit::output_lock::{self, Claim};
+use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::vfs::{self, Committing, Moment, Vfs};
+use crate::view::info::{About, Mode};
+use crate::view::plural;
+
+/// An open, locked database and the file system over it.
+pub struct Store {
+    /// The file that was mounted. Once a commit has replaced it, its path belongs to the new file.
+    pub(super) base: DbFile,
+    /// The database, if `base` is not all of its file, but a copy or has more.
+    pub(super) original: Option<DbFile>,
+    /// What commits have to change beside the database.
+    pub(super) around: Option<Box<dyn Around>>,
+    pub(super) goal: Goal,
+    pub(super) vfs: Arc<Vfs>,
+    pub(super) written: Mutex<Written>,
+    /// Findings of a check of the mounted state, once there was one.
+    pub(super) proof: OnceLock<check::Report>,
+    /// Keeps other mounts from the output file.
+    claim: Mutex<Option<Claim>>,
+    /// What [`snapshot_hash::of`] says of the mounted state, once somebody asked.
+    trailer: OnceLock<Trailer>,
+    /// How far a commit has come.
+    pub progress: Progress,
+}
+
+/// The files that belong to a database which is edited, as in the data directory of a program: a
+/// commit has to change them all.
+pub trait Around: Send + Sync {
+    /// Returns the reason not to commit the edits staged at `moment` without `--force`, if any.
+    fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure>;
+
+    /// Commits what is staged, and puts all files in their place. Returns the new database.
+    ///
+    /// # Errors
+    /// As those of [`writer::commit`](crate::bolt::writer::commit).
+    fn write(
+        &self,
+        store: &Store,
+        written: &Written,
+        committing: &Committing<'_>,
+    ) -> Result<(Committed, DbFile), CommitError>;
+
+    /// What a person should know after a commit.
+    fn notes(&self) -> Vec<String>;
+}
+
+/// What the commits of this mount have written.
+pub struct Written {
+    /// The new file with the last commit; `None` if that is in the mounted file.
+    pub file: Option<DbFile>,
+    /// Length and time of the file with the last commit, as we left it.
+    pub stamp: Stamp,
+    /// The last commit. The next one starts from it.
+    pub prior: Option<Committed>,
+    /// The file of `--backup` exists.
+    pub backed_up: bool,
+    /// Why the last commit may be undone by a power cut, although the file shows it. No further
+    /// commit can be built on it.
+    pub unknown: Option<Failure>,
+}
+
+impl Written {
+    /// The file that holds the last commit. `base` is the mounted file.
+    pub fn file_or<'a>(&'a self, base: &'a DbFile) -> &'a DbFile {
+        self.file.as_ref().unwrap_or(base)
+    }
+}
+
+impl Store {
+    /// Makes the file system of a snapshot, which was read from the file beside it. It will be
+    /// mounted at `point`. `around` is what commits have to change too.
+    ///
+    /// # Errors
+    /// The file's owner and mode cannot be read, another mount has the output file, or the
+    /// directory of a file that commits replace cannot be written to.
+    pub fn new(
+        look: Look,
+        goal: Goal,
+        point: &Path,
+        (file, snapshot): (DbFile, Snapshot),
+        around: Option<Box<dyn Around>>,
+    ) -> Result<Store> {
+        let unreadable = |e: io::Error| {
+            let what = format!("{}: {e}", file.path().maybe_quote());
+            Failure::new(what, "Check the file's disk.")
+        };
+        let metadata = file.file().metadata().map_err(unreadable)?;
+        let mode = permissions::mode(file.file()).map_err(unreadable)?;
+        let about = about(&look, &goal, file.path(), point);
+        let mut options = file_system_options(look, &goal, &metadata, mode);
+        options.about = about;
+        let written_to = goal.output().and_then(Path::parent);
+        options.space = Some(free_space(written_to.unwrap_or(file.path()).to_owned()));
+        let claim = match goal.output() {
+            Some(file) => output_lock::claim(file)?,
+            None => None,
+        };
+        let store = Store {
+            original: None,
+            around,
+            claim: Mutex::new(claim),
+            base: file,
+            goal,
+            vfs: Arc::new(Vfs::new(snapshot, options)),
+            written: Mutex::new(Written {
+                file: None,
+                stamp: Stamp::of(&metadata),
+                prior: None,
+                backed_up: false,
+                unknown: None,
+            }),
+            proof: OnceLock::new(),
+            trailer: OnceLock::new(),
+            progress: Progress::default(),
+        };
+        let look = &store.vfs.options().look;
+        if !look.read_only {
+            store.prepare_for_trailer()?;
+        }
+        if look.keys_alone {
+            store.open_keys("keys to show", "--etcd")?;
+        } else if look.bump.is_some() {
+            store.open_keys("revision to raise", "--bump-revision and --mark-compacted")?;
+        }
+        Ok(store)
+    }
+
+    /// Keeps the database open and locked whose copy is the base.
+    pub fn keep_original(&mut self, original: Option<DbFile>) {
+        self.original = original;
+    }
+
+    /// The file that must still be at its path.
+    pub fn placed<'a>(&'a self, written: &'a Written) -> &'a DbFile {
+        written.file_or(self.original.as_ref().unwrap_or(&self.base))
+    }
+
+    /// Opens etcd's keys. `lacking` is what another database has not, and `options` ask for it.
+    fn open_keys(&self, lacking: &str, options: &str) -> Result<()> {
+        let shown = self.path().maybe_quote();
+        self.vfs.open_keys().map_err(|e| match e {
+            OpenError::None => Failure::new(
+                format!("{shown} is not a database of etcd, so it has no {lacking}"),
+                format!("Leave {options} out."),
+            ),
+            e => Failure::new(
+                format!("{shown}: etcd's keys cannot be read: {e}"),
+                format!("Look for damage: boltfs check {shown}"),
+            ),
+        })
+    }
+
+    /// Returns what the file ends in. The first call reads all of an etcd snapshot.
+    pub fn trailer(&self) -> Trailer {
+        *self
+            .trailer
+            .get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
+    }
+
+    /// Returns true if commits make a new file instead of changing the one that is there.
+    pub fn writes_new_file(&self) -> bool {
+        self.goal.output().is_some()
+            || self.around.is_some()
+            || snapshot_hash::is_there(self.vfs.snapshot())
+    }
+
+    /// Finds out before the mount what would keep a commit from replacing an etcd snapshot.
+    fn prepare_for_trailer(&self) -> Result<()> {
+        let base = self.vfs.snapshot();
+        let database = self.path();
+        if !self.goal.writes_database() || !snapshot_hash::is_there(base) {
+            return Ok(());
+        }
+        let shown = database.maybe_quote();
+        if let Some(directory) = database.parent()
+            && let Err(e) = nix::unistd::access(directory, AccessFlags::W_OK | AccessFlags::X_OK)
+        {
+            return Err(Failure::new(
+                format!(
+                    "{shown} is an etcd snapshot, which a commit replaces by a new file, and none \
+                     can be made in {}: {}",
+                    directory.maybe_quote(),
+                    e.desc()
+                ),
+                "To look only, mount it with -r; to edit it, work on a copy, or add --output FILE.",
+            ));
+        }
+        let others = new_file::other_names(self.base.file());
+        if others > 0 {
+            log::warn!(
+                "{shown} is an etcd snapshot, which a commit replaces by a new file: what it is \
+                 now stays under {} (hard links)",
+                plural::count(others, "other name")
+            );
+        }
+        if let Err(e) = new_file::remove_stale(database) {
+            log::warn!("cannot remove what an interrupted commit left beside {shown}: {e}");
+        }
+        // The hash of a huge file is verified by the first commit.
+        if check::is_quick(base) && self.trailer() == Trailer::Wrong {
+            log::warn!("{shown}: {WRONG_HASH}; a commit leaves it out");
+        }
+        Ok(())
+    }
+
+    /// The file system.
+    pub fn vfs(&self) -> Arc<Vfs> {
+        self.vfs.clone()
+    }
+
+    /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
+    /// `force` accepts edits that the database's program cannot read, and gives up a newer commit
+    /// whose meta page is damaged.
+    pub fn refusal(&self, moment: &Moment, force: bool) -> Option<Failure> {
+        if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
+            return Some(refusal);
+        }
+        let around = self.around.as_ref().filter(|_| !force);
+        if let Some(refusal) = around.and_then(|around| around.refusal(&self.vfs, moment)) {
+            return Some(refusal);
+        }
+        let strict = self.vfs.options().look.strict;
+        if force && !strict {
+            return None;
+        }
+        notes::refusal(&self.vfs, moment, strict)
+    }
+
+    /// What was mounted.
+    pub fn base(&self) -> &DbFile {
+        &self.base
+    }
+
+    /// The database.
+    pub fn file(&self) -> &File {
+        self.base.file()
+    }
+
+    /// The database's path.
+    pub fn path(&self) -> &Path {
+        self.base.path()
+    }
+
+    /// The path of the file that commits make or change.
+    pub fn target(&self) -> &Path {
+        self.goal.output().unwrap_or(self.path())
+    }
+
+    /// The meta of the last commit of this mount.
+    pub fn last_commit(&self) -> Option<Meta> {
+        let written = self.written.lock();
+        written.prior.as_ref().map(|committed| committed.meta)
+    }
+
+    /// Where commits go.
+    pub fn goal(&self) -> &Goal {
+        &self.goal
+    }
+
+    /// Whether the file at the database's path still has the state that was mounted, as far as it
+    /// can be read.
+    fn has_base(&self) -> bool {
+        let map = DbFile::open(self.path(), false).and_then(|file| file.map());
+        let metas = map.ok().and_then(|map| Metas::find(&map).ok());
+        let base = Some(*self.vfs.snapshot().meta());
+        // What the log adds is added again.
+        self.original.is_some()
+            || metas.is_none_or(|metas| [0, 1].iter().any(|&slot| metas.get(slot) == base))
+    }
+
+    /// Says how to recover the journal of this mount, for the middle of a sentence.
+    pub fn how_to_recover(&self) -> String {
+        let wal = self.vfs.options().look.wal.typed();
+        if self.vfs.committed_txid().is_some() {
+            // The journal starts from the last commit, which is the current state of the target.
+            return match self.goal.output() {
+                Some(file) => format!("mount {} with --recover", file.maybe_quote()),
+                None => format!("mount again with {wal}--recover"),
+            };
+        }
+        if !self.has_base() {
+            return format!(
+                "they fit only the database as it was mounted: put that back as {}, and mount it \
+                 with --recover",
+                self.path().maybe_quote()
+            );
+        }
+        let (mut first, mut options) = (String::new(), String::new());
+        if let Some(file) = self.goal.output() {
+            let shown = file.maybe_quote();
+            options = format!("--output {shown} ");
+            if file.symlink_metadata().is_ok() {
+                first = format!("move {shown} away first, then ");
+            }
+        }
+        let base = self.vfs.snapshot();
+        if base.newer().is_some() {
+            options.push_str(&format!("--meta {} ", base.slot()));
+        }
+        format!("{first}mount again with {options}{wal}--recover")
+    }
+
+    /// Refuses every further edit. When this returns, none is under way.
+    pub fn seal(&self) {
+        self.vfs.seal();
+    }
+
+    /// The number of staged changes, for a message; `None` if counting them would take time.
+    pub fn staged(&self) -> Option<u64> {
+        self.vfs.pending_count_at_hand()
+    }
+
+    /// The path of the journal, if the next mount can recover the edits from it.
+    pub fn journal(&self) -> Option<PathBuf> {
+        let written = self.written.lock();
+        let file = self.placed(&written);
+        // If a disk error hides the file, it was probably not moved.
+        let found = self.vfs.has_journal() && file.is_in_place().unwrap_or(true);
+        found.then(|| self.vfs.journal_path()).flatten()
+    }
+
+    /// Drops the edits of this mount, but keeps those that it recovered from an earlier one.
+    /// Returns the journal that holds these, if any are not committed.
+    ///
+    /// # Errors
+    /// The journal still holds all of them.
+    pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
+        if self.vfs.has_recovered() && self.written.lock().unknown.is_some() {
+            return Err(io::Error::other("a commit of it may have been made"));
+        }
+        self.vfs.keep_recovered()
+    }
+
+    /// Drops the edits and their journal.
+    pub fn drop_edits(&self) {
+        self.vfs.drop_journal();
+    }
+
+    /// Releases the locks on the journal and the database. Nothing may be read or written after
+    /// that.
+    pub fn release(&self) {
+        self.vfs.close_journal();
+        drop(self.claim.lock().take());
+        let written = self.written.lock();
+        for file in [
+            Some(&self.base),
+            self.original.as_ref(),
+            written.file.as_ref(),
+        ]
+        .into_iter()
+        .flatten()
+        {
+            if let Err(e) = file.file().unlock() {
+                log::warn!(
+                    "{}: cannot release the lock: {e}",
+                    file.path().maybe_quote()
+                );
+            }
+        }
+    }
+}
+
+/// Length and time of a file. Every write changes one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    /// Length in bytes.
+    pub len: u64,
+    /// Time of the last change, in seconds and nanoseconds.
+    modified: (i64, i64),
+}
+
+impl Stamp {
+    /// Returns the stamp of a file.
+    pub fn of(metadata: &fs::Metadata) -> Stamp {
+        Stamp {
+            len: metadata.len(),
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+        }
+    }
+}
+
+/// Returns attributes and permissions as the database file, the goal and the options of the mount
+/// ask for.
+fn file_system_options(
+    look: Look,
+    goal: &Goal,
+    metadata: &fs::Metadata,
+    mode: u32,
+) -> vfs::Options {
+    let time = metadata.modified().unwrap_or(std::time::UNIX_EPOCH);
+    let mut options = vfs::Options::of_file(metadata.uid(), metadata.gid(), mode, time);
+    let Owner { uid, gid, umask } = look.owner;
+    let me = nix::unistd::geteuid();
+    if !look.read_only && !goal.writes_database() && uid.is_none() && !me.is_root() {
+        // A user who can read the database may edit the copy that `--output` makes of it.
+        options.uid = me.as_raw();
+        options.file_mode |= 0o600;
+        options.dir_mode |= 0o700;
+    }
+    options.uid = uid.unwrap_or(options.uid);
+    options.gid = gid.unwrap_or(options.gid);
+    if let Some(umask) = umask {
+        options.file_mode = 0o666 & !umask;
+        options.dir_mode = 0o777 & !umask;
+    }
+    options.look = Arc::new(look);
+    options
+}
+
+/// Returns a function that asks how many bytes are free on the disk of `path`: in all, and for
+/// ordinary users.
+fn free_space(path: PathBuf) -> Arc<vfs::Space> {
+    Arc::new(move || {
+        let s = rustix::fs::statvfs(&path).ok()?;
+        Some((
+            s.f_bfree.saturating_mul(s.f_frsize),
+            s.f_bavail.saturating_mul(s.f_frsize),
+        ))
+    })
+}
+
+/// Returns the part of `.boltfs/info` that does not change while the mount lives.
+fn about(look: &Look, goal: &Goal, database: &Path, point: &Path) -> About {
+    let now = Timestamp::now();
+    let started = Timestamp::from_second(now.as_second()).unwrap_or(now);
+    let mode = match goal {
+        _ if look.read_only => Mode::ReadOnly,
+        Goal::Database { .. } => Mode::ReadWrite,
+        Goal::Output { .. } => Mode::Output,
+        Goal::Nowhere => Mode::DryRun,
+    };
+    About {
+        database: database.display().to_string(),
+        mountpoint: point.display().to_string(),
+        mode,
+        output: goal.output().map(|path| path.display().to_string()),
+        backup: goal.backup().map(|path| path.display().to_string()),
+        started: started.to_string(),
+        user: nix::unistd::geteuid().as_raw(),
+    }
+}

@@ -1,0 +1,69 @@
+//! Asks the person what to do with the edits of an earlier mount.
+
+use std::fs::OpenOptions;
+use std::io::{self, BufRead, BufReader, IsTerminal, Write};
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::host::failure::{Failure, Result};
+use crate::store::recovery::journal_state::Damage;
+use crate::store::recovery::operations::summary;
+use crate::view::name::Style;
+use crate::view::visible::visible;
+
+/// What a person decides about the edits of an earlier mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// Make them pending again.
+    Recover,
+    /// Make those pending again that fit the database, and keep the journal.
+    RecoverPartial,
+    /// Drop them.
+    Discard,
+}
+
+/// Says what the journal at `path` holds, and asks on the terminal.
+///
+/// # Errors
+/// There is no terminal, or the person does not decide. The message names the options to mount
+/// with.
+pub fn ask(path: &Path, journal: &[u8], damage: Option<&Damage>, names: Style) -> Result<Decision> {
+    let shown = path.maybe_quote();
+    let summary = summary(journal, names);
+    let (holds, next) = match damage {
+        None => (
+            format!("{shown} holds {summary}, never committed"),
+            "Mount with --recover to have them pending again, or with --discard to drop them.",
+        ),
+        Some(damage) => (
+            format!("{shown} is {damage}. Before that it holds {summary}, never committed"),
+            "Mount with --recover to have those before the damage pending again and the damaged \
+             journal kept under another name, or with --discard to drop all of them.",
+        ),
+    };
+    let undecided = || {
+        let next = format!("{next} See them all: boltfs journal {shown}");
+        Failure::new(&holds, next)
+    };
+    if !io::stderr().is_terminal() {
+        return Err(undecided());
+    }
+    let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
+        return Err(undecided());
+    };
+    let mut answers = BufReader::new(&terminal).lines();
+    let question = format!(
+        "boltfs: {holds}.\nRecover them [r], discard them [d], or leave all as it is [q]? "
+    );
+    while (&terminal).write_all(visible(&question).as_bytes()).is_ok() {
+        let answer = answers.next().and_then(io::Result::ok);
+        match answer.as_deref().map(str::trim) {
+            Some("r" | "R" | "recover") => return Ok(Decision::Recover),
+            Some("d" | "D" | "discard") => return Ok(Decision::Discard),
+            Some("q" | "Q") | None => break,
+            Some(_) => {}
+        }
+    }
+    Err(undecided())
+}

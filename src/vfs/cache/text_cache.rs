@@ -1,0 +1,208 @@
+//! Keeps the text of long JSON values while somebody reads them piece by piece.
+
+use super::listing_cache::Listed;
+use crate::bolt::Element;
+use crate::overlay::{Form, Ino};
+use crate::sync::Mutex;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Values up to this length, in bytes, are formatted for each read: that costs less than a look-up,
+/// even where deep nesting makes 2 MiB of text of one.
+const SMALL: usize = 4 << 10;
+/// Texts up to this length, in bytes, are not kept: they are read in one or two pieces.
+const SHORT: usize = 64 << 10;
+/// Most bytes of shown text that are kept.
+const KEPT: usize = 16 << 20;
+
+/// The long texts that were read last.
+#[derive(Default)]
+pub struct ShownCache {
+    /// Latest last.
+    texts: Mutex<Vec<(TextId, Arc<[u8]>)>>,
+    /// Objects whose length was told, and that nobody has read since.
+    listed: Listed,
+    /// What an edited value can be, which was asked for last.
+    edited: Mutex<Option<(EditId, Arc<[u8]>)>>,
+}
+
+/// A file, and the version of the staged tree.
+type EditId = (Ino, u64);
+
+/// How a value is shown, where it lies in the database, and its length, both in bytes.
+type TextId = (Form, u64, usize);
+
+fn id(element: &Element<'_>, form: Form) -> TextId {
+    (form, element.value_offset, element.value.len())
+}
+
+impl ShownCache {
+    /// Length in bytes of the value of `element` as it is shown.
+    pub fn len(&self, element: &Element<'_>, form: Form) -> u64 {
+        if element.value.len() > SMALL
+            && let Some(text) = self.get(element, form)
+        {
+            return text.len() as u64;
+        }
+        if !matches!(form, Form::Objects(_) | Form::Decoded) {
+            return form.shown_len(element.value);
+        }
+        let key = (form, element.value_offset);
+        if let Some(len) = self.listed.len(key) {
+            return len as u64;
+        }
+        let text = form.shown(element.value);
+        let len = text.len() as u64;
+        if let Cow::Owned(text) = text {
+            self.listed.put(key, text);
+        }
+        len
+    }
+
+    /// Hands the bytes `[offset, offset + size)` of the value of `element`, as it is shown, to
+    /// `reply`.
+    pub fn read<T>(
+        &self,
+        element: &Element<'_>,
+        form: Form,
+        offset: u64,
+        size: usize,
+        reply: impl FnOnce(&[u8]) -> T,
+    ) -> T {
+        let value = element.value;
+        if value.len() > SMALL
+            && let Some(text) = self.get(element, form)
+        {
+            return reply(cut(&text, offset, size));
+        }
+        let listed = match form {
+            Form::Objects(_) | Form::Decoded => self.listed.take((form, element.value_offset)),
+            _ => None,
+        };
+        match listed.map_or_else(|| form.shown(value), Cow::Owned) {
+            Cow::Borrowed(bytes) => reply(cut(bytes, offset, size)),
+            Cow::Owned(text) => {
+                let answer = reply(cut(&text, offset, size));
+                if value.len() > SMALL && text.len() > SHORT {
+                    self.put(element, form, text.into());
+                }
+                answer
+            }
+        }
+    }
+
+    /// What [`put_edited`](Self::put_edited) has kept of it.
+    pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
+        let last = self.edited.lock();
+        let last = last.as_ref().filter(|(known, _)| *known == id);
+        last.map(|(_, text)| Arc::clone(text))
+    }
+
+    /// Keeps what an edited value can be until the next one: it is read in pieces.
+    pub fn put_edited(&self, id: EditId, text: &Arc<[u8]>) {
+        *self.edited.lock() = Some((id, Arc::clone(text)));
+    }
+
+    fn get(&self, element: &Element<'_>, form: Form) -> Option<Arc<[u8]>> {
+        let key = id(element, form);
+        let texts = self.texts.lock();
+        texts
+            .iter()
+            .rev()
+            .find(|(k, _)| *k == key)
+            .map(|(_, text)| text.clone())
+    }
+
+    fn put(&self, element: &Element<'_>, form: Form, text: Arc<[u8]>) {
+        let key = id(element, form);
+        let mut texts = self.texts.lock();
+        texts.retain(|(k, _)| *k != key);
+        texts.push((key, text));
+        // The latest text stays whatever its length, or reading it in pieces would take quadratic
+        // time.
+        let mut kept: usize = texts.iter().map(|(_, text)| text.len()).sum();
+        while kept > KEPT && texts.len() > 1 {
+            kept -= texts.remove(0).1.len();
+        }
+    }
+}
+
+/// The part of `bytes` that a read of `size` bytes at `offset` returns.
+pub fn cut(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
+    let start = usize::try_from(offset)
+        .unwrap_or(usize::MAX)
+        .min(bytes.len());
+    let end = start.saturating_add(size).min(bytes.len());
+    &bytes[start..end]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn element(value: &[u8]) -> Element<'_> {
+        Element {
+            flags: 0,
+            key: b"key",
+            value,
+            offset: 0,
+            value_offset: 0,
+        }
+    }
+
+    #[test]
+    fn a_long_value_is_shown_once_for_all_its_pieces() {
+        let value = format!("[{}1]", "1,".repeat(SHORT)).into_bytes();
+        let whole = Form::Text.shown(&value).into_owned();
+        assert!(whole.len() > value.len());
+        let cache = ShownCache::default();
+        let mut pieces = Vec::new();
+        let mut first = None;
+        for offset in (0..whole.len()).step_by(SHORT / 2) {
+            cache.read(
+                &element(&value),
+                Form::Text,
+                offset as u64,
+                SHORT / 2,
+                |bytes| {
+                    pieces.extend_from_slice(bytes);
+                    if offset > 0 {
+                        // Where the text starts in memory: it stays the same one.
+                        let start = bytes.as_ptr() as usize - offset;
+                        assert_eq!(*first.get_or_insert(start), start);
+                    }
+                },
+            );
+        }
+        assert!(pieces == whole);
+        assert_eq!(cache.len(&element(&value), Form::Text), whole.len() as u64);
+    }
+
+    #[test]
+    fn a_text_is_kept_by_its_own_length() {
+        let cache = ShownCache::default();
+        // Deep inside brackets each short line is indented far.
+        let deep = |lines: usize| {
+            let lines = vec!["1"; lines].join(",");
+            format!("{0}{lines}{1}", "[".repeat(400), "]".repeat(400)).into_bytes()
+        };
+        let (long, short) = (deep(5000), vec![b'['; 60_000]);
+        for (value, kept) in [(&long, true), (&short, false)] {
+            let len = Form::Text.shown_len(value);
+            assert_eq!(len > SHORT as u64, kept);
+            assert_eq!(
+                cache.read(&element(value), Form::Text, 0, 10, <[u8]>::len),
+                10
+            );
+            assert_eq!(
+                cache
+                    .get(&element(value), Form::Text)
+                    .map(|text| text.len() as u64),
+                kept.then_some(len)
+            );
+            assert_eq!(cache.len(&element(value), Form::Text), len);
+            let end = cache.read(&element(value), Form::Text, len - 3, 10, <[u8]>::len);
+            assert_eq!(end, 3);
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! `.boltfs/decoded`: the tree as it is staged, in which a value that is no text is shown as what
+//! it can be. Each node is one of the tree with another number.
+//!
+//! The kernel keeps nothing of it: an edit tells it of the node that was edited alone.
+
+use super::nodes;
+use crate::bolt::Element;
+use crate::decoded::{is_passed_through, key_line};
+use crate::overlay::{self, Form, Ino, Kind};
+use crate::vfs::cache::text_cache::cut;
+use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
+use std::sync::Arc;
+
+impl Vfs {
+    /// The attributes there of a node.
+    fn decoded_attr(&self, attr: Attr) -> Result<Attr> {
+        let size = match attr.kind {
+            Kind::Directory => 0,
+            Kind::File => match self.decoded_edit(attr.ino)? {
+                Some(text) => text.len() as u64,
+                None => {
+                    let key_line = self.key_line(attr.ino)?;
+                    self.decoded_value(attr.ino, |element| {
+                        let len = self.shown.len(element, Form::Decoded);
+                        len + after(element.value, &key_line).len() as u64
+                    })?
+                }
+            },
+        };
+        let mut attrs = attr.attrs;
+        attrs.mode &= 0o555;
+        // The kernel takes its pages for those of today as long as this is the same, and the user
+        // can set it back.
+        attrs.mtime = attrs.ctime;
+        Ok(Attr {
+            ino: attr.ino.decoded(),
+            size,
+            attrs,
+            volatile: true,
+            ..attr
+        })
+    }
+
+    /// Returns the line that says what the binary key of `ino` can be; empty if there is none.
+    fn key_line(&self, ino: Ino) -> Result<Vec<u8>> {
+        let staged = self.read_staged();
+        let ino = self.node_of(&staged, ino)?;
+        if ino.is_in_tree() {
+            return Ok(Vec::new());
+        }
+        let line = self.steady(|| key_line(&self.merged(&staged).place(ino)?.1));
+        Ok(line.unwrap_or_default().into_bytes())
+    }
+
+    /// What `read` makes of the value that the base has for the file `ino`.
+    fn decoded_value<T>(&self, ino: Ino, read: impl Fn(&Element<'_>) -> T) -> Result<T> {
+        let ino = self.node_of(&self.read_staged(), ino)?;
+        self.steady(|| match self.base.element(ino)? {
+            Some(element) if element.is_bucket() => Err(Error::IsDirectory),
+            Some(element) => Ok(read(&element)),
+            None if ino.is_staged() => Err(Error::Stale),
+            None => Err(Error::IsDirectory),
+        })
+    }
+
+    /// What the value can be that a commit stores for the file `ino`; `None` if nobody has written
+    /// to it.
+    fn decoded_edit(&self, ino: Ino) -> Result<Option<Arc<[u8]>>> {
+        let moment = self.moment();
+        let staged = &moment.staged;
+        let ino = self.node_of(staged, ino)?;
+        if staged.node(ino).is_none_or(|node| node.content.is_none()) {
+            return Ok(None);
+        }
+        let version = staged.version();
+        if let Some(text) = self.shown.edited((ino, version)) {
+            return Ok(Some(text));
+        }
+        let rules = self.rules(&moment.last);
+        let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
+        let (value, key_line) = (value.unwrap_or_default(), self.key_line(ino)?);
+        let text = [&Form::Decoded.shown(&value), after(&value, &key_line)].concat();
+        let text: Arc<[u8]> = text.into();
+        self.shown.put_edited((ino, version), &text);
+        Ok(Some(text))
+    }
+
+    /// [`Vfs::lookup`] there; `dir` is the node of the tree.
+    pub(in crate::vfs) fn lookup_decoded(&self, dir: Ino, name: &[u8]) -> Result<Attr> {
+        if nodes::lookup(dir, name).is_some() {
+            return Err(Error::NotFound);
+        }
+        self.decoded_attr(self.lookup(dir, name)?)
+    }
+
+    /// [`Vfs::getattr`] there.
+    pub(in crate::vfs) fn getattr_decoded(&self, ino: Ino) -> Result<Attr> {
+        self.decoded_attr(self.getattr(ino)?)
+    }
+
+    /// [`Vfs::readdir`] there.
+    pub(in crate::vfs) fn readdir_decoded(
+        &self,
+        dir: Ino,
+        cookie: u64,
+        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+    ) -> Result<()> {
+        let mut failed = None;
+        self.readdir(
+            dir,
+            cookie,
+            &mut |entry| match self.decoded_attr(entry.attr) {
+                Ok(attr) => each(DirEntry { attr, ..entry }),
+                Err(e) => {
+                    failed = Some(e);
+                    false
+                }
+            },
+        )?;
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// [`Vfs::read`] there.
+    pub(in crate::vfs) fn read_decoded<T>(
+        &self,
+        ino: Ino,
+        offset: u64,
+        size: usize,
+        reply: impl FnOnce(&[u8]) -> T,
+    ) -> Result<T> {
+        if let Some(text) = self.decoded_edit(ino)? {
+            return Ok(reply(cut(&text, offset, size)));
+        }
+        let key_line = self.key_line(ino)?;
+        let piece = self.decoded_value(ino, |element| {
+            let (form, whole) = (Form::Decoded, |bytes: &[u8]| bytes.to_vec());
+            let mut piece = self.shown.read(element, form, offset, size, whole);
+            let line = after(element.value, &key_line);
+            if !line.is_empty() && piece.len() < size {
+                let start = offset.saturating_sub(self.shown.len(element, form));
+                piece.extend_from_slice(cut(line, start, size - piece.len()));
+            }
+            piece
+        })?;
+        Ok(reply(&piece))
+    }
+}
+
+/// Returns the text that follows the readings of `value`. Nothing follows text and JSON, which
+/// programs such as `jq` read from here.
+fn after<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
+    match key_line.is_empty() || is_passed_through(value) {
+        true => &[],
+        false => key_line,
+    }
+}

@@ -1,0 +1,216 @@
+//! The directory `.boltfs` in the root. It is there, but not listed. It has the list of pending
+//! changes, facts about the mount, what is damaged, the tree as it was mounted, and a file that
+//! takes commands.
+
+use serde_json::{Value, json};
+
+use super::nodes::{CONTROL, DAMAGE, DIR, ENTRIES, INFO, LOST_AND_FOUND, PENDING, State, Text};
+use crate::bolt::check;
+use crate::bolt::meta::NO_FREELIST;
+use crate::keyspace::{self, HistorySource};
+use crate::overlay::{Attrs, Ino, Kind, Selection};
+use crate::vfs::{Attr, DirEntry, Error, Result, SetAttr, Vfs};
+use crate::view::visible::visible;
+
+impl Vfs {
+    pub(in crate::vfs) fn fixed_attr(&self, ino: Ino) -> Result<Attr> {
+        let kind = if ino == DIR {
+            Kind::Directory
+        } else {
+            Kind::File
+        };
+        let (size, time) = match ino {
+            DIR => (0, self.options.time),
+            _ => {
+                let text = self.fixed_text(ino)?;
+                (text.bytes.len() as u64, text.made)
+            }
+        };
+        let mode = match ino {
+            DIR => self.options.dir_mode & 0o555,
+            CONTROL => self.options.file_mode & 0o666,
+            _ => self.options.file_mode & 0o444,
+        };
+        // The kernel keeps what it has read of such a file until its size or time changes.
+        let attrs = Attrs {
+            mode,
+            mtime: time,
+            ctime: time,
+            ..self.first_attrs(kind)
+        };
+        Ok(Attr {
+            ino,
+            kind,
+            size,
+            attrs,
+            nlink: 1,
+            volatile: kind == Kind::File,
+        })
+    }
+
+    pub(in crate::vfs) fn fixed_setattr(&self, ino: Ino, set: SetAttr) -> Result<Attr> {
+        // `echo commit > control` truncates first.
+        let only_size = set.mode.is_none() && set.uid.is_none() && set.gid.is_none();
+        if ino == CONTROL && only_size {
+            return self.fixed_attr(ino);
+        }
+        Err(Error::NotPermitted)
+    }
+
+    pub(in crate::vfs) fn fixed_readdir(
+        &self,
+        dir: Ino,
+        cookie: u64,
+        each: &mut dyn FnMut(DirEntry<'_>) -> bool,
+    ) -> Result<()> {
+        if dir != DIR {
+            return Err(Error::NotDirectory);
+        }
+        let mut entries = Vec::new();
+        for (name, ino) in ENTRIES {
+            entries.push((name, self.getattr(ino)?));
+        }
+        entries.extend(self.lost_and_found()?.map(|attr| (LOST_AND_FOUND, attr)));
+        // Cookies 1 and 2 are `.` and `..`.
+        for (next, (name, attr)) in (3..).zip(entries) {
+            if next > cookie
+                && !each(DirEntry {
+                    name,
+                    cookie: next,
+                    attr,
+                })
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The bucket for what has lost its place, if there is one.
+    pub(in crate::vfs) fn lost_and_found(&self) -> Result<Option<Attr>> {
+        let Some(key) = &self.options.look.lost_and_found else {
+            return Ok(None);
+        };
+        self.steady(|| {
+            let staged = self.read_staged();
+            let found = self.merged(&staged).find(Ino::ROOT, key)?;
+            Ok(found.map(|found| self.attr(&staged, &found)))
+        })
+    }
+
+    /// The key `key` of the directory `dir` is shown in `.boltfs`, not there.
+    pub(in crate::vfs) fn is_elsewhere(&self, dir: Ino, key: &[u8]) -> bool {
+        let elsewhere = self.options.look.lost_and_found.as_deref();
+        elsewhere == Some(key) && dir.is_root()
+    }
+
+    /// The content of a fixed file. It is made again only if something was staged or committed
+    /// since the last time, so a reader gets all pieces of one content.
+    pub(in crate::vfs) fn fixed_text(&self, ino: Ino) -> Result<Text> {
+        let moment = self.moment();
+        let state = match ino {
+            DIR => return Err(Error::IsDirectory),
+            CONTROL => State::default(), // stays until the next command
+            DAMAGE => State {
+                damage: self.findings.lock().version,
+                ..State::default()
+            },
+            _ => State {
+                bumps: self.has_to_bump().is_some(),
+                staged: moment.staged.version(),
+                committed: moment.last.staged().version(),
+                damage: 0,
+            },
+        };
+        let known = self.texts.0.lock().get(&ino).cloned();
+        if let Some(text) = known.filter(|text| text.state == state) {
+            return Ok(text);
+        }
+        let bytes = match ino {
+            INFO => format!("{:#}\n", self.info()?).into_bytes(),
+            DAMAGE => self.damage_text().into_bytes(),
+            PENDING => {
+                let mut lines = String::new();
+                self.pending_at(&moment, Selection::All, &mut |item| {
+                    lines.push_str(&visible(&item.pending.to_string()));
+                    lines.push('\n');
+                })?;
+                lines.extend(self.has_to_bump().map(|by| self.pending_bump(by)));
+                lines.into_bytes()
+            }
+            _ => Vec::new(),
+        };
+        let text = Text::new(state, bytes);
+        self.texts.0.lock().insert(ino, text.clone());
+        Ok(text)
+    }
+
+    /// The line of `pending` for the revisions that the commit leaves out.
+    fn pending_bump(&self, by: i64) -> String {
+        let name = match self.tree_name() {
+            "" => ".",
+            name => name,
+        };
+        format!("changed\t{name}/\t-\t-\trevision raised by {by}, older ones compacted\n")
+    }
+
+    /// Sets the content of the control file: the outcome of the last command, in words.
+    pub fn set_outcome(&self, outcome: &str) {
+        let text = Text::new(State::default(), format!("{outcome}\n").into_bytes());
+        self.texts.0.lock().insert(CONTROL, text);
+    }
+
+    /// What is mounted, how, and what is staged: the content of `.boltfs/info`.
+    ///
+    /// # Errors
+    /// Damage of the base where something is staged.
+    pub fn info(&self) -> Result<Value> {
+        let snapshot = self.base.snapshot();
+        let meta = snapshot.meta();
+        let counts = self.counts.get_or_init(|| {
+            let counted = check::is_quick(snapshot);
+            counted.then(|| check::check(snapshot, Default::default(), &mut |_| ()).counts)
+        });
+        let program = self.steady(|| {
+            let tree = self.base.latest_tree().map(|(_, tree)| tree);
+            let keys = keyspace::About {
+                directory: self.tree_name(),
+                count: tree.map(|tree| tree.count()),
+                bump: self.has_to_bump(),
+                oldest: self.base.past().and_then(HistorySource::known_oldest),
+            };
+            self.base.program()?.about(snapshot, &keys)
+        });
+        let committed = self.committed_txid();
+        // After a commit of this mount the other meta is no longer newer.
+        let newer = snapshot.newer().filter(|_| committed.is_none());
+        let about = &self.options.about;
+        Ok(json!({
+            "database": about.database,
+            "mountpoint": about.mountpoint,
+            "mode": about.mode.word(),
+            "output": about.output,
+            "backup": about.backup,
+            "started": about.started,
+            "user": about.user,
+            "version": env!("CARGO_PKG_VERSION"),
+            "pid": std::process::id(),
+            "read_only": self.options.look.read_only,
+            "raw": self.options.look.raw,
+            "journal": self.journal_path().map(|path| path.display().to_string()),
+            "pending": self.pending_count()?,
+            "committed": committed,
+            "txid": meta.txid,
+            "meta": snapshot.slot(),
+            "newer": newer.map(|meta| meta.txid),
+            "page_size": meta.page_size,
+            "pages": meta.hwm,
+            "file_size": snapshot.file_len(),
+            "freelist_stored": meta.freelist != NO_FREELIST,
+            // Inline ones included. Neither is known if counting takes too long.
+            "buckets": counts.map(|counts| counts.buckets + counts.inline_buckets),
+            "keys": counts.map(|counts| counts.keys),
+            "etcd": program,
+        }))
+    }
+}

@@ -1,0 +1,63 @@
+//! Keeps the mount and the database in step at the point where a journal starts.
+//!
+//! A journal is recorded against the staged tree and replayed against the database. Both must have
+//! the same files with the same leases when the journal starts. A commit can break that in a tree
+//! of keys: it deletes an object whose last finalizer was removed, and an existing key keeps its
+//! lease whichever file is moved over it.
+
+use crate::keyspace::tree::Earlier;
+use crate::overlay::{Entry, Ino, Kind, Staged};
+use crate::vfs::{Forgotten, Vfs};
+use std::sync::Arc;
+
+impl Vfs {
+    /// Makes `staged` agree with the database, which has the records `appended`. The result becomes
+    /// the current tree and is returned. The caller has the turn.
+    pub(in crate::vfs) fn align_with_commit(
+        &self,
+        staged: &Arc<Staged>,
+        appended: Earlier<'_>,
+    ) -> Arc<Staged> {
+        let mut aligned = Arc::clone(staged);
+        let Some((_, keys)) = self.base.latest_tree() else {
+            return aligned;
+        };
+        let tree = self.merged(staged);
+        let is_key = |ino: Ino, kind| ino.is_in_tree() && kind == Kind::File;
+        let files = staged.nodes().filter(|(ino, node)| is_key(*ino, node.kind));
+        for (ino, node) in files {
+            let Some((dir, step)) = tree.place(ino) else {
+                continue;
+            };
+            let in_base = match staged.entry(dir, &step) {
+                Some(Entry::Node { ino: at, position }) if at == ino => position.is_none(),
+                _ => continue,
+            };
+            let key = tree.key_of(dir, &step);
+            let is_deleted = appended.and_then(|appended| appended.value(&key)) == Some(None);
+            if is_deleted && node.content.is_some() {
+                let mut removed = self.removed_by_commit.lock();
+                let number = self.number_of_root(dir);
+                removed.names.push((number, tree.naming(dir).name(&step)));
+                removed.nodes.extend([number, staged.numbers().of(ino)]);
+                drop(removed);
+                Arc::make_mut(&mut aligned).retire(dir, &step, ino, in_base);
+            } else if let Some(lease) = keys.lease_of(self.snapshot(), appended, &key)
+                && lease != tree.lease(ino)
+            {
+                let node = Arc::make_mut(&mut aligned).node_mut(ino, Kind::File);
+                node.sequence = Some(lease.cast_unsigned());
+            }
+        }
+        if !Arc::ptr_eq(&aligned, staged) {
+            self.staged.replace(Arc::clone(&aligned));
+        }
+        aligned
+    }
+
+    /// Returns the files that commits have removed from the mount since the last call. The kernel
+    /// must forget them.
+    pub fn take_removed_by_commit(&self) -> Forgotten {
+        std::mem::take(&mut self.removed_by_commit.lock())
+    }
+}

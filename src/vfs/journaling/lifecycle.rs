@@ -1,0 +1,333 @@
+//! Creates the journal, makes it durable, and removes it.
+//!
+//! What holds:
+//! 1. Every edit is in a journal before it is acknowledged. Where no file can be made for it, the
+//!    journal is in memory; the next edit and the next `fsync` try again to make the file, and it
+//!    then holds all edits.
+//! 2. [`Vfs::sync`] succeeds only if all acknowledged edits are on the disk.
+//! 3. After a failed sync nothing in that file can be trusted, since the kernel may drop pages that
+//!    never reached the disk. The whole journal is written to a fresh file, which takes the place
+//!    of the first.
+
+use os_display::Quotable;
+
+use super::journal_file::{Journaled, Site};
+use crate::bolt::{self, Meta};
+use crate::journal::{Journal, Need, Op, Origin};
+use crate::overlay::Staged;
+use crate::vfs::{Error, JournalPlace, Result, Resumed, Vfs};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// What a later mount would find of a journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JournalState {
+    /// There is none on the disk.
+    None,
+    /// All of it, also after a power cut.
+    Safe,
+    /// Somebody has changed or cut it.
+    Damaged,
+    /// The disk fails to read it or to make it durable.
+    Unknown,
+}
+
+impl Vfs {
+    /// What a journal says of the state that `meta` describes, and of how values are shown.
+    pub fn origin(&self, meta: &Meta) -> Origin {
+        Origin {
+            objects: self.options.look.objects as u8 | self.encrypts_mark(),
+            bump: match self.bump() {
+                // A later state has it.
+                Some(by) if meta.txid == self.snapshot().meta().txid => by.unsigned_abs(),
+                _ => 0,
+            },
+            ..Origin::of(meta, self.options.look.raw)
+        }
+    }
+
+    /// Keeps a journal at `place` from now on.
+    pub fn keep_journal(&self, place: Box<dyn JournalPlace>, resumed: Option<Resumed>) {
+        let origin = Some(self.origin(self.snapshot().meta()));
+        let mut journaled = Journaled {
+            place: Some(Arc::new(Site::new(place))),
+            origin,
+            ..Journaled::default()
+        };
+        if let Some(Resumed { journal, replayed }) = resumed {
+            journaled.recovered = Some(journal.end());
+            journaled.journal = Some(journal);
+            journaled.dirs = replayed
+                .dirs
+                .into_iter()
+                .map(|(number, ino)| (ino, number))
+                .collect();
+        }
+        *self.journal.lock() = journaled;
+    }
+
+    /// Whether a journal should be on the disk and is not.
+    pub(in crate::vfs) fn lacks_journal(&self) -> bool {
+        let journaled = self.journal.lock();
+        journaled.place.is_some() && (journaled.journal.is_none() || journaled.in_memory)
+    }
+
+    /// Begins a journal, or moves it from memory to the disk. This waits for the disk. The caller
+    /// has the turn, so no edit comes between.
+    ///
+    /// # Errors
+    /// [`Error::Journal`]: the edit that it is begun for cannot be made.
+    pub(in crate::vfs) fn begin_journal(&self, need: Need) -> Result<()> {
+        match self.journal_to_disk() {
+            Ok(()) => Ok(()),
+            // There will be room again, and edits that are only in memory are at risk. But a
+            // removal can make that room, and may be lost: what it removes is there again then.
+            Err(e) if is_full(&e) && need == Need::Takes => Err(Error::Journal(e)),
+            Err(e) => {
+                let mut journaled = self.journal.lock();
+                if journaled.journal.is_none() {
+                    let Some(origin) = journaled.origin else {
+                        return Err(Error::Journal(e));
+                    };
+                    journaled.journal = Some(Journal::in_memory(origin).map_err(Error::Journal)?);
+                    journaled.in_memory = true;
+                }
+                journaled.tell_in_memory(&e);
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes sure that a journal with all edits is on the disk. The caller has the turn.
+    fn journal_to_disk(&self) -> io::Result<()> {
+        let (site, origin, moved) = {
+            let journaled = self.journal.lock();
+            let moved = journaled.out_of_memory();
+            if journaled.journal.is_some() && moved.is_none() {
+                return Ok(());
+            }
+            (journaled.place.clone(), journaled.origin, moved)
+        };
+        let (Some(site), Some(origin)) = (site, origin) else {
+            return Ok(());
+        };
+        let begun = site.start(origin, moved)?;
+        let mut journaled = self.journal.lock();
+        if let Some(journal) = begun {
+            journaled.journal = Some(journal);
+        }
+        journaled.note_on_disk();
+        Ok(())
+    }
+
+    /// Makes every edit that was acknowledged durable.
+    ///
+    /// # Errors
+    /// [`Error::Journal`]: what is on the disk of the edits since the last success is not known.
+    pub fn sync(&self) -> Result<()> {
+        // Edits and look-ups go on while this waits for the disk.
+        if self.sync_as_it_is().is_ok() {
+            return Ok(());
+        }
+        let _long = self.turns.take_long();
+        self.mend_journal().map_err(Error::Journal)
+    }
+
+    /// Syncs the file of the journal.
+    ///
+    /// # Errors
+    /// That of the disk; `None` if there is no file.
+    fn sync_as_it_is(&self) -> std::result::Result<(), Option<io::Error>> {
+        let syncing = {
+            let journaled = self.journal.lock();
+            match &journaled.journal {
+                None => return Ok(()),
+                Some(_) if journaled.in_memory => return Err(None),
+                Some(journal) => journal.syncing(),
+            }
+        };
+        syncing.sync().map_err(Some)
+    }
+
+    /// Makes the journal durable in another file. The caller has the turn.
+    ///
+    /// # Errors
+    /// What the operating system says.
+    fn mend_journal(&self) -> io::Result<()> {
+        let (site, mover) = {
+            let journaled = self.journal.lock();
+            match (&journaled.place, &journaled.journal) {
+                (Some(site), Some(journal)) if !journaled.in_memory => {
+                    (Arc::clone(site), journal.mover())
+                }
+                _ => {
+                    drop(journaled);
+                    // fsync has no error for "not allowed".
+                    let on_disk = self.journal_to_disk();
+                    return on_disk.map_err(|_| io::Error::from_raw_os_error(libc::EIO));
+                }
+            }
+        };
+        site.renew(mover)?;
+        log::warn!(
+            "the disk failed to make {} durable; all of it was written to a fresh file, which took \
+             its place",
+            site.path.maybe_quote()
+        );
+        Ok(())
+    }
+
+    /// Notes in the journal that the state with `meta`, which has all edits, is about to become
+    /// visible, and that it has these `bytes`: places in the file, and what [`journal::mark`] says
+    /// of what is there. The writer must call this before it writes the meta. If the journal is
+    /// found later, it says by that whether its edits are in the database. No edit is under way.
+    ///
+    /// # Errors
+    /// [`bolt::Error::Io`]: the commit must not go on.
+    pub fn committing(&self, meta: &Meta, bytes: &[(u64, u64)]) -> bolt::Result<()> {
+        let commit = Op::Commit {
+            txid: meta.txid,
+            checksum: meta.checksum(),
+        };
+        let unwritten = |e| bolt::Error::io("write the journal", e);
+        {
+            let mut journaled = self.journal.lock();
+            let in_memory = journaled.in_memory;
+            match &mut journaled.journal {
+                Some(journal) if !in_memory => {
+                    journal.append_commit(commit, bytes).map_err(unwritten)?
+                }
+                // No later mount finds it.
+                _ => return Ok(()),
+            }
+        }
+        match self.sync_as_it_is() {
+            Ok(()) => Ok(()),
+            Err(_) => self.mend_journal().map_err(unwritten),
+        }
+    }
+
+    /// Removes the journal after its edits were committed as the state with `meta`, or dropped.
+    /// Later edits start from `staged`.
+    pub(in crate::vfs) fn end_journal(&self, meta: Option<&Meta>, staged: &Staged) {
+        let (journal, site) = {
+            let mut journaled = self.journal.lock();
+            if let Some(meta) = meta {
+                journaled.origin = Some(self.origin(meta));
+                journaled.committed = Some(meta.txid);
+            }
+            journaled.dirs.clear();
+            journaled.recovered = None;
+            let files = staged.nodes().filter(|(_, node)| node.content.is_some());
+            journaled.older = files.map(|(ino, _)| ino).collect();
+            let site = journaled.place.clone().filter(|_| !journaled.in_memory);
+            journaled.in_memory = false;
+            (journaled.journal.take(), site)
+        };
+        let Some(journal) = journal else {
+            return;
+        };
+        if let Some(site) = site
+            && let Err(e) = site.place.lock().remove()
+        {
+            log::warn!("the journal cannot be removed ({e}); its edits are done with");
+        }
+        journal.finish();
+    }
+
+    /// Removes the journal, and drops its edits by that.
+    pub fn drop_journal(&self) {
+        self.end_journal(None, &self.read_staged());
+    }
+
+    /// Whether the journal has replayed edits of an earlier mount.
+    pub fn has_recovered(&self) -> bool {
+        self.journal.lock().recovered.is_some()
+    }
+
+    /// Drops the edits of this mount from the journal, and keeps the replayed ones of an earlier
+    /// mount. No edit may follow.
+    ///
+    /// # Returns
+    /// The path of the journal; `None` if it has no such edits, or they are committed or dropped.
+    ///
+    /// # Errors
+    /// What the disk says: the journal may hold all edits then.
+    pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
+        let (syncing, path) = {
+            let mut journaled = self.journal.lock();
+            let Journaled {
+                place: Some(place),
+                journal: Some(journal),
+                recovered: Some(end),
+                ..
+            } = &mut *journaled
+            else {
+                return Ok(None);
+            };
+            (journal.shorten(*end)?, place.path.clone())
+        };
+        syncing.sync()?;
+        Ok(Some(path))
+    }
+
+    /// Closes the journal at the end of a mount. The file stays where it is, for the next mount.
+    pub fn close_journal(&self) {
+        if let Some(journal) = self.journal.lock().journal.take() {
+            journal.content_reader().close();
+        }
+    }
+
+    /// Whether a later mount would find every edit since the last commit in the journal, also after
+    /// a power cut. Reads it from start to end, and syncs it.
+    pub fn journal_state(&self) -> JournalState {
+        let expected = {
+            let journaled = self.journal.lock();
+            let on_disk = journaled.journal.as_ref().filter(|_| !journaled.in_memory);
+            on_disk.map(Journal::expected)
+        };
+        match expected.map(|expected| expected.is_whole()) {
+            None => JournalState::None,
+            Some(Ok(false)) => JournalState::Damaged,
+            Some(Ok(true)) if self.sync().is_ok() => JournalState::Safe,
+            Some(Ok(true) | Err(_)) => JournalState::Unknown,
+        }
+    }
+
+    /// Whether the journal is [safe](JournalState::Safe).
+    pub fn has_safe_journal(&self) -> bool {
+        self.journal_state() == JournalState::Safe
+    }
+
+    /// There is a journal on the disk with all edits since the last commit.
+    pub fn has_journal(&self) -> bool {
+        let journaled = self.journal.lock();
+        journaled.journal.is_some() && !journaled.in_memory
+    }
+
+    /// The last transaction that this mount has committed.
+    pub fn committed_txid(&self) -> Option<u64> {
+        self.journal.lock().committed
+    }
+
+    /// Where the journal is, while there is one on the disk.
+    pub fn journal_path(&self) -> Option<PathBuf> {
+        let journaled = self.journal.lock();
+        let place = journaled.place.as_ref()?;
+        journaled
+            .journal
+            .as_ref()
+            .filter(|_| !journaled.in_memory)?;
+        Some(place.path.clone())
+    }
+}
+
+/// Whether the disk or the memory is full, or a limit of this user or process is reached.
+fn is_full(e: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, OutOfMemory, QuotaExceeded, StorageFull};
+    matches!(
+        e.kind(),
+        StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory
+    ) || matches!(e.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+}

@@ -1,0 +1,191 @@
+//! Replays the edits of a journal.
+
+use crate::journal::{self, Journal, Op, Place, Reader};
+use crate::keyspace::step;
+use crate::overlay::{Ino, Kind};
+use crate::vfs::ops::dir::Called;
+use crate::vfs::{Error, RenameMode, Result, SetAttr, Vfs};
+use std::collections::HashMap;
+
+/// A journal whose operations were replayed, and that will be continued.
+pub struct Resumed {
+    /// The journal, after its last operation.
+    pub journal: Journal,
+    /// What [`Vfs::replay`] has returned.
+    pub replayed: Replayed,
+}
+
+/// The outcome of a replay.
+#[derive(Default)]
+pub struct Replayed {
+    /// Number of operations.
+    pub count: u64,
+    pub(in crate::vfs) dirs: HashMap<u64, Ino>,
+}
+
+impl Vfs {
+    /// Replays the edits of a journal. They are pending afterwards.
+    ///
+    /// # Errors
+    /// The first operation that fails, with its number. The journal does not fit the database then.
+    pub fn replay(&self, journal: &mut Reader<'_>) -> Result<Replayed, (u64, Error)> {
+        let mut replayed = Replayed::default();
+        for (number, op) in (1..).zip(journal) {
+            self.apply(&op, &mut replayed).map_err(|e| (number, e))?;
+        }
+        Ok(replayed)
+    }
+
+    pub(in crate::vfs) fn apply(&self, op: &Op<'_>, replayed: &mut Replayed) -> Result<()> {
+        let (uid, gid) = (self.options.uid, self.options.gid);
+        let file = self.options.file_mode.into();
+        replayed.count += 1;
+        match op {
+            Op::Directory { at, number } => {
+                replayed.count -= 1;
+                self.number(at, *number, replayed)
+            }
+            Op::Create { at } => {
+                let (parent, key) = replayed.entry(at)?;
+                self.make(parent, key, Kind::File, file, uid, gid).map(drop)
+            }
+            Op::Mkdir { at } => self.make_directory(at, replayed).map(drop),
+            Op::Unlink { at } => {
+                let (parent, key) = self.aligned(at, replayed)?;
+                self.remove(parent, key, Kind::File)
+            }
+            Op::Rmdir { at } => {
+                let (parent, key) = replayed.entry(at)?;
+                match self.remove(parent, key, Kind::Directory) {
+                    // It was empty when the last commit was made.
+                    Err(Error::NotFound) if parent.is_in_tree() => Ok(()),
+                    removed => removed,
+                }
+            }
+            Op::Rename { from, to, exchange } => {
+                let mode = if *exchange {
+                    RenameMode::Exchange
+                } else {
+                    RenameMode::Replace
+                };
+                let is_twin = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
+                if replayed.dir(to)?.is_in_tree() && step::other(&from.key).is_some_and(is_twin) {
+                    // Both names stand for one key.
+                    return self.node_at(to, replayed).map(drop);
+                }
+                let (from, to) = (self.aligned(from, replayed)?, self.aligned(to, replayed)?);
+                self.move_entry(from, to, mode)
+            }
+            Op::Write { at, offset, data } => {
+                self.write_again(self.node_at(at, replayed)?, *offset, data)
+            }
+            Op::Resize { at, size } => {
+                let set = SetAttr {
+                    size: Some(*size),
+                    ..Default::default()
+                };
+                self.setattr(self.node_at(at, replayed)?, set).map(drop)
+            }
+            Op::Sequence { at, sequence } => {
+                self.set_sequence(self.node_at(at, replayed)?, *sequence)
+            }
+            Op::Stored { at, mark } => {
+                replayed.count -= 1;
+                self.must_have(at, *mark, replayed)
+            }
+            // This commit did not become visible, or the journal would not be replayed.
+            Op::Commit { .. } | Op::Bytes { .. } => {
+                replayed.count -= 1;
+                Ok(())
+            }
+        }
+    }
+
+    /// Gives the directory at `place` its number.
+    fn number(&self, place: &Place<'_>, number: u64, replayed: &mut Replayed) -> Result<()> {
+        let ino = match self.node_at(place, replayed) {
+            // No commit stores an empty directory of a tree of keys.
+            Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
+                self.make_directory(place, replayed)?
+            }
+            found => found?,
+        };
+        if number != replayed.dirs.len() as u64 + 1 {
+            return Err(Error::Invalid);
+        }
+        replayed.dirs.insert(number, ino);
+        Ok(())
+    }
+
+    /// Verifies that the database has the value with this `mark` at `place`.
+    fn must_have(&self, place: &Place<'_>, mark: u64, replayed: &Replayed) -> Result<()> {
+        let is_there = match self.node_at(place, replayed) {
+            Ok(ino) => self.stored_mark(ino) == Some(mark),
+            Err(Error::NotFound) => false,
+            Err(e) => return Err(e),
+        };
+        is_there.then_some(()).ok_or(Error::OtherValue)
+    }
+
+    /// The node at `place`.
+    pub(in crate::vfs) fn node_at(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+        self.open_tree(replayed.dir(place)?, &place.key)?;
+        let (dir, _) = self.aligned(place, replayed)?;
+        let staged = self.read_staged();
+        let found = self.merged(&staged).find(dir, &place.key)?;
+        Ok(found.ok_or(Error::NotFound)?.ino)
+    }
+
+    /// Returns the directory and the key of `place`, after giving its file the name that the
+    /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
+    /// if there is no directory `p`.
+    fn aligned<'a>(&self, place: &'a Place<'_>, replayed: &Replayed) -> Result<(Ino, Called<'a>)> {
+        let (dir, key) = replayed.entry(place)?;
+        let twin = self.twin(&self.read_staged(), dir, &place.key)?;
+        if let Some(twin) = twin {
+            let from = (dir, Called::Key(&twin.key));
+            self.move_entry(from, (dir, key), RenameMode::NoReplace)?;
+        }
+        Ok((dir, key))
+    }
+
+    /// Makes a directory. In a tree of keys, a file of the same name moves to where a key is shown
+    /// that is also a prefix: beside the directory, or into it if the name is too long for that.
+    fn make_directory(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+        let (dir, key) = replayed.entry(place)?;
+        let (uid, gid) = (self.options.uid, self.options.gid);
+        let mode = self.options.dir_mode.into();
+        let made = self.make(dir, key, Kind::Directory, mode, uid, gid)?.ino;
+        let Some(file) = place.key.strip_suffix(b"/").filter(|_| dir.is_in_tree()) else {
+            return Ok(made);
+        };
+        let (is_there, is_inside) = {
+            let staged = self.read_staged();
+            let tree = self.merged(&staged);
+            (tree.find(dir, file)?.is_some(), tree.has_key_inside(made))
+        };
+        if let Some(beside) = step::other(file).filter(|_| is_there) {
+            let to = match is_inside {
+                true => (made, Called::Key(step::TO_INSIDE)),
+                false => (dir, Called::Key(&beside)),
+            };
+            self.move_entry((dir, Called::Key(file)), to, RenameMode::NoReplace)?;
+        }
+        Ok(made)
+    }
+}
+
+impl Replayed {
+    pub(in crate::vfs) fn dir(&self, place: &Place<'_>) -> Result<Ino> {
+        match place.dir {
+            journal::ROOT => Ok(Ino::ROOT),
+            number => self.dirs.get(&number).copied().ok_or(Error::Invalid),
+        }
+    }
+
+    /// The directory and the key of the entry at `place`. A name would not do: the name of a long
+    /// key finds it only as long as it is there.
+    fn entry<'a>(&self, place: &'a Place<'_>) -> Result<(Ino, Called<'a>)> {
+        Ok((self.dir(place)?, Called::Key(&place.key)))
+    }
+}

@@ -1,0 +1,154 @@
+//! New files and directories.
+
+use super::dir::Called;
+use crate::journal::Op;
+use crate::overlay::{Attrs, Ino, Key, Kind, Node, Staged};
+use crate::vfs::{Attr, Error, Result, Vfs};
+use crate::view::name::Decoded;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+impl Vfs {
+    /// Makes an empty file.
+    ///
+    /// # Errors
+    /// [`Error::NotPermitted`] in the root, where only buckets can be; [`Error::Exists`],
+    /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not the one name of its key.
+    pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
+        let dir = self.dir_to_edit(dir, name);
+        self.make(dir, Called::Name(name), Kind::File, mode, uid, gid)
+    }
+
+    /// Makes an empty directory: a bucket.
+    ///
+    /// # Errors
+    /// As [`create`](Self::create), but buckets are allowed in the root.
+    pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
+        let dir = self.dir_to_edit(dir, name);
+        self.make(dir, Called::Name(name), Kind::Directory, mode, uid, gid)
+    }
+
+    /// Makes the entry `called` in `dir`, empty.
+    pub(in crate::vfs) fn make(
+        &self,
+        dir: Ino,
+        called: Called<'_>,
+        kind: Kind,
+        mode: u32,
+        uid: u32,
+        gid: u32,
+    ) -> Result<Attr> {
+        if called.is_fixed(dir) {
+            return Err(Error::Exists);
+        }
+        self.must_be_editable(dir)?;
+        if dir == Ino::ROOT && kind == Kind::File {
+            return Err(Error::NotPermitted);
+        }
+        let plan = self.plan()?;
+        let (key, in_base, way, twin) = {
+            let staged = plan.tree();
+            self.must_be_directory(&staged, dir)?;
+            let key = self.new_key(&staged, dir, called, kind)?;
+            if self.merged(&staged).find(dir, &key)?.is_some() {
+                return Err(Error::Exists);
+            }
+            let in_base = self.verify_edit(&staged, dir, &key)?;
+            let twin = match kind {
+                Kind::File => self.twin(&staged, dir, &key)?,
+                Kind::Directory => None,
+            };
+            (key, in_base, self.way_to(&staged, dir)?, twin)
+        };
+        let lease = twin
+            .as_ref()
+            .map(|twin| self.merged(&plan.tree()).lease(twin.ino));
+        let mut edit = plan.record(|names| {
+            if let Some(twin) = &twin {
+                // This notes the value that the new file replaces.
+                names.entry(dir, &twin.key);
+            }
+            let at = names.entry(dir, &key)?;
+            Some(match kind {
+                Kind::File => Op::Create { at },
+                Kind::Directory => Op::Mkdir { at },
+            })
+        })?;
+        edit.enter(way);
+        if let Some(twin) = twin {
+            edit.retire(dir, &twin.key, twin.ino, twin.in_base);
+        }
+        let attrs = first_attrs(&edit, dir, kind, (mode, uid, gid));
+        let mut node = Node::new(kind);
+        node.sequence = lease.filter(|&lease| lease != 0).map(i64::cast_unsigned);
+        node.attrs = Some(Box::new(attrs));
+        if kind == Kind::File {
+            node.content = Some(Arc::default());
+        }
+        node.place = Some((dir, key.clone()));
+        let ino = edit.add(dir, node);
+        edit.set(dir, key, ino, in_base);
+        self.touch(&mut edit, dir, Kind::Directory);
+        Ok(Attr {
+            ino,
+            kind,
+            size: 0,
+            attrs,
+            nlink: 1,
+            volatile: false,
+        })
+    }
+
+    /// The key of a new entry `called`, which is of this kind.
+    pub(in crate::vfs) fn new_key(
+        &self,
+        staged: &Staged,
+        dir: Ino,
+        called: Called<'_>,
+        kind: Kind,
+    ) -> Result<Key> {
+        if let (Called::Name(name), true) = (called, dir.is_in_tree()) {
+            let tree = self.merged(staged);
+            let step = match tree.step(dir, name)? {
+                Some(step) => Some(step),
+                None => tree.new_step(dir, name, kind)?,
+            };
+            return step.map(Key::from).ok_or(Error::Invalid);
+        }
+        let cut = match called {
+            Called::Name(name) => {
+                let names = self.options.look.names;
+                matches!(names.decode(name, dir.is_root())?, Decoded::Hashed { .. })
+            }
+            Called::Key(_) => false,
+        };
+        match self.key(staged, dir, called)? {
+            Some(key) => Ok(key.into()),
+            // A cut name can stand for an existing key, but no new key can be made from it.
+            None if cut => Err(Error::NameTooLong),
+            None => Err(Error::Invalid),
+        }
+    }
+}
+
+/// The attributes of a node that is made now in `dir`.
+fn first_attrs(staged: &Staged, dir: Ino, kind: Kind, (mode, uid, gid): (u32, u32, u32)) -> Attrs {
+    let now = SystemTime::now();
+    let mut attrs = Attrs {
+        mode: (mode & 0o7777) as u16,
+        uid,
+        gid,
+        atime: now,
+        mtime: now,
+        ctime: now,
+    };
+    // A node that is made in a set-group-id directory belongs to the directory's group.
+    let above = staged.node(dir).and_then(|node| node.attrs.as_deref());
+    if let Some(above) = above.filter(|above| above.mode & 0o2000 != 0) {
+        attrs.gid = above.gid;
+        if kind == Kind::Directory {
+            attrs.mode |= 0o2000;
+        }
+    }
+    attrs
+}

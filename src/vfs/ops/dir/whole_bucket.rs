@@ -1,0 +1,161 @@
+//! Operations on a whole bucket that save work for each of its keys. The kernel has no request for
+//! them; the commands without a mount use them.
+
+use std::cmp::Ordering;
+use std::ops::Bound;
+
+use super::Called;
+use crate::bolt::page::HEADER;
+use crate::overlay::{Entry, Found, Ino, Kind, Staged};
+use crate::vfs::control_dir::nodes;
+use crate::vfs::{Attr, Result, Vfs};
+
+/// The name and the attributes of a directory entry.
+type NamedAttr = (Vec<u8>, Attr);
+
+impl Vfs {
+    /// Removes the bucket `name` of `dir` with all its content, as one edit.
+    ///
+    /// Returns `false`, and changes nothing, if the entries have to be removed one by one: in a
+    /// tree of keys, where each removal is a record; with a journal, which has no such operation;
+    /// and if the bucket has staged nodes, which must lose their place.
+    ///
+    /// # Errors
+    /// As [`rmdir`](Self::rmdir).
+    pub fn drop_bucket(&self, dir: Ino, name: &[u8]) -> Result<bool> {
+        let (dir, called) = (self.dir_to_edit(dir, name), Called::Name(name));
+        let has_journal = self.journal.lock().place.is_some();
+        if has_journal || dir.is_in_tree() || called.is_fixed(dir) {
+            return Ok(false);
+        }
+        self.must_be_editable(dir)?;
+        let plan = self.plan()?;
+        let (key, ino, in_base, way) = {
+            let staged = plan.tree();
+            let Some(key) = self.key(&staged, dir, called)? else {
+                return Ok(false);
+            };
+            let found = self.merged(&staged).find(dir, &key)?;
+            let Some(found) = found.filter(|found| can_drop(&staged, found)) else {
+                return Ok(false);
+            };
+            let in_base = self.verify_edit(&staged, dir, &key)?;
+            (key, found.ino, in_base, self.way_to(&staged, dir)?)
+        };
+        let mut edit = plan.record_nothing()?;
+        edit.enter(way);
+        edit.clear(dir, &key, in_base);
+        edit.remove_dir(ino);
+        self.touch(&mut edit, dir, Kind::Directory);
+        Ok(true)
+    }
+
+    /// Lists one bucket of each of two file systems, in key order, and leaves out the keys whose
+    /// stored values are equal in both. Nested buckets are always listed. `compared` is called with
+    /// the stored size in bytes of each entry of the second bucket.
+    ///
+    /// Returns `None` if the buckets have to be listed with [`readdir`](Self::readdir): one of them
+    /// is a root, is in a tree of keys, has staged edits, or is damaged.
+    pub fn list_unequal(
+        pair: [(&Vfs, Ino); 2],
+        compared: &mut dyn FnMut(u64),
+    ) -> Option<[Vec<NamedAttr>; 2]> {
+        let [(old, old_ino), (new, new_ino)] = pair;
+        let losses = || pair.map(|(vfs, _)| vfs.snapshot().map().losses());
+        let losses_before = losses();
+        if !old.is_unedited_bucket(old_ino) || !new.is_unedited_bucket(new_ino) {
+            return None;
+        }
+        let (old_dir, new_dir) = (old.base.dir(old_ino).ok()??, new.base.dir(new_ino).ok()??);
+        let (mut olds, mut news) = (old_dir.bucket.iter(), new_dir.bucket.iter());
+        let (mut a, mut b) = (olds.next().transpose().ok()?, news.next().transpose().ok()?);
+        let (mut in_old, mut in_new) = (Vec::new(), Vec::new());
+        loop {
+            let (order, is_equal) = match (&a, &b) {
+                (None, None) => break,
+                (Some(_), None) => (Ordering::Less, false),
+                (None, Some(_)) => (Ordering::Greater, false),
+                (Some(a), Some(b)) => {
+                    let order = a.key.cmp(b.key);
+                    let are_keys = !a.is_bucket() && !b.is_bucket();
+                    (order, order.is_eq() && are_keys && a.value == b.value)
+                }
+            };
+            if let Some(element) = a.filter(|_| order.is_le()) {
+                if !is_equal {
+                    in_old.push(old.named_attr(
+                        old_ino,
+                        element.key,
+                        old_dir.ino(&element).ok()?,
+                    )?);
+                }
+                a = olds.next().transpose().ok()?;
+            }
+            if let Some(element) = b.filter(|_| order.is_ge()) {
+                if !is_equal {
+                    in_new.push(new.named_attr(
+                        new_ino,
+                        element.key,
+                        new_dir.ino(&element).ok()?,
+                    )?);
+                }
+                compared((HEADER + element.key.len() + element.value.len()) as u64);
+                b = news.next().transpose().ok()?;
+            }
+        }
+        let is_sound = !olds.is_disordered() && !news.is_disordered() && losses() == losses_before;
+        is_sound.then_some([in_old, in_new])
+    }
+
+    /// Replaces `out` by the contents of the unedited files `inos`, one after the other. Returns
+    /// the end of each in `out`. Unlike [`read`](Self::read), this asks the operating system only
+    /// once whether the database was truncated meanwhile.
+    ///
+    /// Returns `None` if the files have to be read one by one, which also gives the reason for an
+    /// error.
+    pub fn read_many(&self, inos: &[Ino], out: &mut Vec<u8>) -> Option<Vec<usize>> {
+        if !self.read_staged().is_empty() {
+            return None;
+        }
+        let append = |ino: Ino, out: &mut Vec<u8>| {
+            if ino.undecoded().is_some() || nodes::is_fixed(ino) {
+                return None;
+            }
+            let element = self.base.element(ino).ok()?.filter(|e| !e.is_bucket())?;
+            let keep = |bytes: &[u8]| out.extend_from_slice(bytes);
+            self.shown
+                .read(&element, self.form(ino), 0, usize::MAX, keep);
+            Some(out.len())
+        };
+        self.steady(|| {
+            out.clear();
+            inos.iter().map(|&ino| append(ino, out)).collect()
+        })
+    }
+
+    /// Returns true if the directory `ino` shows exactly the elements of a stored bucket.
+    fn is_unedited_bucket(&self, ino: Ino) -> bool {
+        let is_special =
+            ino.is_root() || ino.is_in_tree() || ino.undecoded().is_some() || nodes::is_fixed(ino);
+        let staged = self.read_staged();
+        let is_edited = staged.entries(ino, Bound::Unbounded).next().is_some();
+        !is_special && !is_edited && !staged.is_removed(ino)
+    }
+
+    /// Returns the directory entry of the node `ino`, which is at `key` of the bucket `dir`.
+    fn named_attr(&self, dir: Ino, key: &[u8], ino: Ino) -> Option<NamedAttr> {
+        let staged = self.read_staged();
+        let tree = self.merged(&staged);
+        let found = tree.node(ino).ok()??;
+        Some((tree.naming(dir).name(key), self.attr(&staged, &found)))
+    }
+}
+
+/// Returns true if `found` is a bucket in which nothing but deletions is staged. Staged nodes at
+/// any depth have an entry in each directory above them, so one level tells.
+fn can_drop(staged: &Staged, found: &Found<'_>) -> bool {
+    let mut entries = staged.entries(found.ino, Bound::Unbounded);
+    found.kind == Kind::Directory
+        && !found.ino.is_in_tree()
+        && entries.all(|(_, entry)| entry == Entry::Whiteout)
+}

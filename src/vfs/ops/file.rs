@@ -1,0 +1,418 @@
+//! Files: read, write, truncate.
+
+use super::attr::drop_set_ids;
+use crate::bolt::limits::MAX_VALUE;
+use crate::journal::{Op, ReadError};
+use crate::overlay::{Content, Ino, Kind, Staged};
+use crate::vfs::cache::text_cache::cut;
+use crate::vfs::control_dir::nodes;
+use crate::vfs::copy_up::Entering;
+use crate::vfs::edit::{Applied, Plan};
+use crate::vfs::{Error, Result, Vfs};
+use std::cell::Cell;
+use std::sync::Arc;
+
+/// The mode of fallocate(2) that keeps the length of a file (linux/falloc.h).
+const FALLOC_FL_KEEP_SIZE: i32 = 1;
+
+/// Most bytes that an edit reads back from the journal while other edits wait at a lock. Longer
+/// content is read without one.
+const AT_ONCE: usize = 1 << 20;
+
+thread_local! {
+    /// A buffer for the bytes of an answer, one for each thread that answers reads. It holds at
+    /// most what the kernel asks for at once.
+    static COPY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+impl Vfs {
+    /// Hands up to `size` bytes at `offset` of the file `ino` to `reply`.
+    ///
+    /// # Errors
+    /// [`Error::IsDirectory`], [`Error::Stale`]; [`Error::LostEdit`].
+    pub fn read<T>(
+        &self,
+        ino: Ino,
+        offset: u64,
+        size: usize,
+        reply: impl FnOnce(&[u8]) -> T,
+    ) -> Result<T> {
+        if let Some(ino) = ino.undecoded() {
+            return self.read_decoded(ino, offset, size, reply);
+        }
+        if nodes::is_fixed(ino) {
+            let text = self.fixed_text(ino)?;
+            return Ok(reply(cut(&text.bytes, offset, size)));
+        }
+        let (ino, part) = {
+            let staged = self.read_staged();
+            let ino = self.node_of(&staged, ino)?;
+            let content = staged.node(ino).and_then(|node| node.content.as_ref());
+            match content.map(|content| content.in_memory().ok_or(content)) {
+                // The next write waits until the answer is sent. If this took a share of the
+                // content, it would copy that.
+                Some(Ok(bytes)) => return Ok(reply(cut(bytes, offset, size))),
+                Some(Err(content)) => (ino, content.part(offset, size)),
+                None => (ino, None),
+            }
+        };
+        if let Some(part) = part {
+            // Reading the journal can wait for the disk, so it is done without a lock.
+            let mut copy = COPY.take();
+            copy.clear();
+            let read = part.read(&mut copy).map_err(unreadable);
+            let start = part.start();
+            let answer = read.map(|()| reply(cut(&copy, offset.saturating_sub(start), size)));
+            COPY.set(copy);
+            return answer;
+        }
+        // The bytes are copied first. If the kernel got them straight from the map, a part could be
+        // lost on the way, and the request would never be answered.
+        let mut copy = COPY.take();
+        let copied = self.steady(|| match self.base.element(ino)? {
+            Some(element) if element.is_bucket() => Err(Error::IsDirectory),
+            Some(element) => {
+                copy.clear();
+                let keep = |bytes: &[u8]| copy.extend_from_slice(bytes);
+                let form = self.form(ino);
+                self.shown.read(&element, form, offset, size, keep);
+                Ok(())
+            }
+            None if ino.is_staged() => Err(Error::Stale),
+            None => Err(Error::IsDirectory),
+        });
+        let answer = copied.map(|()| reply(&copy));
+        COPY.set(copy);
+        answer
+    }
+
+    /// Writes `data` at `offset`. A gap reads as zeros. With `drop_ids` the file loses its
+    /// set-user-id and set-group-id bits.
+    ///
+    /// # Errors
+    /// [`Error::TooBig`] past [`MAX_VALUE`], [`Error::IsDirectory`], [`Error::ReadOnly`],
+    /// [`Error::NoMemory`]; [`Error::Stale`] if the file's content was [discarded](Self::discard).
+    pub fn write(&self, ino: Ino, offset: u64, data: &[u8], drop_ids: bool) -> Result<()> {
+        self.must_be_editable(ino)?;
+        let end = offset.checked_add(data.len() as u64);
+        let end = end.filter(|&end| end <= MAX_VALUE).ok_or(Error::TooBig)? as usize;
+        let plan = self.plan()?;
+        let ino = self.node_of(&plan.tree(), ino)?;
+        let way = self.way_to_content(&plan.tree(), ino)?;
+        let start = offset as usize; // not greater than end
+        // Content can be kept as pieces only if there is a journal.
+        let mut plan = plan.begin_journal()?;
+        let by_pieces =
+            !self.encrypts(ino) && self.can_stay_in_journal(&plan.tree(), ino, offset, data);
+        let mut ready = None;
+        if by_pieces {
+            let reserved = plan.prepare(ino, |content| content.reserve_pieces(data.len()));
+            reserved.unwrap_or(Ok(())).map_err(unreadable)?;
+        } else {
+            (plan, ready) = self.make_room(plan, ino, end)?;
+        }
+        let plan = self.record_content(plan, ino)?;
+        let mut edit = plan.record(|names| {
+            let at = names.node(ino)?;
+            Some(Op::Write {
+                at,
+                offset,
+                data: self.encrypted(ino, data),
+            })
+        })?;
+        edit.enter(way);
+        if let Some(ready) = ready {
+            edit.set_content(ino, ready);
+        }
+        let at = edit.at.take().filter(|_| by_pieces);
+        let content = edit
+            .node_mut(ino, Kind::File)
+            .content
+            .get_or_insert_default();
+        let content = Arc::make_mut(content);
+        if let Some((reader, end)) = at {
+            content.append(&reader, end - data.len() as u64, data);
+        } else if let Some(content) = content.in_memory_mut() {
+            if start == content.len() {
+                content.extend_from_slice(data);
+            } else {
+                if content.len() < end {
+                    content.resize(end, 0);
+                }
+                content[start..end].copy_from_slice(data);
+            }
+        }
+        self.touch(&mut edit, ino, Kind::File);
+        if drop_ids {
+            drop_set_ids(self.attrs_mut(&mut edit, ino, Kind::File));
+        }
+        Ok(())
+    }
+
+    /// Gives the empty file `ino` this content, which is in memory, and is shared, not copied.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub fn fill(&self, ino: Ino, content: Arc<Content>) -> Result<()> {
+        let data = content.in_memory().ok_or(Error::Invalid)?;
+        if data.len() as u64 > MAX_VALUE {
+            return Err(Error::TooBig);
+        }
+        self.must_be_editable(ino)?;
+        let plan = self.plan()?;
+        let ino = self.node_of(&plan.tree(), ino)?;
+        let way = self.way_to_content(&plan.tree(), ino)?;
+        let plan = plan.begin_journal()?;
+        let mut edit = plan.record(|names| {
+            Some(Op::Write {
+                at: names.node(ino)?,
+                offset: 0,
+                data: self.encrypted(ino, data),
+            })
+        })?;
+        edit.enter(way);
+        edit.node_mut(ino, Kind::File).content = Some(Arc::clone(&content));
+        self.touch(&mut edit, ino, Kind::File);
+        Ok(())
+    }
+
+    /// What is staged for the file `ino`.
+    pub fn staged_content(&self, ino: Ino) -> Option<Arc<Content>> {
+        let staged = self.read_staged();
+        let ino = self.node_of(&staged, ino).ok()?;
+        staged.node(ino)?.content.clone()
+    }
+
+    /// fallocate(2): extends the file, or with `FALLOC_FL_KEEP_SIZE` does nothing.
+    ///
+    /// # Errors
+    /// [`Error::NotSupported`] for any other mode, [`Error::TooBig`].
+    pub fn fallocate(&self, ino: Ino, offset: u64, length: u64, mode: i32) -> Result<()> {
+        let end = offset.checked_add(length).filter(|&end| end <= MAX_VALUE);
+        let end = end.ok_or(Error::TooBig)?;
+        match mode {
+            0 => {
+                self.must_be_editable(ino)?;
+                let plan = self.plan()?;
+                let ino = self.node_of(&plan.tree(), ino)?;
+                // This edit has the turn, so the file cannot grow between this look and the change.
+                let len = self.content_len(&plan.tree(), ino)?;
+                if end > len {
+                    self.resize(plan, ino, end).map(drop)
+                } else {
+                    Ok(())
+                }
+            }
+            FALLOC_FL_KEEP_SIZE => Ok(()),
+            _ => Err(Error::NotSupported),
+        }
+    }
+
+    /// Cuts or extends the file `ino` to `size` bytes.
+    pub(in crate::vfs) fn resize<'a>(
+        &self,
+        plan: Plan<'a>,
+        ino: Ino,
+        size: u64,
+    ) -> Result<Applied<'a>> {
+        if size > MAX_VALUE {
+            return Err(Error::TooBig);
+        }
+        let way = self.way_to_content(&plan.tree(), ino)?;
+        // Emptying a file needs nothing of its old content.
+        let (mut plan, mut ready) = (plan, None);
+        if size > 0 {
+            let len = self.content_len(&plan.tree(), ino)?;
+            (plan, ready) = if size > len {
+                self.make_room(plan, ino, size as usize)?
+            } else {
+                self.cut_copy(plan, ino, size as usize)?
+            };
+            plan = self.record_content(plan, ino)?;
+        }
+        let mut edit = plan.record(|names| {
+            if size == 0 {
+                names.knows_content(ino);
+            }
+            Some(Op::Resize {
+                at: names.node(ino)?,
+                size,
+            })
+        })?;
+        edit.enter(way);
+        let size = size as usize;
+        if size == 0 {
+            edit.set_content(ino, Content::default());
+        } else {
+            if let Some(ready) = ready {
+                edit.set_content(ino, ready);
+            }
+            let content = edit
+                .node_mut(ino, Kind::File)
+                .content
+                .get_or_insert_default();
+            if let Some(content) = Arc::make_mut(content).in_memory_mut() {
+                content.resize(size, 0);
+                if content.capacity() / 4 > size {
+                    content.shrink_to(size);
+                }
+            }
+        }
+        self.touch(&mut edit, ino, Kind::File);
+        Ok(edit)
+    }
+
+    /// The nodes that need an entry before the content of `ino` is staged. Refuses a node that is
+    /// no file, and one that damage keeps from being written back.
+    fn way_to_content(&self, staged: &Staged, ino: Ino) -> Result<Vec<Entering>> {
+        let kind = match staged.node(ino) {
+            Some(node) if node.content.is_some() => return Ok(Vec::new()),
+            Some(node) => Some(node.kind),
+            None => self.merged(staged).kind(ino)?,
+        };
+        match kind {
+            Some(Kind::File) => self.way_into(staged, ino),
+            Some(Kind::Directory) => Err(Error::IsDirectory),
+            None => Err(Error::Stale),
+        }
+    }
+
+    /// The value of the base file `ino` as it is shown, or the first `size` bytes of it, with room
+    /// for `room` bytes in all.
+    fn shown_content(&self, ino: Ino, size: usize, room: usize) -> Result<Content> {
+        let shown = self.steady(|| match self.base.element(ino)? {
+            Some(element) => {
+                let mut shown = self.form(ino).shown(element.value).into_owned();
+                shown.truncate(size);
+                Ok::<_, Error>(shown)
+            }
+            None => Ok(Vec::new()),
+        })?;
+        let mut content = Content::from(shown);
+        content.load(room).map_err(unreadable)?;
+        Ok(content)
+    }
+
+    /// Whether the content of the file `ino` can stay in the journal alone after `data` is written
+    /// at `offset`.
+    fn can_stay_in_journal(&self, staged: &Staged, ino: Ino, offset: u64, data: &[u8]) -> bool {
+        let content = staged.node(ino).and_then(|node| node.content.as_ref());
+        // What is written to a file that was unlinked goes into no journal.
+        content.is_some_and(|content| {
+            let reader = self.content_reader();
+            reader.is_some_and(|reader| content.takes(offset, data, &reader))
+                && self.merged(staged).is_linked(ino)
+        })
+    }
+
+    /// Makes sure that the journal has the content from which an edit of `ino` starts. To be called
+    /// before the edit is recorded.
+    fn record_content<'a>(&self, plan: Plan<'a>, ino: Ino) -> Result<Plan<'a>> {
+        if !self.journal.lock().older.contains(&ino) {
+            return Ok(plan);
+        }
+        let content = plan.tree().node(ino).and_then(|node| node.content.clone());
+        let Some(content) = content else {
+            return Ok(plan);
+        };
+        let read = || content.bytes().map_err(unreadable);
+        let (plan, bytes) = if content.in_memory().is_none() && content.len() > AT_ONCE {
+            plan.while_long(read)?
+        } else {
+            (plan, read()?)
+        };
+        plan.record_known(|names| {
+            names.knows_content(ino);
+            let at = names.node(ino);
+            let empty = at.clone().map(|at| Op::Resize { at, size: 0 });
+            let whole = at.map(|at| Op::Write {
+                at,
+                offset: 0,
+                data: self.encrypted(ino, &bytes),
+            });
+            empty.into_iter().chain(whole)
+        })
+    }
+
+    /// Length in bytes of the content of the file `ino`, as it is shown.
+    fn content_len(&self, staged: &Staged, ino: Ino) -> Result<u64> {
+        match staged.node(ino).and_then(|node| node.content.as_ref()) {
+            Some(content) => Ok(content.len() as u64),
+            None => self.steady(|| {
+                let element = self.base.element(ino)?;
+                Ok(element.map_or(0, |e| self.shown.len(&e, self.form(ino))))
+            }),
+        }
+    }
+
+    /// Loads the content of the file `ino` into memory, with room for `len` bytes. If nothing is
+    /// staged, or the content is shared, this makes a copy that will take its place.
+    fn make_room<'a>(&self, plan: Plan<'a>, ino: Ino, len: usize) -> Result<Ready<'a>> {
+        let Some(content) = staged_content(&plan, ino) else {
+            let shown = self.shown_content(ino, usize::MAX, len)?;
+            return Ok((plan, Some(shown)));
+        };
+        let is_in_memory = content.in_memory().is_some();
+        drop(content);
+        let prepared = if is_in_memory {
+            plan.prepare(ino, |content| content.load(len))
+        } else {
+            None
+        };
+        match prepared {
+            Some(held) => held.map(|()| (plan, None)).map_err(unreadable),
+            None => self.copy_of(plan, ino, move |content| content.loaded_copy(len)),
+        }
+    }
+
+    /// A copy of the first `size` bytes of the content of the file `ino`, if it cannot be cut in
+    /// place because it is not in memory or is shared. The content is at least that long.
+    fn cut_copy<'a>(&self, plan: Plan<'a>, ino: Ino, size: usize) -> Result<Ready<'a>> {
+        let Some(content) = staged_content(&plan, ino) else {
+            let shown = self.shown_content(ino, size, size)?;
+            return Ok((plan, Some(shown)));
+        };
+        // Two shares: the tree's and this one.
+        let is_own = content.in_memory().is_some() && Arc::strong_count(&content) == 2;
+        if is_own || content.len() == size {
+            return Ok((plan, None));
+        }
+        drop(content);
+        self.copy_of(plan, ino, move |content| content.first(size))
+    }
+
+    /// A copy of what is staged for the file `ino`. If much has to be read back, no lock is held
+    /// meanwhile.
+    fn copy_of<'a>(
+        &self,
+        plan: Plan<'a>,
+        ino: Ino,
+        copy: impl FnOnce(&Content) -> Result<Content, ReadError>,
+    ) -> Result<Ready<'a>> {
+        let Some(content) = staged_content(&plan, ino) else {
+            return Ok((plan, None));
+        };
+        let step = || copy(&content).map(Some).map_err(unreadable);
+        if content.in_memory().is_none() && content.len() > AT_ONCE {
+            plan.while_long(step)
+        } else {
+            step().map(|copy| (plan, copy))
+        }
+    }
+}
+
+/// An edit, and the content that will replace what is staged.
+type Ready<'a> = (Plan<'a>, Option<Content>);
+
+/// A share of the content that is staged for the file `ino`.
+fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {
+    plan.tree().node(ino)?.content.clone()
+}
+
+/// Why content cannot be loaded into memory.
+fn unreadable(e: ReadError) -> Error {
+    match e {
+        ReadError::NoMemory => Error::NoMemory,
+        ReadError::Lost(e) => Error::LostEdit(e),
+    }
+}

@@ -1,0 +1,228 @@
+//! Renames: entries move, never bytes.
+
+use super::dir::Called;
+use crate::journal::Op;
+use crate::overlay::{Ino, Key, Kind, Staged};
+use crate::vfs::alias::Twin;
+use crate::vfs::copy_up::Entering;
+use crate::vfs::edit::Applied;
+use crate::vfs::{Error, Result, Vfs};
+
+/// What to do if the new name is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RenameMode {
+    /// Replace the old file, or the empty directory.
+    Replace,
+    /// `RENAME_NOREPLACE`: refuse.
+    NoReplace,
+    /// `RENAME_EXCHANGE`: the two change places.
+    Exchange,
+}
+
+/// One end of a rename: a key of a directory.
+struct End {
+    dir: Ino,
+    key: Key,
+}
+
+/// One side of a rename: where it is, what is there, and whether the base has that key.
+struct Side {
+    end: End,
+    node: Option<(Ino, Kind)>,
+    in_base: bool,
+    /// The file of the same key that gives way.
+    twin: Option<Twin>,
+}
+
+/// A rename that can be done.
+struct Move {
+    source: Side,
+    target: Side,
+    /// The nodes that need an entry, for both sides.
+    ways: [Vec<Entering>; 2],
+}
+
+impl Vfs {
+    /// Renames `name` in `dir` to `new_name` in `new_dir`.
+    ///
+    /// # Errors
+    /// As rename(2); [`Error::NotPermitted`] for a file that would come to the root.
+    pub fn rename(
+        &self,
+        dir: Ino,
+        name: &[u8],
+        new_dir: Ino,
+        new_name: &[u8],
+        mode: RenameMode,
+    ) -> Result<()> {
+        let dir = self.dir_to_edit(dir, name);
+        let new_dir = self.dir_to_edit(new_dir, new_name);
+        let (from, to) = (Called::Name(name), Called::Name(new_name));
+        self.move_entry((dir, from), (new_dir, to), mode)
+    }
+
+    /// Renames an entry, which may be named by its key.
+    pub(in crate::vfs) fn move_entry(
+        &self,
+        (dir, name): (Ino, Called<'_>),
+        (new_dir, new_name): (Ino, Called<'_>),
+        mode: RenameMode,
+    ) -> Result<()> {
+        if name.is_fixed(dir) || new_name.is_fixed(new_dir) {
+            return Err(Error::NotPermitted);
+        }
+        self.must_be_editable(dir)?;
+        self.must_be_editable(new_dir)?;
+        if dir.is_in_tree() != new_dir.is_in_tree() {
+            return Err(Error::OtherTree);
+        }
+        let plan = self.plan()?;
+        let Some(Move {
+            source,
+            target,
+            ways,
+        }) = self.plan_move(&plan.tree(), (dir, name), (new_dir, new_name), mode)?
+        else {
+            return Ok(()); // both names are one
+        };
+        let lease = self.lease_kept(&plan.tree(), &source, &target, mode);
+        let (from, to) = (&source.end, &target.end);
+        let mut edit = plan.record(|names| {
+            // A twin is replaced under the new name, so that the key is never without a file.
+            let twin = target.twin.iter().map(|twin| (to.dir, &twin.key));
+            let renames = twin.chain([(from.dir, &from.key)]).map(|(dir, key)| {
+                Some(Op::Rename {
+                    from: names.entry(dir, key)?,
+                    to: names.entry(to.dir, &to.key)?,
+                    exchange: mode == RenameMode::Exchange,
+                })
+            });
+            renames.flatten().collect::<Vec<_>>()
+        })?;
+        ways.into_iter().for_each(|way| edit.enter(way));
+        if let Some(twin) = &target.twin {
+            edit.retire(to.dir, &twin.key, twin.ino, twin.in_base);
+        }
+        match (mode, target.node) {
+            (RenameMode::Exchange, Some((other, kind))) => {
+                put(&mut edit, &source, other, kind);
+                self.touch_attrs(&mut edit, other, kind);
+            }
+            _ => {
+                if let Some((other, Kind::Directory)) = target.node {
+                    edit.remove_dir(other);
+                }
+                edit.clear(from.dir, &from.key, source.in_base);
+            }
+        }
+        if let Some((ino, kind)) = source.node {
+            put(&mut edit, &target, ino, kind);
+            if let Some(lease) = lease {
+                edit.node_mut(ino, kind).sequence = Some(lease.cast_unsigned());
+            }
+            self.touch_attrs(&mut edit, ino, kind);
+        }
+        self.touch(&mut edit, dir, Kind::Directory);
+        self.touch(&mut edit, new_dir, Kind::Directory);
+        Ok(())
+    }
+
+    /// The lease that a file takes over from the one that it replaces, if it has none: editors save
+    /// so.
+    fn lease_kept(
+        &self,
+        staged: &Staged,
+        source: &Side,
+        target: &Side,
+        mode: RenameMode,
+    ) -> Option<i64> {
+        let tree = self.merged(staged);
+        let lease = |side: &Side| match (side.node, &side.twin) {
+            (Some((ino, Kind::File)), _) if ino.is_in_tree() => tree.lease(ino),
+            (None, Some(twin)) => tree.lease(twin.ino),
+            _ => 0,
+        };
+        let replaces = mode != RenameMode::Exchange && lease(source) == 0;
+        Some(lease(target)).filter(|&lease| replaces && lease != 0)
+    }
+
+    /// Does everything that can refuse a rename. Returns `None` if both names are the same node.
+    fn plan_move(
+        &self,
+        staged: &Staged,
+        (dir, name): (Ino, Called<'_>),
+        (new_dir, new_name): (Ino, Called<'_>),
+        mode: RenameMode,
+    ) -> Result<Option<Move>> {
+        self.must_be_directory(staged, new_dir)?;
+        let key = self.key(staged, dir, name)?.ok_or(Error::NotFound)?;
+        let tree = self.merged(staged);
+        let source = tree.find(dir, &key)?.ok_or(Error::NotFound)?;
+        let (source, source_kind) = (source.ino, source.kind);
+        let new_key = self.new_key(staged, new_dir, new_name, source_kind)?;
+        let target = tree.find(new_dir, &new_key)?.map(|f| (f.ino, f.kind));
+        if target.is_some_and(|(ino, _)| ino == source) {
+            return Ok(None);
+        }
+        self.may_move(staged, source, source_kind, new_dir)?;
+        let twin = match target {
+            None => self.twin(staged, new_dir, &new_key)?,
+            Some(_) => None,
+        };
+        // A file can be moved to the other name of its own key.
+        let twin = twin.filter(|twin| twin.ino != source);
+        match (mode, target) {
+            (RenameMode::NoReplace, Some(_)) => return Err(Error::Exists),
+            (RenameMode::Exchange, None) => return Err(Error::NotFound),
+            (RenameMode::Exchange, Some((other, kind))) => {
+                self.may_move(staged, other, kind, dir)?;
+            }
+            (RenameMode::Replace, Some((other, kind))) => match (source_kind, kind) {
+                (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
+                (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
+                (Kind::Directory, Kind::Directory) => {
+                    self.must_be_empty(staged, other, new_name)?
+                }
+                (Kind::File, Kind::File) => {}
+            },
+            (_, None) => {}
+        }
+        let side = |dir, key: Key, node, twin| {
+            let in_base = self.verify_edit(staged, dir, &key)?;
+            let end = End { dir, key };
+            Ok::<_, Error>(Side {
+                end,
+                node,
+                in_base,
+                twin,
+            })
+        };
+        Ok(Some(Move {
+            source: side(dir, key.into(), Some((source, source_kind)), None)?,
+            target: side(new_dir, new_key, target, twin)?,
+            ways: [self.way_to(staged, dir)?, self.way_to(staged, new_dir)?],
+        }))
+    }
+
+    /// Verifies that the node may be moved to `dir`.
+    fn may_move(&self, staged: &Staged, ino: Ino, kind: Kind, dir: Ino) -> Result<()> {
+        if kind == Kind::File && dir == Ino::ROOT {
+            return Err(Error::NotPermitted);
+        }
+        // All keys in it would be others. Whoever moves it copies it then.
+        if kind == Kind::Directory && dir.is_in_tree() {
+            return Err(Error::OtherTree);
+        }
+        if kind == Kind::Directory && self.merged(staged).is_inside(dir, ino) {
+            return Err(Error::Invalid);
+        }
+        Ok(())
+    }
+}
+
+/// Puts a node at one side of a rename.
+fn put(edit: &mut Applied<'_>, side: &Side, ino: Ino, kind: Kind) {
+    let End { dir, key } = &side.end;
+    edit.set(*dir, key.clone(), ino, side.in_base);
+    edit.node_mut(ino, kind).place = Some((*dir, key.clone()));
+}

@@ -1,0 +1,186 @@
+//! Extended attributes: the key's bytes, a bucket's sequence number, and what a
+//! program keeps beside the value of a key of its own.
+
+use crate::codec::hex;
+use crate::journal::Op;
+use crate::overlay::{Found, Ino, Kind, Staged};
+use crate::vfs::control_dir::nodes;
+use crate::vfs::{Error, Result, Vfs};
+
+/// The key's bytes in lower-case hex, on every node but the root. It cannot be changed. Setting it
+/// is refused, except on nodes that this mount created: there it succeeds and does nothing, for the
+/// sake of tools that copy attributes.
+const KEY: &[u8] = b"user.bbolt.key";
+/// A bucket's sequence number in decimal; on every bucket but the root, whose number bbolt never
+/// stores.
+pub(in crate::vfs) const SEQUENCE: &[u8] = b"user.bbolt.sequence";
+
+/// Whether the attribute must exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetXattr {
+    /// Set it in either case.
+    Any,
+    /// `XATTR_CREATE`: refuse if it exists.
+    Create,
+    /// `XATTR_REPLACE`: refuse if it does not exist.
+    Replace,
+}
+
+impl Vfs {
+    /// The value of an extended attribute.
+    ///
+    /// # Errors
+    /// [`Error::NoAttribute`]; [`Error::NotSupported`] for a name outside `user.`. After that `ls
+    /// -l` does not ask for the access list of every single file.
+    pub fn getxattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
+        if !name.starts_with(b"user.") {
+            return Err(Error::NotSupported);
+        }
+        let ino = ino.undecoded().unwrap_or(ino);
+        if nodes::is_fixed(ino) || ino.is_root() {
+            return Err(Error::NoAttribute);
+        }
+        self.steady(|| self.steady_xattr(ino, name))
+    }
+
+    fn steady_xattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
+        let ino = self.node_of(&self.read_staged(), ino)?;
+        if ino.is_in_tree() {
+            let mut all = self.tree_attributes(ino)?.into_iter();
+            let found = all.find(|(known, _)| known.as_bytes() == name);
+            return found.map(|(_, value)| value).ok_or(Error::NoAttribute);
+        }
+        let staged = self.read_staged();
+        let tree = self.merged(&staged);
+        match name {
+            KEY => {
+                let (_, key) = tree.place(ino).ok_or(Error::Stale)?;
+                Ok(hex::encode(&key).into_bytes())
+            }
+            SEQUENCE => {
+                let found = tree.node(ino)?.ok_or(Error::Stale)?;
+                if found.kind != Kind::Directory {
+                    return Err(Error::NoAttribute);
+                }
+                Ok(self.sequence(&staged, &found)?.to_string().into_bytes())
+            }
+            _ => Err(Error::NoAttribute),
+        }
+    }
+
+    fn sequence(&self, staged: &Staged, found: &Found<'_>) -> Result<u64> {
+        let new = staged.node(found.ino).and_then(|node| node.sequence);
+        match (new, self.base.dir(found.ino)?) {
+            (Some(sequence), _) => Ok(sequence),
+            (None, Some(dir)) => Ok(dir.bucket.sequence()),
+            (None, None) => Ok(0),
+        }
+    }
+
+    /// The names of the extended attributes, each ended by a zero byte.
+    ///
+    /// # Errors
+    /// [`Error::Stale`] for a number that was never given out.
+    pub fn listxattr(&self, ino: Ino) -> Result<Vec<u8>> {
+        let ino = ino.undecoded().unwrap_or(ino);
+        if nodes::is_fixed(ino) || ino.is_root() {
+            return Ok(Vec::new());
+        }
+        let ino = self.node_of(&self.read_staged(), ino)?;
+        if ino.is_in_tree() {
+            let all = self.steady(|| self.tree_attributes(ino))?;
+            let names = all.iter().flat_map(|(name, _)| [name.as_bytes(), &[0]]);
+            return Ok(names.flatten().copied().collect());
+        }
+        let kind = self.steady(|| self.merged(&self.read_staged()).kind(ino))?;
+        let mut names = [KEY, &[0]].concat();
+        if kind.ok_or(Error::Stale)? == Kind::Directory {
+            names.extend_from_slice(SEQUENCE);
+            names.push(0);
+        }
+        Ok(names)
+    }
+
+    /// Sets a bucket's sequence number, or the lease of a new key of a program: `mv` and `cp -a`
+    /// copy it so.
+    ///
+    /// # Errors
+    /// [`Error::NotSupported`] for any other attribute, as from a file system without that name
+    /// space; [`Error::Invalid`] for a value that is no number.
+    pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
+        let names = self.base.names().filter(|_| ino.is_in_tree());
+        let is_beside = names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
+        let is_ours = name == KEY || is_beside;
+        if is_ours
+            && let Ok(known) = self.getxattr(ino, name).or_else(|e| match e {
+                Error::NoAttribute if ino.is_staged() => Ok(Vec::new()),
+                e => Err(e),
+            })
+        {
+            // `mv` from another file system, `cp -a`, `rsync -X` and `tar --xattrs` set what they
+            // found on the original, rsync before the file has its name.
+            let is_new = self.node_of(&self.read_staged(), ino)?.is_staged();
+            return match is_new {
+                _ if known == value => Ok(()),
+                true if names.is_some_and(|names| name == names.lease.as_bytes()) => {
+                    self.set_lease(ino, value)
+                }
+                true => Ok(()),
+                false => Err(Error::NotPermitted),
+            };
+        }
+        let is_bucket = name == SEQUENCE && self.getxattr(ino, SEQUENCE).is_ok();
+        if !is_bucket {
+            return Err(Error::NotSupported);
+        }
+        if how == SetXattr::Create {
+            return Err(Error::Exists);
+        }
+        let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
+        let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+        let sequence = text.parse().ok().filter(|_| digits).ok_or(Error::Invalid)?;
+        self.set_sequence(ino, sequence)
+    }
+
+    /// Attaches the new key `ino` to a lease, given in hex.
+    fn set_lease(&self, ino: Ino, value: &[u8]) -> Result<()> {
+        // A directory is not stored, so a journal could not name it after a commit.
+        if self.getattr(ino)?.kind == Kind::Directory {
+            return Err(Error::NotSupported);
+        }
+        let text = str::from_utf8(value).map_err(|_| Error::Invalid)?;
+        let lease = u64::from_str_radix(text, 16).map_err(|_| Error::Invalid)?;
+        self.set_sequence(ino, lease)
+    }
+
+    /// Sets the sequence number of the bucket `ino`, or the lease of a key of a program.
+    pub(in crate::vfs) fn set_sequence(&self, ino: Ino, sequence: u64) -> Result<()> {
+        self.must_be_editable(ino)?;
+        let plan = self.plan()?;
+        let ino = self.node_of(&plan.tree(), ino)?;
+        let way = self.way_into(&plan.tree(), ino)?;
+        let mut edit = plan.record(|names| {
+            Some(Op::Sequence {
+                at: names.node(ino)?,
+                sequence,
+            })
+        })?;
+        edit.enter(way);
+        let kind = if ino.is_in_tree() {
+            Kind::File
+        } else {
+            Kind::Directory
+        };
+        edit.node_mut(ino, kind).sequence = Some(sequence);
+        Ok(())
+    }
+
+    /// Does nothing: a key and a sequence number are always there. `rsync -X` removes what the
+    /// original does not have.
+    ///
+    /// # Errors
+    /// [`Error::NoAttribute`] for any attribute but ours.
+    pub fn removexattr(&self, ino: Ino, name: &[u8]) -> Result<()> {
+        self.getxattr(ino, name).map(drop)
+    }
+}
