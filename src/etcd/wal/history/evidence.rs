@@ -180,7 +180,11 @@ impl<'a> Evidence<'a> {
                 if is_same {
                     put.value = put.value.or(next.value);
                     put.is_stored |= next.is_stored;
-                    put.before = put.before.min(next.before);
+                    // A Txn can name a stored revision too early: as one of a lost history.
+                    put.before = match put.is_stored {
+                        true => usize::MAX,
+                        false => put.before.min(next.before),
+                    };
                 }
                 is_same
             });

@@ -206,7 +206,7 @@ fn a_deleted_namespace_is_rebuilt_from_a_wal_that_begins_later() {
         }
     });
     println!("{restored} of {objects} objects are certain");
-    assert!(restored * 100 >= objects * 85, "{restored} of {objects}");
+    assert!(restored * 100 >= objects * 97, "{restored} of {objects}");
 }
 
 #[test]
