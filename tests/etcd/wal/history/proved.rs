@@ -147,7 +147,7 @@ fn anything(clients: &mut Clients<'_, '_>) {
         0 => clients.model.set_auth(!clients.model.auth),
         1 => clients.toggle_alarm(),
         2..20 if clients.model.has_no_space => clients.toggle_alarm(),
-        0..70 => clients.random(),
+        2..70 => clients.random(),
         _ => clients.kubernetes(),
     }
 }
