@@ -143,6 +143,18 @@ fn a_restored_database_with_the_same_meta_has_not_the_edits_as_root() {
         .expect_success();
 }
 
+/// Returns true if a commit succeeds although the call with this `number` fails with `error`.
+fn is_harmless(call: &str, number: usize, error: &str) -> bool {
+    match (call, number) {
+        // The last call makes the removal of the journal durable, after the commit. A journal that
+        // cannot be made durable goes on in a fresh file.
+        ("fsync", 1) | ("fdatasync", 2) => true,
+        // On a full disk, the journal's note of the commit goes into the journal's reserve.
+        ("pwrite64", 5) => error != "EIO",
+        _ => false,
+    }
+}
+
 // Proves T5, T21.
 #[test]
 fn an_error_at_any_step_keeps_the_edits_as_root() {
@@ -175,11 +187,8 @@ fn an_error_at_any_step_keeps_the_edits_as_root() {
                     case.await_end();
                     break;
                 }
-                // The last call makes durable that the journal is gone, after the commit. A journal
-                // that cannot be made durable goes on in a fresh file.
                 if output.is_success() {
-                    let harmless = [("fsync", 1), ("fdatasync", 2)];
-                    assert!(harmless.contains(&(call, number)), "{what}: {output}");
+                    assert!(is_harmless(call, number, error), "{what}: {output}");
                     let _ = case.boltfs(&["umount", "mnt"]);
                     case.await_end();
                     new.assert_same(&content(&case.db()), &what);
