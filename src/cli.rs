@@ -28,7 +28,7 @@ use crate::commands::exit::{FAILURE, USAGE, usage};
 use crate::host::failure::Result;
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self, say};
-use args::{Cli, Word};
+use args::{Cli, TopCommand};
 use command_fallback::{NotMounted, Process};
 use help::definition;
 use suggestions::Meaning;
@@ -93,8 +93,8 @@ fn execute(args: &[OsString]) -> u8 {
 /// `args` is what `cli` was made of.
 fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     match cli.command {
-        Some(Word::Command(command)) => command.run(),
-        Some(Word::Generate(args)) => args.run(definition()),
+        Some(TopCommand::Command(command)) => command.run(),
+        Some(TopCommand::Generate(args)) => args.run(definition()),
         None => match mounted::mount(in_shell(cli), args, process) {
             Ok(status) => Ok(status),
             Err(NotMounted::Usage(e)) => Ok(usage(e)),

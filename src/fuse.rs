@@ -24,7 +24,7 @@ pub use busypoll::BusyPoll;
 pub use handler::{Control, Fuse, forget, forget_content, write_out};
 pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;
-pub use ready_barrier::RollCall;
+pub use ready_barrier::ReadyBarrier;
 
 /// Number of threads that answer the kernel.
 pub const EVENT_LOOPS: usize = 4;

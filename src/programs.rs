@@ -6,7 +6,7 @@ use crate::bolt::Snapshot;
 use crate::bolt::salvage::Log;
 use crate::etcd::program::Etcd;
 use crate::keyspace::Program;
-use crate::keyspace::objects::{Objects, Saved};
+use crate::keyspace::objects::{ObjectFormat, Saved};
 
 /// All of them.
 const ALL: [&dyn Program; 1] = [&Etcd];
@@ -35,7 +35,7 @@ pub fn is_older_tree(name: &[u8]) -> bool {
 }
 
 /// `value` as text, if it is an object of a form that one of them has.
-pub fn shown(value: &[u8], objects: Objects) -> Option<Vec<u8>> {
+pub fn shown(value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
     let mut all = ALL.into_iter();
     all.find_map(|program| program.shown(value, objects))
 }

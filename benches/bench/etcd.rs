@@ -6,7 +6,7 @@ use super::micro::snapshot;
 use super::mount::{BOLTFS, Mount, run};
 use super::runner::{Goal, Runner, text, thousand};
 use boltfs::bolt::{Changes, CommitOptions, DbFile, commit};
-use boltfs::etcd::mvcc::append::{Appended, Change, Options, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 use std::collections::BTreeMap;
@@ -101,9 +101,9 @@ fn edit(database: &Path, count: usize) {
         })
         .collect();
     let changes = edited.iter();
-    let changes = changes.map(|(key, value)| (key.clone(), Change::Put(value)));
+    let changes = changes.map(|(key, value)| (key.clone(), KeyChange::Put(value)));
     let (changes, none) = (changes.collect(), Appended::default());
-    let appended = append(&snapshot, &index, &changes, Options::default(), &none);
+    let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none);
     let appended = appended.expect("it can be appended");
     let disk = DbFile::open(database, true).expect("it can be opened");
     let changes = Changes {

@@ -95,10 +95,10 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
     }
     let database = place.large();
     let files = text(&place.files(&database));
-    for (name, line, goal) in &rows {
+    for (name, line, destination) in &rows {
         runner.row(
             name,
-            *goal,
+            *destination,
             &mut || {
                 let mount = Mount::new(&database, &[]);
                 let line = line.replace("DIR", &text(&mount.bucket()));

@@ -21,7 +21,7 @@ fn mebibytes(bytes: u64) -> String {
 
 impl Outcome {
     fn shown(&self, sample: &Sample) -> String {
-        match self.goal {
+        match self.destination {
             Goal::Memory(_) | Goal::Bytes(_) => mebibytes(sample.memory),
             _ => seconds(sample.wall),
         }
@@ -30,7 +30,7 @@ impl Outcome {
     /// What is compared with the goal, in the goal's terms, and whether it is reached.
     fn reached(&self) -> (String, String, bool) {
         let over = |s: &Sample| self.ours.wall - s.wall;
-        match self.goal {
+        match self.destination {
             Goal::Times(limit) | Goal::Memory(limit) => (
                 format!("{:.2}", self.ratio),
                 format!("at most {limit}"),
@@ -72,7 +72,7 @@ pub fn markdown(results: &[Outcome], rounds: usize) -> String {
             Some((who, sample)) => format!("{who} {}", outcome.shown(sample)),
             None => String::new(),
         };
-        let (reached, goal, good) = outcome.reached();
+        let (reached, destination, good) = outcome.reached();
         let cpu = match outcome.cpu_ratio {
             ratio if ratio.is_finite() => format!("{ratio:.2}"),
             _ => String::new(),
@@ -80,7 +80,7 @@ pub fn markdown(results: &[Outcome], rounds: usize) -> String {
         let mark = if good { "✓" } else { "missed" };
         let _ = writeln!(
             text,
-            "| {} | {} | {beside} | {reached} | {cpu} | {goal} | {mark} |",
+            "| {} | {} | {beside} | {reached} | {cpu} | {destination} | {mark} |",
             outcome.name,
             outcome.shown(&outcome.ours),
         );
@@ -122,7 +122,7 @@ pub fn svg(results: &[Outcome]) -> String {
     const TOP: f64 = 48.0;
     // From a tenth of the time to ten times as long.
     let x = |ratio: f64| LEFT + WIDTH * (ratio.clamp(0.1, 10.0).log10() + 1.0) / 2.0;
-    let compared = |outcome: &&Outcome| matches!(outcome.goal, Goal::Times(_));
+    let compared = |outcome: &&Outcome| matches!(outcome.destination, Goal::Times(_));
     let rows: Vec<_> = results.iter().filter(compared).collect();
     let height = TOP + ROW * rows.len() as f64 + 12.0;
     let mut svg = format!(

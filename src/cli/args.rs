@@ -8,7 +8,7 @@ use clap::{ArgAction, Parser, Subcommand};
 use crate::cli::generate::GenerateArgs;
 use crate::cli::version::VERSION;
 use crate::commands::Command;
-use crate::commands::args::{Lock, LookArgs};
+use crate::commands::args::{LockArgs, ViewArgs};
 use crate::journal::MAX_BUMP;
 
 const USAGE: &str = "boltfs [OPTIONS] DB [MOUNTPOINT] [-- COMMAND...]";
@@ -46,7 +46,7 @@ Exit status: 0 done; 1 not done or errors found; 2 wrong usage; or COMMAND's";
 )]
 pub struct Cli {
     #[command(subcommand)]
-    pub command: Option<Word>,
+    pub command: Option<TopCommand>,
 
     /// The database file
     #[arg(value_name = "DB", required = true, hide = true)]
@@ -105,7 +105,7 @@ pub struct Cli {
     pub meta: Option<u8>,
 
     #[command(flatten)]
-    pub look: LookArgs,
+    pub view: ViewArgs,
 
     /// Commit nothing that there is a remark on
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
@@ -143,7 +143,7 @@ pub struct Cli {
     pub mark_compacted: bool,
 
     #[command(flatten)]
-    pub lock: Lock,
+    pub lock: LockArgs,
 
     /// Take up the edits of a mount that was killed (else asks)
     #[arg(long, conflicts_with_all = ["discard", "read_only"])]
@@ -175,7 +175,7 @@ pub struct Cli {
 // What comes first if it is no database. There is one.
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant)]
-pub enum Word {
+pub enum TopCommand {
     #[command(flatten)]
     Command(Command),
     Generate(GenerateArgs),

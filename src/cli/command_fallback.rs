@@ -1,14 +1,14 @@
 //! `boltfs DB -- COMMAND` where nothing can be mounted.
 
 use crate::cli::args::Cli;
-use crate::commands::args::goal;
+use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
 use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandRequest, run_command};
-use crate::overlay::Look;
+use crate::overlay::ViewOptions;
 
 /// A mount in the background has two processes. This is one of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,13 +28,13 @@ pub enum NotMounted {
 }
 
 /// How the database is shown: as the options after `-o` say, and the others.
-pub fn look(cli: &Cli, mut look: Look) -> Look {
-    cli.look.apply_to(&mut look);
-    look.read_only |= cli.read_only;
-    look.keys_alone |= cli.etcd;
-    look.strict |= cli.strict;
-    look.bump = cli.bump_revision;
-    look
+pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
+    cli.view.apply_to(&mut view);
+    view.read_only |= cli.read_only;
+    view.keys_alone |= cli.etcd;
+    view.strict |= cli.strict;
+    view.bump = cli.bump_revision;
+    view
 }
 
 /// What the command line asks for, if its command can work on plain files.
@@ -55,16 +55,16 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     Some(CommandRequest {
         source: Source {
             database: cli.database.clone()?,
-            look: look(cli, Look::default()),
+            view: look(cli, ViewOptions::default()),
             wait,
         },
         command: cli.run.clone(),
         apply: ApplyRequest {
-            goal: goal(cli.output.clone(), cli.backup.clone(), cli.dry_run),
+            destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),
             force: false,
             merge: false,
             database: None,
-            wal: cli.look.wal.options(),
+            wal: cli.view.wal.options(),
             wait,
         },
     })

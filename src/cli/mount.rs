@@ -7,12 +7,12 @@ use clap::error::ErrorKind;
 
 use crate::cli::args::Cli;
 use crate::cli::command_fallback::{self, NotMounted, Process};
-use crate::commands::args::goal;
+use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::host::failure::Failure;
 use crate::host::process::background;
 use crate::host::terminal::logging::say;
-use crate::mount::options::Options;
+use crate::mount::options::MountOptions;
 use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::Mode;
 use crate::store::recovery::prompt::Decision;
@@ -50,9 +50,9 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
 }
 
 /// Reads the options after `-o`, and refuses those that contradict others.
-fn all_options(cli: &Cli) -> Result<Options, NotMounted> {
+fn all_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
     let usage = |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
-    let mut options = Options::default();
+    let mut options = MountOptions::default();
     for list in &cli.options {
         options
             .add(list)
@@ -65,7 +65,7 @@ fn all_options(cli: &Cli) -> Result<Options, NotMounted> {
 }
 
 /// Names an option that contradicts another one. What clap finds out by itself is not among them.
-fn contradiction(cli: &Cli, options: &Options) -> Option<&'static str> {
+fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     let (meta, backup) = (options.meta, &options.backup);
     if cli.meta.is_some() && meta.is_some() && cli.meta != meta {
         return Some("--meta and -o meta=N name different meta pages");
@@ -94,9 +94,9 @@ fn contradiction(cli: &Cli, options: &Options) -> Option<&'static str> {
     None
 }
 
-fn request(cli: Cli, options: Options, mode: Mode) -> Result<MountRequest, Failure> {
-    let mut look = command_fallback::look(&cli, options.look);
-    look.read_only |= options.salvage;
+fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
+    let mut view = command_fallback::look(&cli, options.view);
+    view.read_only |= options.salvage;
     let backup = cli.backup.or(options.backup);
     Ok(MountRequest {
         database: cli
@@ -104,11 +104,11 @@ fn request(cli: Cli, options: Options, mode: Mode) -> Result<MountRequest, Failu
             .ok_or_else(|| Failure::new("no database given", "See boltfs --help"))?,
         point: cli.point,
         meta: cli.meta.or(options.meta),
-        look,
+        view,
         create: cli.create,
         snapshot: cli.snapshot,
         salvage: options.salvage,
-        goal: goal(cli.output, backup, cli.dry_run),
+        destination: destination(cli.output, backup, cli.dry_run),
         no_exec: options.no_exec,
         allow: options.allow,
         prefetch: !options.no_prefetch,

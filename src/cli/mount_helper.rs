@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::generate::HELPERS;
 use crate::commands::exit;
 use crate::control::client::Unmount;
-use crate::mount::options::Options;
+use crate::mount::options::MountOptions;
 
 /// Everything went well.
 pub const SUCCESS: u8 = 0;
@@ -115,10 +115,10 @@ pub fn mount_args(
     let mut lists = request.options;
     if request.sloppy {
         for list in &mut lists {
-            *list = Options::known(list);
+            *list = MountOptions::known(list);
         }
     }
-    let mut options = Options::default();
+    let mut options = MountOptions::default();
     lists
         .iter()
         .try_for_each(|list| options.add(list))

@@ -8,14 +8,14 @@ use clap::Args;
 
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::overlay::Look;
-use crate::store::commit::destination::Goal;
+use crate::overlay::ViewOptions;
+use crate::store::commit::destination::Destination;
 
 // Doc comments of these types would become the help of the commands.
 
 // How a database is shown. An option here is one of mounts and of the commands without a mount.
 #[derive(Debug, Args)]
-pub struct LookArgs {
+pub struct ViewArgs {
     /// Values as they are stored (no JSON indenting)
     #[arg(long)]
     pub raw: bool,
@@ -27,23 +27,23 @@ pub struct LookArgs {
     pub wal: WalArgs,
 }
 
-impl LookArgs {
-    /// Adds what these options say to `look`.
-    pub fn apply_to(&self, look: &mut Look) {
-        look.raw |= self.raw;
-        look.key_files.extend(self.keys.key_files.iter().cloned());
-        let dir = self.wal.wal_dir.clone().or(look.wal.dir.take());
-        look.wal = WalOptions {
+impl ViewArgs {
+    /// Adds what these options say to `view`.
+    pub fn apply_to(&self, view: &mut ViewOptions) {
+        view.raw |= self.raw;
+        view.key_files.extend(self.keys.key_files.iter().cloned());
+        let dir = self.wal.wal_dir.clone().or(view.wal.dir.take());
+        view.wal = WalOptions {
             dir,
             ..self.wal.options()
         };
     }
 
     /// What these options say alone.
-    pub fn look(&self) -> Look {
-        let mut look = Look::default();
-        self.apply_to(&mut look);
-        look
+    pub fn view(&self) -> ViewOptions {
+        let mut view = ViewOptions::default();
+        self.apply_to(&mut view);
+        view
     }
 }
 
@@ -91,7 +91,7 @@ impl WalArgs {
     }
 
     /// Returns the options to open the current state of a database, waiting as `lock` says.
-    pub fn opening(&self, lock: &Lock) -> open::Options {
+    pub fn opening(&self, lock: &LockArgs) -> open::Options {
         open::Options {
             wait: lock.wait,
             wal: self.options(),
@@ -110,7 +110,7 @@ pub struct ForceArgs {
 
 // What every command has that opens a database.
 #[derive(Debug, Args)]
-pub struct Lock {
+pub struct LockArgs {
     /// Wait for the database's lock
     #[arg(
         long,
@@ -123,11 +123,11 @@ pub struct Lock {
 }
 
 /// Where a commit goes, as the options `--output`, `--backup` and `--dry-run` say.
-pub fn goal(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bool) -> Goal {
+pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bool) -> Destination {
     match output {
-        _ if dry_run => Goal::Nowhere,
-        Some(file) => Goal::Output { file, backup },
-        None => Goal::Database { backup },
+        _ if dry_run => Destination::DryRun,
+        Some(file) => Destination::Output { file, backup },
+        None => Destination::Database { backup },
     }
 }
 

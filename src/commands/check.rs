@@ -13,7 +13,7 @@ use super::repair::command;
 use crate::bolt::check::{Kind, OtherMeta, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
 use crate::bolt::{OpenOptions, Snapshot};
-use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
+use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
@@ -55,7 +55,7 @@ pub struct CheckArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl CheckArgs {

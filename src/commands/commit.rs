@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::exit::reported;
 use super::mounted;
-use crate::control::report::Order;
+use crate::control::report::ControlRequest;
 use crate::host::failure::Result;
 
 /// Commit what was edited; the mount goes on
@@ -25,6 +25,6 @@ impl CommitArgs {
     /// # Errors
     /// No database is mounted there, or the process cannot be asked.
     pub fn run(self) -> Result<u8> {
-        mounted::run_order(&self.point, Order::Commit).map(reported)
+        mounted::run_order(&self.point, ControlRequest::Commit).map(reported)
     }
 }

@@ -9,7 +9,7 @@ use super::size::size;
 use crate::bolt::check::Report;
 use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
-use crate::commands::args::{ForceArgs, Lock, WalArgs};
+use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
@@ -17,12 +17,12 @@ use crate::host::file::new_file;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::host::terminal::progress::{Doing, Progress};
-use crate::open::{self, Access, Wal};
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::open::{self, Access, WalMode};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
-use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::Proved;
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::{copy, database};
@@ -63,7 +63,7 @@ pub struct CompactArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl CompactArgs {
@@ -83,8 +83,8 @@ impl CompactArgs {
             ..self.wal.opening(&self.lock)
         };
         let opened = match output {
-            Some(_) => open::open(&path, Access::Copy, Wal::Replay, &options)?,
-            None => open::open(&path, Access::Rewrite, Wal::Leave, &options)?,
+            Some(_) => open::open(&path, Access::Copy, WalMode::Replay, &options)?,
+            None => open::open(&path, Access::Rewrite, WalMode::Leave, &options)?,
         };
         let (file, base) = (opened.file.clone(), opened.snapshot.clone());
         let target = output.as_deref().unwrap_or(file.path());
@@ -170,12 +170,12 @@ impl Job<'_> {
     fn write(&self, replace: bool, progress: &Progress) -> Result<(u64, Vec<String>)> {
         let trailer = snapshot_hash::of(self.base, progress);
         let written = match (replace, trailer) {
-            (true, Trailer::None) => self.rewrite(progress),
+            (true, SnapshotHash::None) => self.rewrite(progress),
             _ => self.write_new(trailer, replace, progress),
         };
         let len = written.map_err(|e| failed(self.target, &e))?;
         let mut notes = Vec::new();
-        if trailer == Trailer::Wrong {
+        if trailer == SnapshotHash::Wrong {
             notes.push(format!(
                 "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
             ));
@@ -187,7 +187,7 @@ impl Job<'_> {
     fn rewrite(&self, progress: &Progress) -> std::result::Result<u64, CommitError> {
         let is_right = |_: &Snapshot, now: &Report| self.verify_same(now);
         let disk = Proved::over(self.file, (self.base, self.report), &is_right, progress);
-        let each = progress.each(Doing::Compacting, 2 * self.elements());
+        let each = progress.each(Phase::Compacting, 2 * self.elements());
         let meta = compact_in_place(&disk, self.base, self.fill, &mut || each());
         disk.judge(meta)?;
         let len = disk.size();
@@ -197,14 +197,14 @@ impl Job<'_> {
     /// Makes a new file, which takes the place of the old one if `replace` says so.
     fn write_new(
         &self,
-        trailer: Trailer,
+        trailer: SnapshotHash,
         replace: bool,
         progress: &Progress,
     ) -> std::result::Result<u64, CommitError> {
         let (new, copy) = copy::start_empty(self.target)?;
         let is_right = |_: &Snapshot, now: &Report| self.verify_same(now);
         let disk = Proved::empty(&copy, &is_right, progress);
-        let each = progress.each(Doing::Compacting, self.elements());
+        let each = progress.each(Phase::Compacting, self.elements());
         let meta = compact(self.base, &disk, self.fill, &mut || each());
         let meta = disk.judge(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {

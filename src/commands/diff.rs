@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{Lock, LookArgs};
+use crate::commands::args::{LockArgs, ViewArgs};
 use crate::commands::mounted;
 use crate::host::failure::Result;
 use crate::ops::diff::databases::run_diff_of;
@@ -32,10 +32,10 @@ pub struct DiffArgs {
     stat: bool,
 
     #[command(flatten)]
-    look: LookArgs,
+    view: ViewArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl DiffArgs {
@@ -46,7 +46,7 @@ impl DiffArgs {
     pub fn run(self) -> Result<u8> {
         let (old, stat) = (&self.old, self.stat);
         match &self.new {
-            Some(new) => run_diff_of(old, new, &self.look.look(), stat, self.lock.wait),
+            Some(new) => run_diff_of(old, new, &self.view.view(), stat, self.lock.wait),
             None if status::is_exported(old) => status::run_diff(old, stat),
             None => mounted::run_diff(old, stat),
         }

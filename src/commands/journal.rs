@@ -14,9 +14,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::journal::{self, Op, Reader, Search};
-use crate::keyspace::keyring::Secrets;
+use crate::keyspace::keyring::Keyring;
 use crate::store::recovery::content::{self, PARTIAL, Saved};
-use crate::store::recovery::operations::Words;
+use crate::store::recovery::operations::OperationPrinter;
 use crate::store::recovery::{refusals, uncommitted};
 use crate::vfs::ENCRYPTS;
 use crate::view::name::Style;
@@ -62,7 +62,7 @@ impl JournalArgs {
             })?;
         let mut printer = Printer {
             out: io::stdout().lock(),
-            words: Words::new(Style::default()),
+            words: OperationPrinter::new(Style::default()),
         };
         let status = match &self.save {
             Some(to) => self.save(&map, to)?,
@@ -105,8 +105,8 @@ impl JournalArgs {
                 "Give the cluster's key file with --encryption-config FILE.",
             ));
         }
-        let secrets = keys.as_deref().map(|keys| keys as &dyn Secrets);
-        let Saved { whole, partial } = content::save(reader.again(), secrets, to)?;
+        let keyring = keys.as_deref().map(|keys| keys as &dyn Keyring);
+        let Saved { whole, partial } = content::save(reader.again(), keyring, to)?;
         let count = |files| plural::count(files, "file");
         say(&format!("saved {} in {}", count(whole), to.maybe_quote()));
         if partial > 0 {
@@ -145,7 +145,7 @@ fn is_database(path: &Path) -> bool {
 
 struct Printer<'a> {
     out: StdoutLock<'a>,
-    words: Words,
+    words: OperationPrinter,
 }
 
 impl Printer<'_> {

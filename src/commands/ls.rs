@@ -18,8 +18,8 @@ use crate::decoded::key_line;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
-use crate::keyspace::keyring::Closed;
-use crate::ops::direct::path::{Entry, each_inside, find, find_each, root};
+use crate::keyspace::keyring::Undecryptable;
+use crate::ops::direct::path::{PathEntry, each_inside, find, find_each, root};
 use crate::ops::direct::refused;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -83,7 +83,7 @@ impl LsArgs {
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
         // JSON always has values as they are stored.
-        source.look.raw |= self.json;
+        source.view.raw |= self.json;
         let store = source.open_to_look()?;
         let vfs = store.vfs();
         let mut list = List {
@@ -130,7 +130,7 @@ struct List<'a> {
 
 impl List<'_> {
     /// Prints a key, or what is in a bucket.
-    fn all_of(&mut self, store: &Store, entry: Entry, note: &mut dyn FnMut(Failure)) {
+    fn all_of(&mut self, store: &Store, entry: PathEntry, note: &mut dyn FnMut(Failure)) {
         if !entry.is_bucket() || self.request.directory {
             self.entry(&entry);
             return;
@@ -157,7 +157,7 @@ impl List<'_> {
         }
     }
 
-    fn entry(&mut self, entry: &Entry) {
+    fn entry(&mut self, entry: &PathEntry) {
         let path = entry.shown();
         // Another command needs the path as it is.
         let shown = match self.out.get_ref().is_terminal() {
@@ -190,7 +190,7 @@ impl List<'_> {
 }
 
 /// The value of a key; `None` for a bucket.
-pub fn content(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<Vec<u8>>> {
+pub fn content(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
     if entry.is_bucket() {
         return Ok(None);
     }
@@ -203,7 +203,7 @@ pub fn content(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<Vec<u8>>> {
 }
 
 /// A key with its value, as text or, if it is none, in base64.
-fn as_json(entry: &Entry, value: Option<&[u8]>) -> Value {
+fn as_json(entry: &PathEntry, value: Option<&[u8]>) -> Value {
     match value.map(|value| (str::from_utf8(value), value)) {
         None => json!({ "path": entry.path, "bucket": true }),
         Some((Ok(text), _)) => json!({ "path": entry.path, "text": text }),
@@ -214,7 +214,7 @@ fn as_json(entry: &Entry, value: Option<&[u8]>) -> Value {
 /// Calls `each` with all pieces of a value, until it fails.
 pub fn each_piece(
     vfs: &Vfs,
-    entry: &Entry,
+    entry: &PathEntry,
     each: &mut dyn FnMut(&[u8]) -> io::Result<()>,
 ) -> vfs::Result<io::Result<()>> {
     let mut offset = 0;
@@ -316,7 +316,7 @@ impl Cat<'_> {
 
     /// Prints the values of `entries`, which have `bytes` in all. Short values that need no message
     /// are read together.
-    fn values(&mut self, entries: &[Entry], bytes: u64) -> Result<()> {
+    fn values(&mut self, entries: &[PathEntry], bytes: u64) -> Result<()> {
         let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
         let is_plain = !self.is_terminal && !self.decoded && bytes <= PIECE as u64;
         let mut values = Vec::with_capacity(if is_plain { bytes as usize } else { 0 });
@@ -343,7 +343,7 @@ impl Cat<'_> {
         say(message);
     }
 
-    fn value(&mut self, entry: &Entry) -> Result<()> {
+    fn value(&mut self, entry: &PathEntry) -> Result<()> {
         let store = self.store;
         let database = store.path().maybe_quote();
         let unreadable = |e| refused(store, &entry.shown(), &e);
@@ -389,7 +389,7 @@ impl Cat<'_> {
 
 /// Returns what a binary key can be, unless the decoded value says so: text and JSON are printed
 /// unchanged.
-fn note_on_key(vfs: &Vfs, entry: &Entry) -> Option<String> {
+fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
     let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
         return None;
     };
@@ -399,13 +399,13 @@ fn note_on_key(vfs: &Vfs, entry: &Entry) -> Option<String> {
 }
 
 /// Returns why a value that is `shown` so could not be decrypted, if it is encrypted.
-fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Closed> {
-    let look = &vfs.options().look;
-    look.secrets.as_ref().filter(|_| !look.raw)?.closed(shown)
+fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
+    let view = &vfs.options().view;
+    view.keyring.as_ref().filter(|_| !view.raw)?.closed(shown)
 }
 
 /// Returns true if the whole value is text, so that a terminal can take it.
-fn is_all_text(vfs: &Vfs, entry: &Entry) -> vfs::Result<bool> {
+fn is_all_text(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<bool> {
     let mut offset = 0;
     loop {
         let text_len = |piece: &[u8]| {

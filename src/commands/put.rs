@@ -13,17 +13,17 @@ use super::source_args::{EditArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
 use crate::control::report::Report;
 use crate::host::failure::{Failure, Result};
-use crate::host::process::timeout::{self, Patience};
+use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::ops::direct::path::{
-    Entry, TREE, cannot_create, find, find_one, matches, meant, names, root, see_all, stored_as,
+    PathEntry, TREE, cannot_create, find, find_one, matches, meant, names, root, see_all, stored_as,
 };
 use crate::ops::direct::refused;
 use crate::ops::direct::steps::{copy_all, make_bucket, read_all, remove_all, store_value};
 use crate::overlay::Selection;
-use crate::store::commit::destination::Goal;
-use crate::store::commit::finish::{self, End};
+use crate::store::commit::destination::Destination;
+use crate::store::commit::finish::{self, FinalAction};
 use crate::store::damage;
 use crate::store::open_store::Store;
 use crate::vfs::{Error, RenameMode};
@@ -147,9 +147,9 @@ pub(super) fn run_edit(
     edit: &EditArgs,
     change: impl FnOnce(&Store) -> Result<()>,
 ) -> Result<u8> {
-    let store = source.source().open_to_edit(&edit.goal())?;
+    let store = source.source().open_to_edit(&edit.destination())?;
     damage::look_at_once(&store);
-    let waiting = Patience::new();
+    let waiting = SlowNotice::new();
     let listener = waiting.listener(store.path());
     store.progress.during(listener, || change(&store))?;
     drop(waiting);
@@ -164,17 +164,17 @@ pub(super) fn run_edit(
 /// # Errors
 /// What a dry run would do cannot be printed.
 pub fn commit(store: &Store, force: bool) -> Result<Report> {
-    if *store.goal() == Goal::Nowhere {
+    if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
-    let waiting = Patience::new();
+    let waiting = SlowNotice::new();
     let target = store.target().to_owned();
     let reads_all = damage::first_commit_reads_all(store);
     waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     let listener = waiting.listener(store.target());
-    let report = store
-        .progress
-        .during(listener, || finish::finish(store, End::Once { force }));
+    let report = store.progress.during(listener, || {
+        finish::finish(store, FinalAction::Once { force })
+    });
     drop(waiting);
     Ok(report)
 }
@@ -254,7 +254,7 @@ fn is_of_etcd(names: &[&[u8]]) -> bool {
 
 /// The bucket with this path. With `parents` it is made if it is missing; `None`: the command has
 /// no such option.
-fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<Entry> {
+fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEntry> {
     let vfs = store.vfs();
     let mut bucket = root(store)?;
     for name in names {
@@ -320,7 +320,7 @@ fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
 }
 
 fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> Result<()> {
-    let mut found: Vec<Entry> = Vec::new();
+    let mut found: Vec<PathEntry> = Vec::new();
     for path in paths {
         found.extend(match missing {
             true => matches(store, path)?,

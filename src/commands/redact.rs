@@ -14,22 +14,22 @@ use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{
     self, Bucket, BucketEdit, CommitError, Damage, Edit, Edits, Element, Error, Source,
 };
-use crate::commands::args::{KeyFileArgs, Lock, WalArgs};
+use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::etcd::buckets::KEY_BUCKET;
-use crate::etcd::cluster::discovery::Api;
-use crate::etcd::cluster::redact::{self, Known, Redacted};
+use crate::etcd::cluster::discovery::Discovery;
+use crate::etcd::cluster::redact::{self, Redacted, RedactionContext};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::{Doing, Progress};
-use crate::k8s::encryption::Closed;
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::k8s::encryption::DecryptError;
 use crate::k8s::object::MAGIC;
 use crate::k8s::resources::ROOTS;
-use crate::open::{self, Access, Wal};
+use crate::open::{self, Access, WalMode};
 use crate::store::commit::destination::{NewFileOption, resolve_new};
 use crate::store::commit::output_lock;
 use crate::store::copy::{self, snapshot_hash};
@@ -81,7 +81,7 @@ pub struct RedactArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl RedactArgs {
@@ -95,14 +95,14 @@ impl RedactArgs {
         let path = database::find(&self.database, false)?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let options = self.wal.opening(&self.lock);
-        let opened = open::open(&path, Access::Copy, Wal::Replay, &options)?;
+        let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;
         let (file, base) = (opened.file, opened.snapshot);
         warn_of_edits(&path);
         let _claim = output_lock::claim(&target)?;
         let shown = path.maybe_quote();
         let index = Index::latest(&base).ok();
-        let api = index.map(|index| Api::read(&base, &index, ROOTS[0].as_bytes()));
-        let known = Known {
+        let api = index.map(|index| Discovery::read(&base, &index, ROOTS[0].as_bytes()));
+        let known = RedactionContext {
             keys,
             api: api.unwrap_or_default(),
         };
@@ -128,7 +128,7 @@ impl RedactArgs {
             txid: base.meta().txid,
             fill: 100,
         };
-        let each = progress.each(Doing::Copying, 0);
+        let each = progress.each(Phase::Copying, 0);
         let content = redaction.content(base.root(), Place::root(&self.paths));
         let disk = Proved::empty(&copy, &any, &progress);
         let meta = write_whole(&disk, shape, content, &mut || each());
@@ -211,7 +211,7 @@ impl<'a> Place<'a> {
 /// What is replaced.
 struct Redaction<'p> {
     is_etcd: bool,
-    known: Known,
+    known: RedactionContext,
     left: RefCell<Left>,
     all: bool,
     paths: &'p [String],
@@ -294,7 +294,7 @@ impl Redaction<'_> {
                 value
             }
             Redacted::Closed(value, closed) => {
-                let has_key = !matches!(closed, Closed::Plugin(_));
+                let has_key = !matches!(closed, DecryptError::Plugin(_));
                 self.leave(&closed, closed.advice().filter(|_| has_key));
                 value
             }

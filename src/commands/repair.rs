@@ -9,7 +9,7 @@ use os_display::Quotable;
 use crate::bolt::Committed;
 use crate::bolt::check::{Kind, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
-use crate::commands::args::{ForceArgs, Lock, WalArgs};
+use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
@@ -19,7 +19,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::store::advice::look;
 use crate::store::commit::notes::unlisted_pages;
-use crate::store::commit::transaction::{Request, Transaction};
+use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::view::plural::subject;
 
 /// Returns the command line that repairs the database at `path`. With `meta` it makes the state of
@@ -64,7 +64,7 @@ pub struct RepairArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl RepairArgs {
@@ -73,7 +73,7 @@ impl RepairArgs {
     /// # Errors
     /// Nothing was written, or, if the message says so, nobody knows whether it was.
     pub fn run(self) -> Result<u8> {
-        let request = Request {
+        let request = TransactionRequest {
             database: self.database,
             meta: self.meta,
             backup: self.backup,
@@ -86,7 +86,7 @@ impl RepairArgs {
     }
 }
 
-fn run_repair(request: &Request, wal: WalOptions) -> Result<()> {
+fn run_repair(request: &TransactionRequest, wal: WalOptions) -> Result<()> {
     let transaction = open::transaction(request, wal)?;
     let Some(plan) = Plan::of(&transaction.base, &transaction.report) else {
         return Err(refused(transaction.path(), &transaction.report));

@@ -12,9 +12,9 @@ use super::size::size;
 use crate::bolt::check::show_path;
 use crate::bolt::salvage::{Doubt, Missing, Options, Start, Stray};
 use crate::bolt::{DbFile, Disk, Meta};
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file::{NewFile, Over, PutError};
+use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
@@ -22,8 +22,8 @@ use crate::open;
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
-use crate::store::copy::salvaged::{Lost, Salvaged};
-use crate::store::copy::snapshot_hash::Trailer;
+use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
+use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::recovery::warn_of_edits;
 use crate::store::{copy, database};
 use crate::view::name;
@@ -73,7 +73,7 @@ pub struct SalvageArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl SalvageArgs {
@@ -116,7 +116,7 @@ impl SalvageArgs {
             (new, &copy),
             source.file(),
             &meta,
-            Trailer::None,
+            SnapshotHash::None,
             false,
             &Progress::default(),
         )
@@ -142,7 +142,7 @@ struct Job<'a> {
     target: &'a Path,
     meta: &'a Meta,
     start: &'a Start,
-    lost: &'a Lost,
+    lost: &'a SalvageLosses,
 }
 
 impl Job<'_> {
@@ -217,7 +217,7 @@ impl Job<'_> {
             let mut file = new.file();
             file.write_all(text.as_bytes()).map_err(PutError::Not)?;
             new.look_like(self.source.file()).map_err(PutError::Not)?;
-            new.put(Over::Nothing)
+            new.put(Replace::Nothing)
         };
         write().map_err(|e| {
             let (PutError::Not(e) | PutError::Unknown(e)) = e;

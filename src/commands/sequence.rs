@@ -11,10 +11,10 @@ use crate::commands::source_args::{EditArgs, SourceArgs};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
-use crate::ops::direct::path::{Entry, each_inside, find_one};
+use crate::ops::direct::path::{PathEntry, each_inside, find_one};
 use crate::ops::direct::refused;
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
 use crate::vfs::{Error, SetXattr};
 use crate::view::ids;
@@ -69,7 +69,7 @@ impl SequenceArgs {
             set.map_err(|e| refused(store, &bucket.shown(), &e))
         })?;
         // The report of the commit counts keys and buckets only.
-        if status == SUCCESS && self.edit.goal() != Goal::Nowhere {
+        if status == SUCCESS && self.edit.destination() != Destination::DryRun {
             let bucket = self.bucket.maybe_quote();
             say(&format!("the sequence of {bucket} is {number}"));
         }
@@ -77,7 +77,7 @@ impl SequenceArgs {
     }
 }
 
-fn sequence(store: &Store, bucket: &Entry) -> Result<u64> {
+fn sequence(store: &Store, bucket: &PathEntry) -> Result<u64> {
     let digits = store.vfs().getxattr(bucket.attr.ino, SEQUENCE.as_bytes());
     let number = digits.and_then(|digits| {
         let number = String::from_utf8_lossy(&digits).parse();
@@ -93,7 +93,7 @@ fn sequence(store: &Store, bucket: &Entry) -> Result<u64> {
 }
 
 /// Refuses a new sequence `number` from which the application would assign an ID a second time.
-fn refuse_reuse(store: &Store, bucket: &Entry, current: u64, number: u64) -> Result<()> {
+fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) -> Result<()> {
     let mut highest = current;
     let listed = each_inside(&store.vfs(), bucket, &mut |entry| {
         if let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) {

@@ -18,9 +18,9 @@ use crate::host::terminal::progress::Progress;
 use crate::open;
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
-use crate::store::copy::in_use::Taken;
-use crate::store::copy::live::Copied;
-use crate::store::copy::snapshot_hash::{Trailer, WRONG_HASH};
+use crate::store::copy::in_use::VerifiedCopy;
+use crate::store::copy::live::LiveCopy;
+use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
 use crate::store::recovery::warn_of_edits;
 use crate::store::{copy, database};
 
@@ -66,13 +66,13 @@ impl SnapshotArgs {
         warn_of_edits(&path);
         let wal = self.wal.options();
         let (taken, note) = open::snapshot((&path, &target), self.wait, self.freeze, &wal)?;
-        let Taken {
+        let VerifiedCopy {
             source,
             copied,
             how,
             trailer,
         } = taken;
-        let Copied {
+        let LiveCopy {
             new: (new, copy),
             meta,
             ..
@@ -96,7 +96,7 @@ impl SnapshotArgs {
         if let Some(note) = note {
             say(&format!("note: {note}"));
         }
-        if trailer == Trailer::Wrong {
+        if trailer == SnapshotHash::Wrong {
             say(&format!("note: {WRONG_HASH}, and is left out"));
         }
         Ok(SUCCESS)

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{Lock, LookArgs, goal};
+use crate::commands::args::{LockArgs, ViewArgs, destination};
 use crate::ops::direct::Source;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 
 // Doc comments of these types would become the help of the commands.
 
@@ -17,10 +17,10 @@ pub struct SourceArgs {
     pub database: PathBuf,
 
     #[command(flatten)]
-    pub look: LookArgs,
+    pub view: ViewArgs,
 
     #[command(flatten)]
-    pub lock: Lock,
+    pub lock: LockArgs,
 }
 
 impl SourceArgs {
@@ -28,7 +28,7 @@ impl SourceArgs {
     pub fn source(&self) -> Source {
         Source {
             database: self.database.clone(),
-            look: self.look.look(),
+            view: self.view.view(),
             wait: self.lock.wait,
         }
     }
@@ -56,7 +56,7 @@ pub struct EditArgs {
 
 impl EditArgs {
     /// Where the commit goes.
-    pub fn goal(&self) -> Goal {
-        goal(self.output.clone(), self.backup.clone(), self.dry_run)
+    pub fn destination(&self) -> Destination {
+        destination(self.output.clone(), self.backup.clone(), self.dry_run)
     }
 }

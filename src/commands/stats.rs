@@ -10,14 +10,14 @@ use super::rows::aligned;
 use super::size::size;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::bolt::{Bucket, Snapshot};
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::record::{Record, Revision};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::host::terminal::stdout::print;
-use crate::open::{self, Access, Wal};
+use crate::open::{self, Access, WalMode};
 use crate::store::copy::snapshot_hash;
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
@@ -56,7 +56,7 @@ pub struct StatsArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl StatsArgs {
@@ -68,7 +68,7 @@ impl StatsArgs {
         let path = database::find(&self.database, false)?;
         let mut options = self.wal.opening(&self.lock);
         options.state.allow_truncated = true;
-        let opened = open::open(&path, Access::Read, Wal::Leave, &options)?;
+        let opened = open::open(&path, Access::Read, WalMode::Leave, &options)?;
         let snapshot = opened.snapshot;
         warn_of_edits(&path);
         let (names, bucket) = match &self.bucket {
@@ -76,7 +76,7 @@ impl StatsArgs {
             None => (Vec::new(), snapshot.root()),
         };
         let progress = Progress::shown(&path);
-        let mut tell = progress.of(Doing::Reading);
+        let mut tell = progress.of(Phase::Reading);
         let stats = stats(bucket, &mut |read| tell(read, snapshot.meta().hwm));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
             let what = format!("{} was made shorter by another program", path.maybe_quote());

@@ -10,18 +10,18 @@ use super::size::size;
 use crate::bolt::check::{Report, Severity};
 use crate::bolt::wipe::{Unused, overwrite, renew};
 use crate::bolt::{Disk, Error};
-use crate::commands::args::{ForceArgs, Lock, WalArgs};
+use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::host::terminal::progress::Doing;
+use crate::host::terminal::progress::Phase;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::store::commit::errors::room_for;
-use crate::store::commit::transaction::Request;
+use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy::snapshot_hash;
 use crate::view::plural::count;
 
@@ -52,7 +52,7 @@ pub struct WipeArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl WipeArgs {
@@ -62,7 +62,7 @@ impl WipeArgs {
     /// Nothing was written, or not everything could be overwritten. All content is there in any
     /// case.
     pub fn run(self) -> Result<u8> {
-        let request = Request {
+        let request = TransactionRequest {
             database: self.database,
             meta: None,
             backup: self.backup,
@@ -75,7 +75,7 @@ impl WipeArgs {
     }
 }
 
-fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
+fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
     let transaction = open::transaction(request, wal.clone())?;
     let (base, report) = (&transaction.base, &transaction.report);
     let path = transaction.path();
@@ -89,7 +89,7 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
         false => 0,
     };
     let all = base.file_len().saturating_sub(trailer);
-    let mut tell = progress.of(Doing::Reading);
+    let mut tell = progress.of(Phase::Reading);
     let mut tick = |done| tell(done, all);
     let unused = Unused::find(transaction.file(), base, report, all, &mut tick);
     let unused = unused.map_err(|e| unreadable(path, &e))?;
@@ -117,7 +117,7 @@ fn run_wipe(request: &Request, wal: &WalOptions) -> Result<()> {
     let overwritten = RefCell::new(Ok(0));
     let write = |disk: &dyn Disk| {
         let done = renew(disk, base, report)?;
-        let mut tell = progress.of(Doing::Wiping);
+        let mut tell = progress.of(Phase::Wiping);
         let mut tick = |done| tell(done, unused.free);
         *overwritten.borrow_mut() = overwrite(disk, base, report, &done, &mut tick);
         Ok(done)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::control::report::{Order, Report};
+use crate::control::report::{ControlRequest, Report};
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::status;
 
@@ -21,7 +21,7 @@ pub fn umount(point: &Path, _discard: bool, _force: bool) -> Result<Report> {
 ///
 /// # Errors
 /// Always.
-pub fn run_order(point: &Path, _order: Order) -> Result<Report> {
+pub fn run_order(point: &Path, _order: ControlRequest) -> Result<Report> {
     Err(no_mount_at(point))
 }
 

@@ -67,7 +67,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::overlay::{Look, PendingKind as Kind};
+    use crate::overlay::{PendingKind as Kind, ViewOptions};
     use crate::view::remark::Remark;
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
             remarks: vec![Remark::NoLongerJson],
             from: Some(vec![b"o/d".to_vec()]),
             sequence: Some([3, u64::MAX]),
-            look: &Look::default(),
+            view: &ViewOptions::default(),
         };
         let told = from_json(&to_json(&pending)).unwrap();
         let wanted = ShownChange {

@@ -11,7 +11,7 @@ const LARGEST_SENT: usize = 4 << 20;
 
 /// The old or the new value of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Side<'a> {
+pub enum ChangeValue<'a> {
     /// The whole value.
     Whole(Cow<'a, [u8]>),
     /// A value that is too long to be shown.
@@ -23,13 +23,13 @@ pub enum Side<'a> {
     },
 }
 
-impl<'a> Side<'a> {
+impl<'a> ChangeValue<'a> {
     /// `value`, as it is sent.
-    pub fn of(value: &'a [u8]) -> Side<'a> {
+    pub fn of(value: &'a [u8]) -> ChangeValue<'a> {
         if value.len() <= LARGEST_SENT {
-            return Side::Whole(Cow::Borrowed(value));
+            return ChangeValue::Whole(Cow::Borrowed(value));
         }
-        Side::Long {
+        ChangeValue::Long {
             len: value.len() as u64,
             sha256: sha256(value),
         }
@@ -38,8 +38,8 @@ impl<'a> Side<'a> {
     /// What is sent first. With `"sent"`, so many bytes follow.
     pub fn to_json(&self) -> Value {
         match self {
-            Side::Whole(bytes) => json!({ "sent": bytes.len() }),
-            Side::Long { len, sha256 } => json!({ "len": len, "sha256": sha256 }),
+            ChangeValue::Whole(bytes) => json!({ "sent": bytes.len() }),
+            ChangeValue::Long { len, sha256 } => json!({ "len": len, "sha256": sha256 }),
         }
     }
 
@@ -48,7 +48,7 @@ impl<'a> Side<'a> {
     ///
     /// # Errors
     /// Those of `from`, and `InvalidData` for what boltfs never sends.
-    pub fn read(sent: &Value, from: &mut impl Read) -> io::Result<Option<Side<'static>>> {
+    pub fn read(sent: &Value, from: &mut impl Read) -> io::Result<Option<ChangeValue<'static>>> {
         if sent.is_null() {
             return Ok(None);
         }
@@ -62,7 +62,7 @@ impl<'a> Side<'a> {
             if bytes.len() as u64 != len {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            return Ok(Some(Side::Whole(Cow::Owned(bytes))));
+            return Ok(Some(ChangeValue::Whole(Cow::Owned(bytes))));
         }
         let len = sent["len"].as_u64().ok_or_else(broken)?;
         let sha256 = sent["sha256"].as_str().ok_or_else(broken)?;
@@ -70,22 +70,22 @@ impl<'a> Side<'a> {
             return Err(broken());
         }
         let sha256 = sha256.to_owned();
-        Ok(Some(Side::Long { len, sha256 }))
+        Ok(Some(ChangeValue::Long { len, sha256 }))
     }
 
     /// Its length in bytes.
     pub fn length(&self) -> u64 {
         match self {
-            Side::Whole(bytes) => bytes.len() as u64,
-            Side::Long { len, .. } => *len,
+            ChangeValue::Whole(bytes) => bytes.len() as u64,
+            ChangeValue::Long { len, .. } => *len,
         }
     }
 
     /// Its SHA-256, in hex.
     pub fn sha256(&self) -> String {
         match self {
-            Side::Whole(bytes) => sha256(bytes),
-            Side::Long { sha256, .. } => sha256.clone(),
+            ChangeValue::Whole(bytes) => sha256(bytes),
+            ChangeValue::Long { sha256, .. } => sha256.clone(),
         }
     }
 }
@@ -98,10 +98,10 @@ fn sha256(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    fn sent(side: &Side<'_>) -> Vec<u8> {
+    fn sent(side: &ChangeValue<'_>) -> Vec<u8> {
         match side {
-            Side::Whole(bytes) => bytes.to_vec(),
-            Side::Long { .. } => Vec::new(),
+            ChangeValue::Whole(bytes) => bytes.to_vec(),
+            ChangeValue::Long { .. } => Vec::new(),
         }
     }
 
@@ -109,18 +109,21 @@ mod tests {
     fn a_value_arrives_whole_or_as_its_hash() {
         let long = vec![7; LARGEST_SENT + 1];
         for value in [&b""[..], b"abc", &long[1..], &long] {
-            let side = Side::of(value);
-            let read = Side::read(&side.to_json(), &mut &sent(&side)[..]).unwrap();
+            let side = ChangeValue::of(value);
+            let read = ChangeValue::read(&side.to_json(), &mut &sent(&side)[..]).unwrap();
             let read = read.unwrap();
             assert_eq!(read.length(), value.len() as u64);
             assert_eq!(read.sha256(), sha256(value));
             assert_eq!(read, side);
         }
         assert_eq!(
-            Side::of(b"abc").sha256(),
+            ChangeValue::of(b"abc").sha256(),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
         );
-        assert_eq!(Side::read(&Value::Null, &mut &b"x"[..]).unwrap(), None);
+        assert_eq!(
+            ChangeValue::read(&Value::Null, &mut &b"x"[..]).unwrap(),
+            None
+        );
     }
 
     #[test]
@@ -134,7 +137,10 @@ mod tests {
             json!({ "len": 7 }),
             json!({ "len": 7, "sha256": "\u{1b}[2J" }),
         ] {
-            assert!(Side::read(&told, &mut &b"abc"[..]).is_err(), "{told}");
+            assert!(
+                ChangeValue::read(&told, &mut &b"abc"[..]).is_err(),
+                "{told}"
+            );
         }
     }
 }

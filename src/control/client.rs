@@ -11,15 +11,16 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde_json::{Value, json};
 
 use crate::codec::hex;
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret, Unreachable};
-use crate::control::protocol::{LONGEST_ANSWER, Phase, Refusal, receive, send, texts};
-use crate::control::report::{Order, Report};
+use crate::control::protocol::{LONGEST_ANSWER, MountPhase, Refusal, receive, send, texts};
+use crate::control::report::{ControlRequest, Report};
 use crate::host::mount::mountinfo::Mount;
 use crate::view::visible::{line, visible};
 
 /// Takes one change as JSON, with its old and its new value.
-pub type EachChange<'a> = dyn FnMut(&Value, [Option<Side<'static>>; 2]) -> io::Result<()> + 'a;
+pub type EachChange<'a> =
+    dyn FnMut(&Value, [Option<ChangeValue<'static>>; 2]) -> io::Result<()> + 'a;
 
 impl From<io::Error> for Unreachable {
     fn from(e: io::Error) -> Self {
@@ -186,10 +187,10 @@ impl Client {
     ///
     /// # Errors
     /// The process ended without one.
-    pub fn report(&mut self, each: &mut dyn FnMut(Phase)) -> io::Result<Report> {
+    pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<Report> {
         loop {
             let answer = self.answer()?;
-            match Phase::of(&answer) {
+            match MountPhase::of(&answer) {
                 Some(phase) => each(phase),
                 None => return self.understand(&answer),
             }
@@ -218,7 +219,11 @@ impl Client {
     ///
     /// # Errors
     /// The connection, or the mount, has ended.
-    pub fn order(&mut self, order: Order, each: &mut dyn FnMut(Phase)) -> io::Result<Report> {
+    pub fn order(
+        &mut self,
+        order: ControlRequest,
+        each: &mut dyn FnMut(MountPhase),
+    ) -> io::Result<Report> {
         self.send(&json!({ "request": order.word() }))?;
         self.report(each)
     }
@@ -273,8 +278,8 @@ impl Client {
             if answer.get("change").is_none() {
                 return Err(unexpected(&answer));
             }
-            let old = Side::read(&answer["old"], &mut self.answers)?;
-            let new = Side::read(&answer["new"], &mut self.answers)?;
+            let old = ChangeValue::read(&answer["old"], &mut self.answers)?;
+            let new = ChangeValue::read(&answer["new"], &mut self.answers)?;
             each(&answer["change"], [old, new])?;
         }
     }

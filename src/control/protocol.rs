@@ -32,7 +32,7 @@ use nix::sys::socket::{self, MsgFlags};
 use serde_json::{Value, json};
 
 use crate::control::report::Report;
-use crate::host::terminal::progress::Doing;
+use crate::host::terminal::progress::Phase;
 
 /// Longest request, in bytes.
 pub const LONGEST_REQUEST: u64 = 64 * 1024;
@@ -114,7 +114,7 @@ pub fn texts(value: &Value) -> Vec<String> {
 
 /// What the process waits for at the end of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+pub enum MountPhase {
     /// The end of the mount: another mount namespace still has it.
     InUse,
     /// The edits are being committed.
@@ -125,35 +125,35 @@ pub enum Phase {
     /// A commit has come so far.
     Progress {
         /// What it does.
-        doing: Doing,
+        doing: Phase,
         /// How much of that is done.
         percent: u8,
     },
 }
 
-impl Phase {
+impl MountPhase {
     /// As it is sent.
     pub fn to_json(self) -> Value {
         match self {
-            Phase::InUse => json!({ "phase": "in use" }),
-            Phase::Committing { reads_all } => {
+            MountPhase::InUse => json!({ "phase": "in use" }),
+            MountPhase::Committing { reads_all } => {
                 json!({ "phase": "committing", "reads_all": reads_all })
             }
-            Phase::Progress { doing, percent } => {
+            MountPhase::Progress { doing, percent } => {
                 json!({ "phase": doing.word(), "percent": percent })
             }
         }
     }
 
     /// As it was sent.
-    pub fn of(message: &Value) -> Option<Phase> {
+    pub fn of(message: &Value) -> Option<MountPhase> {
         match message["phase"].as_str()? {
-            "in use" => Some(Phase::InUse),
-            "committing" => Some(Phase::Committing {
+            "in use" => Some(MountPhase::InUse),
+            "committing" => Some(MountPhase::Committing {
                 reads_all: message["reads_all"] == true,
             }),
-            word => Some(Phase::Progress {
-                doing: Doing::of(word)?,
+            word => Some(MountPhase::Progress {
+                doing: Phase::of(word)?,
                 percent: u8::try_from(message["percent"].as_u64()?).ok()?,
             }),
         }

@@ -4,25 +4,25 @@ use crate::host::terminal::message::Message;
 
 /// What a command wants to be done while the database stays mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub enum ControlRequest {
     /// Commit what is pending.
     Commit,
     /// Drop what is pending.
     Discard,
 }
 
-impl Order {
+impl ControlRequest {
     /// The word for it, in a request and in the control file.
     pub fn word(self) -> &'static str {
         match self {
-            Order::Commit => "commit",
-            Order::Discard => "discard",
+            ControlRequest::Commit => "commit",
+            ControlRequest::Discard => "discard",
         }
     }
 
     /// The order with this word.
-    pub fn of(word: &str) -> Option<Order> {
-        let orders = [Order::Commit, Order::Discard];
+    pub fn of(word: &str) -> Option<ControlRequest> {
+        let orders = [ControlRequest::Commit, ControlRequest::Discard];
         orders.into_iter().find(|order| order.word() == word)
     }
 }

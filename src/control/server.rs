@@ -14,13 +14,13 @@ use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt::PeerCredentials}
 use serde_json::{Value, json};
 
 use crate::codec::hex;
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret};
 use crate::control::protocol::{
-    LONGEST_REQUEST, Phase, Refusal, mention, receive, report_to_json, send,
+    LONGEST_REQUEST, MountPhase, Refusal, mention, receive, report_to_json, send,
 };
-use crate::control::report::{Order, Report};
-use crate::control::shutdown::{Decided, Ending, Waiter, Wish};
+use crate::control::report::{ControlRequest, Report};
+use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
 use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
 use crate::host::terminal::progress::Listener;
@@ -48,7 +48,7 @@ pub trait Respond: Send + Sync {
     fn unmounted(&self);
 
     /// Carries out an order, and returns the outcome. `listener` is told how far that has come.
-    fn obey(&self, order: Order, listener: Listener) -> Report;
+    fn obey(&self, order: ControlRequest, listener: Listener) -> Report;
 
     /// What is mounted, and the first `most` of the pending changes.
     ///
@@ -93,7 +93,7 @@ pub enum ChangesError {
 
 struct Shared {
     secret: Secret,
-    ending: Ending,
+    ending: ShutdownState,
     respond: Box<dyn Respond>,
     /// Open files for answers and for the commit.
     reserve: Reserve,
@@ -132,7 +132,7 @@ impl Server {
         let listener = Arc::new(socket.listener);
         let shared = Arc::new(Shared {
             secret: socket.secret,
-            ending: Ending::default(),
+            ending: ShutdownState::default(),
             respond,
             reserve: Reserve::new()?,
         });
@@ -167,17 +167,17 @@ impl Server {
 #[derive(Clone)]
 pub struct Waiters {
     shared: Arc<Shared>,
-    wish: Wish,
+    wish: UnmountRequest,
 }
 
 impl Waiters {
     /// What is to become of the edits, as whoever has unmounted wants it.
-    pub fn wish(&self) -> Wish {
+    pub fn wish(&self) -> UnmountRequest {
         self.wish
     }
 
     /// Sends all of them what they wait for.
-    pub fn tell_phase(&self, phase: Phase) {
+    pub fn tell_phase(&self, phase: MountPhase) {
         self.shared.ending.tell(&phase.to_json());
     }
 
@@ -274,7 +274,7 @@ impl Conversation<'_> {
                     self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
                 }
                 _ => {
-                    let answer = match Order::of(wanted) {
+                    let answer = match ControlRequest::of(wanted) {
                         Some(order) => {
                             let report = self.shared.respond.obey(order, self.listener());
                             report_to_json(&report, false)
@@ -323,7 +323,7 @@ impl Conversation<'_> {
             return send(&mut answers, &[&json!({ "command": command })]);
         }
         let point = request["point"].as_str().unwrap_or_default();
-        let wish = Wish {
+        let wish = UnmountRequest {
             discard: request["discard"] == true,
             force: request["force"] == true,
             keep: false,
@@ -352,19 +352,19 @@ impl Conversation<'_> {
                 // That can take long, and the command may have given up meanwhile.
                 let wish = match is_connected(self.stream) {
                     true => wish,
-                    false => Wish::KEEP,
+                    false => UnmountRequest::KEEP,
                 };
                 decided.get_or_insert(Decided { by, wish });
                 // Added before anybody can conclude, so that it gets the report.
-                let sent = ending.add(waiter(Wish::default()), &unmounted);
+                let sent = ending.add(waiter(UnmountRequest::default()), &unmounted);
                 drop(decided);
                 respond.unmounted();
                 if respond.is_alive() {
-                    ending.tell(&Phase::InUse.to_json());
+                    ending.tell(&MountPhase::InUse.to_json());
                 }
                 sent
             }
-            Attempt::Ended => ending.add(waiter(Wish::default()), &unmounted),
+            Attempt::Ended => ending.add(waiter(UnmountRequest::default()), &unmounted),
             Attempt::NotHere => ending.add(waiter(wish), &json!({ "yours": true })),
             Attempt::Detached(users) => {
                 decided.get_or_insert(Decided { by, wish });
@@ -381,7 +381,7 @@ impl Conversation<'_> {
     fn listener(&self) -> Listener {
         let stream = Arc::clone(self.stream);
         Arc::new(move |doing, percent| {
-            let phase = Phase::Progress { doing, percent };
+            let phase = MountPhase::Progress { doing, percent };
             mention(&stream, &phase.to_json());
         })
     }
@@ -410,15 +410,15 @@ pub fn namespace() -> Option<String> {
 fn send_changes(stream: &UnixStream, shared: &Shared) -> io::Result<()> {
     let mut out = BufWriter::new(stream);
     let end = shared.respond.changes(&mut |change, values| {
-        let [old, new] = values.map(|value| value.map(Side::of));
+        let [old, new] = values.map(|value| value.map(ChangeValue::of));
         let line = json!({
             "change": change,
-            "old": old.as_ref().map(Side::to_json),
-            "new": new.as_ref().map(Side::to_json),
+            "old": old.as_ref().map(ChangeValue::to_json),
+            "new": new.as_ref().map(ChangeValue::to_json),
         });
         out.write_all(format!("{line}\n").as_bytes())?;
         for side in [old, new].into_iter().flatten() {
-            if let Side::Whole(bytes) = side {
+            if let ChangeValue::Whole(bytes) = side {
                 out.write_all(&bytes)?;
             }
         }

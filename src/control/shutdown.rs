@@ -16,7 +16,7 @@ use crate::host::process::procfs::is_connected;
 
 /// What is to become of the edits, for whoever unmounts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct UnmountRequest {
     /// Drop them.
     pub discard: bool,
     /// Commit them even if the program that the database belongs to could not read them.
@@ -25,9 +25,9 @@ pub struct Wish {
     pub keep: bool,
 }
 
-impl Wish {
+impl UnmountRequest {
     /// The wish of somebody who has given up.
-    pub(super) const KEEP: Wish = Wish {
+    pub(super) const KEEP: UnmountRequest = UnmountRequest {
         discard: false,
         force: false,
         keep: true,
@@ -39,7 +39,7 @@ impl Wish {
 pub(super) struct Decided {
     /// The number of its connection.
     pub by: u64,
-    pub wish: Wish,
+    pub wish: UnmountRequest,
 }
 
 /// A connection that gets the report.
@@ -47,7 +47,7 @@ pub(super) struct Waiter {
     pub number: u64,
     pub stream: Arc<UnixStream>,
     /// Counts if it unmounts by itself, where we cannot.
-    pub wish: Wish,
+    pub wish: UnmountRequest,
     /// It has unmounted by itself.
     pub unmounted: bool,
 }
@@ -55,7 +55,7 @@ pub(super) struct Waiter {
 /// Lock order: `decided`, then `state`. `decided` is held while a mount is unmounted, `state` for
 /// no longer than it takes to send a line.
 #[derive(Default)]
-pub(super) struct Ending {
+pub(super) struct ShutdownState {
     /// What was decided, once somebody has unmounted through us.
     decided: Mutex<Option<Decided>>,
     state: Mutex<State>,
@@ -67,7 +67,7 @@ struct State {
     report: Option<Value>,
 }
 
-impl Ending {
+impl ShutdownState {
     /// What was decided. Nobody else unmounts as long as the returned lock is held.
     pub fn decide(&self) -> MutexGuard<'_, Option<Decided>> {
         self.decided.lock()
@@ -95,7 +95,7 @@ impl Ending {
         if let Some(waiter) = waiter {
             waiter.unmounted = itself;
             if !itself {
-                waiter.wish = Wish::default();
+                waiter.wish = UnmountRequest::default();
             }
         }
     }
@@ -114,7 +114,7 @@ impl Ending {
     }
 
     /// What is to become of the edits, now that the mount has ended.
-    pub fn conclude(&self) -> Wish {
+    pub fn conclude(&self) -> UnmountRequest {
         let decided = self.decided.lock();
         let state = self.state.lock();
         let mut waiters = state.waiters.iter();
@@ -122,13 +122,13 @@ impl Ending {
             // A command that has given up drops nothing.
             let mut is_heard = || waiters.any(|w| w.number == by && is_connected(&w.stream));
             return match wish.discard && !is_heard() {
-                true => Wish::KEEP,
+                true => UnmountRequest::KEEP,
                 false => wish,
             };
         }
         let counts = |w: &&Waiter| w.unmounted || is_connected(&w.stream);
         let wishes = waiters.filter(counts).map(|w| w.wish);
-        wishes.fold(Wish::default(), |all, wish| Wish {
+        wishes.fold(UnmountRequest::default(), |all, wish| UnmountRequest {
             discard: all.discard || wish.discard,
             force: all.force || wish.force,
             keep: false,

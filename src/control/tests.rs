@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::client::{Answer, Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
-use super::protocol::{Phase, Refusal, mention};
-use super::report::{Order, Report};
+use super::protocol::{MountPhase, Refusal, mention};
+use super::report::{ControlRequest, Report};
 use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
-use super::shutdown::Wish;
+use super::shutdown::UnmountRequest;
 use crate::codec::hex;
-use crate::host::terminal::progress::{Doing, Listener};
+use crate::host::terminal::progress::{Listener, Phase};
 
 /// A mount that ends when it is unmounted, or is in use.
 #[derive(Default)]
@@ -57,8 +57,8 @@ impl Respond for Arc<Plain> {
         }
     }
     fn unmounted(&self) {}
-    fn obey(&self, order: Order, listener: Listener) -> Report {
-        listener(Doing::Copying, 7);
+    fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
+        listener(Phase::Copying, 7);
         report(order.word())
     }
     fn status(&self, most: usize) -> Result<Value, String> {
@@ -156,7 +156,7 @@ fn whoever_unmounts_decides_and_all_are_told() {
         ));
         let waiters = mounted.server.end();
         assert_eq!(waiters.wish().discard, first_discards);
-        let phase = Phase::Committing { reads_all: true };
+        let phase = MountPhase::Committing { reads_all: true };
         waiters.tell_phase(phase);
         assert!(waiters.tell(&report("a\nb \"c\"")));
         let mut phases = Vec::new();
@@ -200,7 +200,7 @@ fn a_wish_counts_only_if_it_was_carried_out() {
     let mut plain = mounted.connect();
     assert!(matches!(ask(&mut plain, false), Answer::Unmounted(_)));
     let waiters = mounted.server.end();
-    assert_eq!(waiters.wish(), Wish::default());
+    assert_eq!(waiters.wish(), UnmountRequest::default());
     waiters.tell(&report("committed"));
     assert_eq!(heard(&mut plain), report("committed"));
 }
@@ -223,13 +223,17 @@ fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
         while !mounted.mount.unmounted.load(Ordering::SeqCst) {
             thread::yield_now();
         }
-        assert_eq!(mounted.server.end().wish(), Wish::KEEP, "{discard}");
+        assert_eq!(
+            mounted.server.end().wish(),
+            UnmountRequest::KEEP,
+            "{discard}"
+        );
     }
     let mounted = start();
     let mut client = mounted.connect();
     assert!(matches!(ask(&mut client, true), Answer::Unmounted(_)));
     drop(client);
-    assert_eq!(mounted.server.end().wish(), Wish::KEEP);
+    assert_eq!(mounted.server.end().wish(), UnmountRequest::KEEP);
 }
 
 /// Where the mount is in the tree of the command alone, the command has to be there, or to have
@@ -269,13 +273,13 @@ fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
     let mounted = start();
     let (mut asking, mut late) = (mounted.connect(), mounted.connect());
     let mut phases = Vec::new();
-    let done = asking.order(Order::Discard, &mut |phase| phases.push(phase));
-    let (doing, percent) = (Doing::Copying, 7);
+    let done = asking.order(ControlRequest::Discard, &mut |phase| phases.push(phase));
+    let (doing, percent) = (Phase::Copying, 7);
     assert_eq!(done.unwrap(), report("discard"));
-    assert_eq!(phases, [Phase::Progress { doing, percent }]);
+    assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
     assert!(matches!(ask(&mut first, false), Answer::Unmounted(_)));
-    for order in [Order::Commit, Order::Discard] {
+    for order in [ControlRequest::Commit, ControlRequest::Discard] {
         let refused = asking.order(order, &mut |_| ()).unwrap_err();
         assert_eq!(refused.to_string(), "it was unmounted");
     }

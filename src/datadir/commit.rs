@@ -12,18 +12,18 @@ use crate::bolt::writer;
 use crate::bolt::{Changes, CommitError, Committed, DbFile, Error};
 use crate::host::failure::Failure;
 use crate::store::copy;
-use crate::store::open_store::{Around, Store, Written};
-use crate::vfs::{Committing, Moment, Vfs};
+use crate::store::open_store::{CommitState, CommitTarget, Store};
+use crate::vfs::{Committing, StagedSnapshot, Vfs};
 
-impl Around for DataDirTarget {
-    fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure> {
+impl CommitTarget for DataDirTarget {
+    fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure> {
         self.refusal(vfs, moment)
     }
 
     fn write(
         &self,
         store: &Store,
-        written: &Written,
+        written: &CommitState,
         committing: &Committing<'_>,
     ) -> Result<(Committed, DbFile), CommitError> {
         let vfs = store.vfs();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
-use crate::k8s::encryption::Keys;
+use crate::k8s::encryption::EncryptionKeys;
 
 /// Names them where no option does, divided by colons.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
@@ -20,20 +20,20 @@ const LONGEST: u64 = 16 << 20;
 ///
 /// # Errors
 /// One of them cannot be read, or has no keys.
-pub fn read_keys(files: &[PathBuf]) -> Result<Arc<Keys>> {
+pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
     let named = match files {
         [] => env::var_os(VARIABLE).unwrap_or_default(),
         _ => Default::default(),
     };
     let named = env::split_paths(&named).filter(|path| !path.as_os_str().is_empty());
-    let mut keys = Keys::default();
+    let mut keys = EncryptionKeys::default();
     for file in files.iter().cloned().chain(named) {
         keys.add(read(&file)?);
     }
     Ok(Arc::new(keys))
 }
 
-fn read(path: &Path) -> Result<Keys> {
+fn read(path: &Path) -> Result<EncryptionKeys> {
     let shown = path.maybe_quote();
     let unreadable = |e: io::Error| {
         Failure::new(
@@ -46,7 +46,7 @@ fn read(path: &Path) -> Result<Keys> {
     file.take(LONGEST)
         .read_to_end(&mut bytes)
         .map_err(unreadable)?;
-    Keys::read(&bytes).map_err(|e| {
+    EncryptionKeys::read(&bytes).map_err(|e| {
         Failure::new(
             format!("{shown} gives no keys: {e}"),
             "Give the file that --encryption-provider-config of kube-apiserver names, or the \

@@ -21,7 +21,7 @@ use super::waiters;
 use super::wal_files::GUARD;
 use crate::bolt::{CommitError, DbFile, Error, Meta};
 use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
-use crate::host::file::new_file::{self, NewFile, Over, PutError};
+use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::terminal::progress::Progress;
 use crate::journal;
 use crate::store::copy;
@@ -150,7 +150,7 @@ impl NewMember {
         let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.log(), 0o600, SEGMENT)?;
         inherit(&file, any_file(&old_wal, "wal").as_deref(), owner)?;
         inherit(self.new.file(), Some(&old_snap.join("db")), owner)?;
-        self.new.put(Over::Nothing).map_err(|e| match e {
+        self.new.put(Replace::Nothing).map_err(|e| match e {
             PutError::Not(e) | PutError::Unknown(e) => e,
         })?;
         // Edits that are not committed yet belong to whichever database is in place.

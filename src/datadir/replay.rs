@@ -11,7 +11,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{
-    Ambiguity, Assumptions, Patch, ReplayError, Replayed, Until, replay_assuming,
+    Ambiguity, Assumptions, Patch, ReplayError, ReplayLimit, Replayed, replay_assuming,
 };
 use crate::host::failure::{Failure, Result};
 
@@ -30,7 +30,7 @@ pub struct ReplayOptions {
 
 /// Returns where replay over `base` stops. A member of a larger cluster can hold entries that never
 /// reached a quorum; [`Replayed::uncommitted`] counts the requests among them.
-pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -> Until {
+pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -> ReplayLimit {
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
     let committed = committed_index(log, options).max(applied);
@@ -42,7 +42,7 @@ pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -
         None if options.include_uncommitted || is_committed() => None,
         None => Some(committed),
     };
-    Until {
+    ReplayLimit {
         entry: limit,
         revision: options.revision,
     }
@@ -136,7 +136,7 @@ fn verify<'a>(
         return Ok(None);
     };
     let valid = committed_limit(base, log, options).entry;
-    let until = Until {
+    let until = ReplayLimit {
         entry: Some(valid.map_or(entry, |valid| valid.min(entry))),
         revision: None,
     };

@@ -19,7 +19,7 @@ use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::{self, Appended, EditError, append, last_revision};
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::wal::read::{Damage, Wal};
+use crate::etcd::wal::read::{Wal, WalDamage};
 use crate::etcd::wal::replay::{self, Replayed};
 use crate::host::failure::{Failure, Result};
 use crate::store::copy;
@@ -149,7 +149,7 @@ pub fn layered(
 pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, EditError> {
     // No key changes, so none needs to be looked up.
     let index = Index::latest_of(base, &mut |_| false).map_err(|_| EditError::NotEtcd)?;
-    let options = append::Options { bump: Some(by) };
+    let options = append::AppendOptions { bump: Some(by) };
     append(
         base,
         &index,
@@ -175,7 +175,7 @@ pub fn bumped((file, base): (&DbFile, &Snapshot)) -> Result<(DbFile, Snapshot)> 
 }
 
 /// Warns of a damaged place in the WAL.
-pub fn warn_of_damage(damage: &Damage) {
+pub fn warn_of_damage(damage: &WalDamage) {
     let then = match damage.is_last {
         true => format!(
             "{} from there on are not applied",

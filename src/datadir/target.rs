@@ -17,7 +17,7 @@ use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::overlay::{PendingKind, Selection};
-use crate::vfs::{Moment, Vfs};
+use crate::vfs::{StagedSnapshot, Vfs};
 
 /// What is known of an opened data directory beyond its database.
 #[derive(Debug, Clone)]
@@ -87,7 +87,7 @@ impl DataDirTarget {
     }
 
     /// Returns the reason why the edits at `moment` would lose data or not be stored, if any.
-    pub(super) fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure> {
+    pub(super) fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure> {
         let (mut is_edited, mut dropped) = (vfs.has_to_bump().is_some(), Vec::new());
         // The commit reports damage itself.
         let _ = vfs.pending_at(moment, Selection::All, &mut |change| {

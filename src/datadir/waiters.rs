@@ -14,7 +14,7 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::progress::Progress;
 use crate::store::copy;
-use crate::store::copy::snapshot_hash::Trailer;
+use crate::store::copy::snapshot_hash::SnapshotHash;
 
 /// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
 /// open. Returns the copy, locked. `meta` is that of the new database.
@@ -46,7 +46,14 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
     let quiet = Progress::default();
     let replace = || -> Result<_, CommitError> {
         let (new, same) = copy::start(&old, path, 0, &quiet)?;
-        copy::finish((new, &same), old.file(), &meta, Trailer::None, true, &quiet)?;
+        copy::finish(
+            (new, &same),
+            old.file(),
+            &meta,
+            SnapshotHash::None,
+            true,
+            &quiet,
+        )?;
         Ok(Some(same))
     };
     replace().map_err(|e| match e {

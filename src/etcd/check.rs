@@ -15,7 +15,7 @@ use super::mvcc::record::{KeyError, Record, RecordError, Revision};
 use crate::bolt::{Element, Error, Snapshot};
 use crate::codec::protobuf::{Fields, WireError};
 use crate::k8s::object::MAGIC;
-use crate::k8s::schema::Table;
+use crate::k8s::schema::Schema;
 use crate::k8s::verify::{Unreadable, verify};
 
 const LEASES: &[u8] = b"lease";
@@ -283,7 +283,7 @@ fn check_objects(snapshot: &Snapshot, states: &HashTable<State>, report: &mut dy
     for element in live() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
             && root(kv.key).is_some_and(|root| roots.contains(&root))
-            && let Err(e) = verify(Table::get(), kv.value)
+            && let Err(e) = verify(Schema::get(), kv.value)
         {
             broken.push((kv.key, element, e));
         }

@@ -31,19 +31,19 @@
 //! | [`crate::k8s::encryption`] | objects that the server has encrypted |
 //!
 //! How a mount uses it. The room has no state: whoever shows the tree keeps one
-//! [`Index`](mvcc::index::Index) for the latest revision, built at the first look-up, and one for each
-//! older revision that is looked at.
+//! [`Index`](mvcc::index::Index) for the latest revision, built at the first look-up, and one for
+//! each older revision that is looked at.
 //!
 //! 1. [`is_etcd`] decides whether a database gets the tree.
-//! 2. A directory is a [`Directory`](tree::directories::Directory): a position in the index and the length of
-//!    a prefix. An inode number can carry both. A file is a position in the index. List one with
-//!    [`tree::directories::children`], find one name with [`tree::directories::find`].
+//! 2. A directory is a [`Directory`](tree::directories::Directory): a position in the index and the
+//!    length of a prefix. An inode number can carry both. A file is a position in the index. List
+//!    one with [`tree::directories::children`], find one name with [`tree::directories::find`].
 //! 3. A file's content is [`Shown::of`](crate::k8s::display::Shown::of) the value.
-//! 4. Saved content becomes a value by [`save`](crate::k8s::display::save), which returns no change, a new
-//!    value, or why a server would refuse it.
+//! 4. Saved content becomes a value by [`save`](crate::k8s::display::save), which returns no
+//!    change, a new value, or why a server would refuse it.
 //! 5. A commit passes the staged changes (etcd's key to value or deletion) to
-//!    [`cluster::validation`](cluster::validation::review), and if nothing is fatal to [`mvcc::append::append`]. It writes what that
-//!    returns into buckets `key` and `meta`.
+//!    [`cluster::validation`](cluster::validation::review), and if nothing is fatal to
+//!    [`mvcc::append::append`]. It writes what that returns into buckets `key` and `meta`.
 
 pub mod buckets;
 pub mod check;

@@ -11,18 +11,18 @@ use super::directory::DataDir;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
-use super::tree::mounted::Mounted;
+use super::tree::mounted::EtcdTree;
 use super::{is_etcd, salvage};
 use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Snapshot};
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, Form, Shown};
-use crate::k8s::encryption::Keys;
+use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::keyspace::keyring::Secrets;
-use crate::keyspace::objects::{Objects, Saved};
+use crate::keyspace::keyring::Keyring;
+use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::keyspace::tree::Tree;
-use crate::keyspace::{About, End, Names, OpenError, Program};
+use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
 use crate::view::name::Style;
 
 /// etcd.
@@ -49,8 +49,8 @@ impl Program for Etcd {
         "etcd"
     }
 
-    fn names(&self) -> &'static Names {
-        &Names {
+    fn names(&self) -> &'static WellKnownNames {
+        &WellKnownNames {
             tree: ".etcd",
             records: "key",
             members: "members",
@@ -76,23 +76,23 @@ impl Program for Etcd {
         &self,
         snapshot: &Snapshot,
         revision: Option<i64>,
-        secrets: Option<Arc<dyn Secrets>>,
+        keyring: Option<Arc<dyn Keyring>>,
         style: Style,
     ) -> Result<Arc<dyn Tree>, OpenError> {
         let index = match revision {
             Some(revision) => Index::at(snapshot, revision)?,
             None => Index::latest(snapshot)?,
         };
-        let index = index.with_keys(snapshot, &Keys::of(secrets));
-        Ok(Arc::new(Mounted::new(index, snapshot, style)))
+        let index = index.with_keys(snapshot, &EncryptionKeys::of(keyring));
+        Ok(Arc::new(EtcdTree::new(index, snapshot, style)))
     }
 
-    fn shown(&self, value: &[u8], objects: Objects) -> Option<Vec<u8>> {
+    fn shown(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
         let form = match objects {
-            Objects::Raw => return None,
-            Objects::Apply => return apply_form::shown(value),
-            Objects::Yaml => Form::Yaml,
-            Objects::Json => Form::Json,
+            ObjectFormat::Raw => return None,
+            ObjectFormat::Apply => return apply_form::shown(value),
+            ObjectFormat::Yaml => Form::Yaml,
+            ObjectFormat::Json => Form::Json,
         };
         match Shown::of(value, form) {
             Shown::Object(text) => Some(text),
@@ -118,7 +118,7 @@ impl Program for Etcd {
         name.is_some_and(|name| !name.is_empty())
     }
 
-    fn about(&self, snapshot: &Snapshot, keys: &About<'_>) -> Option<Value> {
+    fn about(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value> {
         let revision = last_revision(snapshot).ok()?;
         let cluster = Cluster::read(snapshot);
         let alarms = cluster.alarms.iter().map(|alarm| alarm.kind.to_string());
@@ -145,7 +145,7 @@ impl Program for Etcd {
         check::is_needed(bucket)
     }
 
-    fn end(&self, snapshot: &Snapshot) -> Option<End> {
+    fn end(&self, snapshot: &Snapshot) -> Option<StartupError> {
         let Finding {
             bucket,
             element,
@@ -154,7 +154,7 @@ impl Program for Etcd {
         } = check::first_end(snapshot)?;
         // Without an element it is the bucket.
         let element = Some(element).filter(|element| !element.is_empty());
-        Some(End {
+        Some(StartupError {
             path: [bucket.to_vec()].into_iter().chain(element).collect(),
             why: problem.to_string(),
         })

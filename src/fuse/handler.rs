@@ -5,8 +5,8 @@ use super::convert::ino;
 use super::notify;
 use super::prefetch::Prefetch;
 use super::readers::Readers;
-use super::workers::Lanes;
-use crate::vfs::{Error, Forgotten, Result, Vfs, is_fixed};
+use super::workers::Workers;
+use crate::vfs::{Error, Invalidations, Result, Vfs, is_fixed};
 use fuser::{INodeNo, InitFlags, KernelConfig, Notifier, ReplyEmpty};
 use std::ffi::OsStr;
 use std::io;
@@ -69,7 +69,7 @@ pub struct Fuse {
     pub(super) vfs: Arc<Vfs>,
     pub(super) control: Arc<dyn Control>,
     pub(super) prefetch: Arc<Prefetch>,
-    pub(super) lanes: Arc<Lanes>,
+    pub(super) lanes: Arc<Workers>,
     readers: Readers,
     device: Arc<OwnedFd>,
     looked_at: Arc<AtomicBool>,
@@ -83,7 +83,7 @@ impl Fuse {
     pub fn new(vfs: Arc<Vfs>, control: Arc<dyn Control>, device: Arc<OwnedFd>) -> io::Result<Fuse> {
         Ok(Fuse {
             prefetch: Arc::new(Prefetch::new(vfs.clone())),
-            lanes: Arc::new(Lanes::start(&vfs, Arc::clone(&device))?),
+            lanes: Arc::new(Workers::start(&vfs, Arc::clone(&device))?),
             readers: Readers::default(),
             device,
             looked_at: Arc::default(),
@@ -171,7 +171,7 @@ impl Fuse {
 ///
 /// Must not be called from a thread that answers requests: the kernel takes locks for it that a
 /// process may hold while it waits for an answer.
-pub fn forget(kernel: &Notifier, forgotten: &Forgotten) {
+pub fn forget(kernel: &Notifier, forgotten: &Invalidations) {
     for (dir, name) in &forgotten.names {
         // ENOENT: the kernel does not know the name, so it has nothing to forget.
         let _ = kernel.inval_entry(INodeNo(dir.0), OsStr::from_bytes(name));
@@ -182,7 +182,7 @@ pub fn forget(kernel: &Notifier, forgotten: &Forgotten) {
 /// Makes the kernel forget the content and the attributes of these nodes. It first writes out what
 /// programs have changed in mapped files. As with [`forget`], threads that answer requests must not
 /// call this.
-pub fn forget_content(kernel: &Notifier, forgotten: &Forgotten) {
+pub fn forget_content(kernel: &Notifier, forgotten: &Invalidations) {
     write_out(kernel, forgotten.nodes.iter().map(|node| node.0));
 }
 

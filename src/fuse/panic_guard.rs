@@ -1,7 +1,7 @@
 //! Guards each request: a panic does not end the mount, and no edit waits on a thread that answers.
 
 use super::panics::guarded;
-use super::{BusyPoll, Fuse, Prefetch, RollCall};
+use super::{BusyPoll, Fuse, Prefetch, ReadyBarrier};
 use crate::vfs;
 use fuser::{
     AccessFlags, BsdFileFlags, FileHandle, Filesystem, INodeNo, KernelConfig, LockOwner, OpenFlags,
@@ -17,13 +17,13 @@ use std::time::SystemTime;
 pub struct Guarded {
     fuse: Fuse,
     poll: BusyPoll,
-    roll: Arc<RollCall>,
+    roll: Arc<ReadyBarrier>,
 }
 
 impl Guarded {
     /// Guards `fuse`. The threads wait for requests by `poll`, and each one answers the roll call
     /// `roll`.
-    pub fn new(fuse: Fuse, poll: BusyPoll, roll: Arc<RollCall>) -> Guarded {
+    pub fn new(fuse: Fuse, poll: BusyPoll, roll: Arc<ReadyBarrier>) -> Guarded {
         Guarded { fuse, poll, roll }
     }
 

@@ -34,8 +34,8 @@
 //! 5. a store extends an inode that is shorter. Only SETATTR shortens one, and its caller holds no
 //!    folio: so that, and that alone, waits until the store is over.
 //!
-//! All this was verified for the kernels in `kernel_allowlist.rs`. On a read-only mount nobody writes, so
-//! there every kernel will do.
+//! All this was verified for the kernels in `kernel_allowlist.rs`. On a read-only mount nobody
+//! writes, so there every kernel will do.
 //!
 //! # Why it cannot deadlock
 //!

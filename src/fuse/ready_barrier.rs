@@ -12,7 +12,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 /// Which threads have answered so far.
-pub struct RollCall {
+pub struct ReadyBarrier {
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -25,15 +25,15 @@ struct State {
     is_over: bool,
 }
 
-impl RollCall {
+impl ReadyBarrier {
     /// A roll call of this many threads.
-    pub fn new(wanted: usize) -> Arc<RollCall> {
+    pub fn new(wanted: usize) -> Arc<ReadyBarrier> {
         let state = State {
             wanted,
             present: HashSet::new(),
             is_over: false,
         };
-        Arc::new(RollCall {
+        Arc::new(ReadyBarrier {
             state: Mutex::new(state),
             changed: Condvar::new(),
         })
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn one_thread_alone_does_not_answer_for_two() {
-        let roll = RollCall::new(2);
+        let roll = ReadyBarrier::new(2);
         let answer = || {
             let roll = Arc::clone(&roll);
             thread::spawn(move || roll.answer())
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn nobody_waits_after_the_end() {
-        let roll = RollCall::new(2);
+        let roll = ReadyBarrier::new(2);
         let waiting = {
             let roll = Arc::clone(&roll);
             thread::spawn(move || roll.answer())

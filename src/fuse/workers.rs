@@ -32,7 +32,7 @@ use std::thread;
 type Job = Box<dyn FnOnce(&Vfs) + Send>;
 
 /// The lanes. They end with the session.
-pub(super) struct Lanes {
+pub(super) struct Workers {
     edits: Sender<Job>,
     syncs: Sender<(INodeNo, ReplyEmpty)>,
     fixed: Sender<Job>,
@@ -52,12 +52,12 @@ enum Notice {
     Answer(Job),
 }
 
-impl Lanes {
+impl Workers {
     /// Starts a thread for each.
     ///
     /// # Errors
     /// There are no threads to be had.
-    pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Lanes> {
+    pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Workers> {
         let run = |vfs: &Arc<Vfs>, first: Job, _: &dyn Fn() -> Option<Job>| {
             guarded(vfs, || first(vfs));
         };
@@ -84,7 +84,7 @@ impl Lanes {
             }
             Notice::Answer(job) => guarded(vfs, || job(vfs)),
         };
-        Ok(Lanes {
+        Ok(Workers {
             edits: lane("edits", vfs, run)?,
             syncs: lane("syncs", vfs, sync)?,
             fixed: lane("fixed", vfs, run)?,

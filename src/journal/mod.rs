@@ -37,7 +37,7 @@ pub use content_reader::{ContentReader, Piece, ReadError};
 pub use movable::Mover;
 pub use name::{SUFFIX, database_of, path_of};
 pub use reader::{Reader, without_header};
-pub use record::{MARKED, MAX_BUMP, Op, Origin, Place, ROOT, is_begun, mark};
+pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark};
 pub use search::Search;
 pub use writer::{ExpectedJournal, Journal, Need, Syncing};
 

@@ -16,7 +16,7 @@ const AND: u8 = 10;
 
 /// A key of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct DirKey<'a> {
     /// The directory's number in this journal.
     pub dir: u64,
     /// The key in it.
@@ -32,43 +32,43 @@ pub enum Op<'a> {
     /// The directory at this place has this number from here on.
     Directory {
         /// Where.
-        at: Place<'a>,
+        at: DirKey<'a>,
         /// Its number, which no other has.
         number: u64,
     },
     /// An empty file was made.
     Create {
         /// Where.
-        at: Place<'a>,
+        at: DirKey<'a>,
     },
     /// An empty directory was made.
     Mkdir {
         /// Where.
-        at: Place<'a>,
+        at: DirKey<'a>,
     },
     /// A file was removed.
     Unlink {
         /// Which.
-        at: Place<'a>,
+        at: DirKey<'a>,
     },
     /// An empty directory was removed.
     Rmdir {
         /// Which.
-        at: Place<'a>,
+        at: DirKey<'a>,
     },
     /// A node got another name.
     Rename {
         /// The old one.
-        from: Place<'a>,
+        from: DirKey<'a>,
         /// The new one.
-        to: Place<'a>,
+        to: DirKey<'a>,
         /// The two changed places.
         exchange: bool,
     },
     /// Bytes were written to a file.
     Write {
         /// Which.
-        at: Place<'a>,
+        at: DirKey<'a>,
         /// Where, in bytes.
         offset: u64,
         /// What.
@@ -77,14 +77,14 @@ pub enum Op<'a> {
     /// A file was cut or extended.
     Resize {
         /// Which.
-        at: Place<'a>,
+        at: DirKey<'a>,
         /// Its new length in bytes.
         size: u64,
     },
     /// A bucket got a sequence number.
     Sequence {
         /// Which.
-        at: Place<'a>,
+        at: DirKey<'a>,
         /// The number.
         sequence: u64,
     },
@@ -109,7 +109,7 @@ pub enum Op<'a> {
     /// it was restored and changed again.
     Stored {
         /// Where.
-        at: Place<'a>,
+        at: DirKey<'a>,
         /// What [`mark`] says of the value.
         mark: u64,
     },
@@ -136,12 +136,12 @@ macro_rules! places {
 
 impl<'a> Op<'a> {
     /// Returns the places that the operation names.
-    pub fn places(&self) -> impl Iterator<Item = &Place<'a>> {
+    pub fn places(&self) -> impl Iterator<Item = &DirKey<'a>> {
         places!(self).into_iter().flatten()
     }
 
     /// Returns the places that the operation names, to change them.
-    pub fn places_mut(&mut self) -> impl Iterator<Item = &mut Place<'a>> {
+    pub fn places_mut(&mut self) -> impl Iterator<Item = &mut DirKey<'a>> {
         places!(self).into_iter().flatten()
     }
 }
@@ -246,7 +246,7 @@ pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
 }
 
 fn encode_one<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
-    let (code, places, numbers): (u8, [Option<&Place<'_>>; 2], [Option<u64>; 2]) = match op {
+    let (code, places, numbers): (u8, [Option<&DirKey<'_>>; 2], [Option<u64>; 2]) = match op {
         Op::Directory { at, number } => (0, [Some(at), None], [Some(*number), None]),
         Op::Create { at } => (1, [Some(at), None], [None; 2]),
         Op::Mkdir { at } => (2, [Some(at), None], [None; 2]),
@@ -379,12 +379,12 @@ impl<'a> Payload<'a> {
         varint::take(&mut self.0)
     }
 
-    fn place(&mut self) -> Option<Place<'a>> {
+    fn place(&mut self) -> Option<DirKey<'a>> {
         let dir = self.number()?;
         let len = usize::try_from(self.number()?).ok()?;
         let (key, rest) = self.0.split_at_checked(len).filter(|_| len > 0)?;
         self.0 = rest;
-        Some(Place {
+        Some(DirKey {
             dir,
             key: Cow::Borrowed(key),
         })

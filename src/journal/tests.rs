@@ -48,7 +48,7 @@ impl Disk for Memory {
 }
 
 fn ops() -> Vec<Op<'static>> {
-    let at = || Place {
+    let at = || DirKey {
         dir: 300,
         key: Cow::Borrowed(b"8e9e05c52164694d"),
     };
@@ -268,7 +268,7 @@ fn an_operation_that_nobody_knows_is_damage() {
 /// record longer than usual is.
 #[test]
 fn random_bytes_do_not_hide_what_is_behind_them() {
-    let place = || Place {
+    let place = || DirKey {
         dir: 0,
         key: Cow::Borrowed(b"k"),
     };
@@ -378,7 +378,7 @@ fn a_journal_moves_to_another_disk() {
         .for_each(|op| journal.append(std::slice::from_ref(op)).unwrap());
     let data = vec![7; 5000];
     let write = Op::Write {
-        at: Place {
+        at: DirKey {
             dir: ROOT,
             key: Cow::Borrowed(b"k"),
         },

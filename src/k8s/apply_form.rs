@@ -7,7 +7,7 @@ use super::format::protobuf_decode::UNKNOWN;
 use super::format::yaml_write;
 use super::node::{Member, Node, Value};
 pub use super::object::read;
-use super::schema::Table;
+use super::schema::Schema;
 
 /// Members of `metadata` that only the server sets. Owners are named by the uid that they had,
 /// which no object of another cluster has: the garbage collector would delete what names them.
@@ -44,18 +44,18 @@ const JOB_LABELS: [&str; 4] = [
 
 /// Why an object could not be applied as it was.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Hindrance {
+pub enum NotApplicable {
     /// It has fields that are not known here.
     UnknownFields,
     /// It is stored in this version, which is not served, and no other one has all of its fields.
     NotServed(String),
 }
 
-impl fmt::Display for Hindrance {
+impl fmt::Display for NotApplicable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Hindrance::UnknownFields => f.write_str("it has fields that boltfs does not know"),
-            Hindrance::NotServed(version) => {
+            NotApplicable::UnknownFields => f.write_str("it has fields that boltfs does not know"),
+            NotApplicable::NotServed(version) => {
                 write!(
                     f,
                     "it is stored as {version}, which the server does not serve"
@@ -81,9 +81,9 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
 ///
 /// # Errors
 /// Why it would not be the same object any more.
-pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, Hindrance> {
+pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
     if has_unknown(&object) {
-        return Err(Hindrance::UnknownFields);
+        return Err(NotApplicable::UnknownFields);
     }
     let stored = object.text_at(&["apiVersion"]).to_owned();
     let (group, version) = split(&stored);
@@ -107,11 +107,11 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, Hindrance>
     versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
     let mut converted = versions
         .iter()
-        .filter_map(|version| convert(Table::get(), &object, &join(group, version)));
+        .filter_map(|version| convert(Schema::get(), &object, &join(group, version)));
     let converted = converted.next();
     converted
         .map(strip)
-        .ok_or_else(|| Hindrance::NotServed(stored.clone()))
+        .ok_or_else(|| NotApplicable::NotServed(stored.clone()))
 }
 
 /// The object without what the server sets.

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
-use crate::k8s::resources::Place;
+use crate::k8s::resources::ResourceKey;
 use crate::view::visible::line;
 
 /// What people look for in the common kinds: the heads of the columns, and how to fill them.
@@ -56,7 +56,7 @@ type Fill = fn(&Node) -> Vec<String>;
 pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> String {
     let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
     for kv in found {
-        let Some(place) = Place::of(kv.key) else {
+        let Some(place) = ResourceKey::of(kv.key) else {
             continue;
         };
         let object = apply_form::read(kv.value);

@@ -5,11 +5,11 @@
 
 use super::format::protobuf_encode::Encoder;
 use super::node::{Node, Value};
-use super::schema::Table;
-use super::validation_error::Place;
+use super::schema::Schema;
+use super::validation_error::FieldPath;
 
 /// The object as `api_version`; `None` if that version has not all of its fields.
-pub fn convert(table: &Table, object: &Node, api_version: &str) -> Option<Node> {
+pub fn convert(table: &Schema, object: &Node, api_version: &str) -> Option<Node> {
     let (from, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
     let mut converted = object.clone();
     converted.set("apiVersion", Node::text(api_version));
@@ -30,7 +30,7 @@ pub fn convert(table: &Table, object: &Node, api_version: &str) -> Option<Node> 
     }
     if let Some(id) = table.kind(api_version, kind) {
         let names = &["apiVersion", "kind"];
-        let encoded = Encoder { table }.message(id, &converted, &Place::Object, names);
+        let encoded = Encoder { table }.message(id, &converted, &FieldPath::Object, names);
         return encoded.is_ok().then_some(converted);
     }
     // Of a custom resource without a webhook, the versions differ in nothing else.

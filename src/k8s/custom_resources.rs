@@ -6,8 +6,8 @@ use super::format::protobuf_encode::Encoder;
 use super::format::{cbor, json};
 use super::node::{Member, Node, Value};
 use super::scalar;
-use super::schema::{Kind, MessageId, Table};
-use super::validation_error::{Place, Reason, Refusal};
+use super::schema::{FieldType, MessageId, Schema};
+use super::validation_error::{FieldPath, Reason, ValidationError};
 use crate::view;
 
 /// Reads a stored value that is an object in JSON or CBOR; `None` for any other value.
@@ -33,10 +33,10 @@ pub fn read(stored: &[u8]) -> Option<Node> {
 ///
 /// # Errors
 /// What a server would not read.
-pub fn encode(table: &Table, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, Refusal> {
-    let mut node = scalar::resolve(node, &Place::Object)?;
+pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, ValidationError> {
+    let mut node = scalar::resolve(node, &FieldPath::Object)?;
     if let Some((id, metadata)) = metadata_type(table).zip(node.get("metadata")) {
-        let place = Place::Field(&Place::Object, "metadata");
+        let place = FieldPath::Field(&FieldPath::Object, "metadata");
         let checked = Encoder { table }.message(id, metadata, &place, &[]);
         // Of a custom resource, the server drops what it does not know there.
         checked.map(drop).or_else(|refusal| match refusal.reason {
@@ -59,14 +59,14 @@ pub fn encode(table: &Table, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>,
 }
 
 /// The type that the metadata of every object has.
-pub fn metadata_type(table: &Table) -> Option<MessageId> {
+pub fn metadata_type(table: &Schema) -> Option<MessageId> {
     let config = table.message(table.kind("v1", "ConfigMap")?)?;
     let field = config
         .fields
         .iter()
         .find(|field| field.name == "metadata")?;
     match field.kind {
-        Kind::Message(id) => Some(id),
+        FieldType::Message(id) => Some(id),
         _ => None,
     }
 }

@@ -3,8 +3,8 @@
 use super::format::{cbor, json, yaml_read, yaml_write};
 use super::node::Node;
 use super::object::{self, ENCRYPTED, MAGIC};
-use super::schema::Table;
-use super::validation_error::{Reason, Refusal};
+use super::schema::Schema;
+use super::validation_error::{Reason, ValidationError};
 use super::{custom_resources, text_encoding};
 pub use crate::keyspace::objects::Saved;
 
@@ -61,14 +61,14 @@ pub fn write(node: &Node, form: Form) -> Vec<u8> {
 ///
 /// # Errors
 /// A server would not read what is written.
-pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, Refusal> {
+pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationError> {
     if [MAGIC, ENCRYPTED, cbor::MAGIC]
         .iter()
         .any(|start| content.starts_with(start))
     {
         return Ok(Saved::AsWritten); // bytes that were copied
     }
-    let table = Table::get();
+    let table = Schema::get();
     let was = stored.and_then(|stored| Some((stored, object::read(stored)?)));
     let Some((stored, before)) = was else {
         // A new key, or one whose value is no object: an object only if it is one in full.
@@ -115,7 +115,7 @@ fn is_named(node: &Node) -> bool {
 ///
 /// # Errors
 /// It is neither.
-pub fn read(text: &str) -> Result<Node, Refusal> {
+pub fn read(text: &str) -> Result<Node, ValidationError> {
     // JSON is almost YAML. Its escapes are not, so it gets a reader of its own.
     match is_json(text).then(|| json::read(text)) {
         // What starts with a brace can be YAML in flow style.

@@ -10,8 +10,8 @@
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
 use super::node::{Member, Node, Value};
-use super::schema::Table;
-use super::validation_error::{Place, Reason, Refusal};
+use super::schema::Schema;
+use super::validation_error::{FieldPath, Reason, ValidationError};
 use super::{custom_resources, scalar};
 use crate::codec::protobuf::{Fields, put_bytes};
 
@@ -91,7 +91,7 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
 ///
 /// # Errors
 /// Why it is shown as it is stored.
-pub fn decode(table: &Table, stored: &[u8]) -> Result<Node, DecodeError> {
+pub fn decode(table: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
     let envelope = open(stored)?;
     let Some(id) = table.kind(envelope.api_version, envelope.kind) else {
         return Err(DecodeError::UnknownKind {
@@ -113,13 +113,13 @@ pub fn decode(table: &Table, stored: &[u8]) -> Result<Node, DecodeError> {
 /// The object in a stored value, protobuf, JSON or CBOR; `None` for any other value.
 pub fn read(stored: &[u8]) -> Option<Node> {
     if stored.starts_with(MAGIC) {
-        return decode(Table::get(), stored).ok();
+        return decode(Schema::get(), stored).ok();
     }
     custom_resources::read(stored)
 }
 
 /// Whether the table has the kind of what is written.
-pub fn is_known(table: &Table, node: &Node) -> bool {
+pub fn is_known(table: &Schema, node: &Node) -> bool {
     let name = |name| node.get(name).and_then(Node::as_text);
     match (name("apiVersion"), name("kind")) {
         (Some(api_version), Some(kind)) => table.kind(api_version, kind).is_some(),
@@ -132,8 +132,8 @@ pub fn is_known(table: &Table, node: &Node) -> bool {
 ///
 /// # Errors
 /// What a server would not read.
-pub fn encode(table: &Table, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, Refusal> {
-    let object = Place::Object;
+pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, ValidationError> {
+    let object = FieldPath::Object;
     if node.members().is_none() {
         let found = scalar::describe(node);
         let wanted = "an object";
@@ -142,7 +142,7 @@ pub fn encode(table: &Table, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>,
     let name = |name| {
         let found = node.get(name).filter(|node| !scalar::is_null(node));
         let found = found.ok_or_else(|| object.refuse(node.line, Reason::NoKind))?;
-        scalar::text(found, &Place::Field(&object, name)).map(|text| (text, found.line))
+        scalar::text(found, &FieldPath::Field(&object, name)).map(|text| (text, found.line))
     };
     let ((api_version, _), (kind, line)) = (name("apiVersion")?, name("kind")?);
     if kind == "List" && node.get("items").is_some() {

@@ -3,7 +3,7 @@
 
 /// The parts of an object's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place<'k> {
+pub struct ObjectKey<'k> {
     /// What all keys of the cluster start with: `/registry/`.
     pub root: &'k [u8],
     /// What all keys of the resource start with: `/registry/configmaps/`.
@@ -19,9 +19,9 @@ const GROUPS: [&str; 2] = ["services", "oauth"];
 /// Resources whose objects have no name in them, or another one.
 const NAMELESS: [&str; 2] = ["ranges", "masterleases"];
 
-impl<'k> Place<'k> {
+impl<'k> ObjectKey<'k> {
     /// Reads a key; `None` if it is not one of an object with a name.
-    pub fn of(key: &'k [u8]) -> Option<Place<'k>> {
+    pub fn of(key: &'k [u8]) -> Option<ObjectKey<'k>> {
         let text = std::str::from_utf8(key).ok()?.strip_prefix('/')?;
         let segments: Vec<&str> = text.split('/').collect();
         let (&root, rest) = segments.split_first()?;
@@ -38,7 +38,7 @@ impl<'k> Place<'k> {
         };
         let root = root.len() + 2;
         let resource = resource.iter().map(|part| part.len() + 1).sum::<usize>() + root;
-        Some(Place {
+        Some(ObjectKey {
             root: key.get(..root)?,
             resource: key.get(..resource)?,
             namespace,
@@ -76,13 +76,13 @@ mod tests {
         ];
         for (key, resource, namespace, name) in cases {
             let resource = format!("/registry/{resource}/");
-            let wanted = Place {
+            let wanted = ObjectKey {
                 root: b"/registry/",
                 resource: resource.as_bytes(),
                 namespace,
                 name,
             };
-            assert_eq!(Place::of(key.as_bytes()), Some(wanted));
+            assert_eq!(ObjectKey::of(key.as_bytes()), Some(wanted));
         }
         for key in [
             "/registry/ranges/serviceips",
@@ -91,7 +91,7 @@ mod tests {
             "compact_rev_key",
             "/a/b/c/d/e",
         ] {
-            assert_eq!(Place::of(key.as_bytes()), None, "{key}");
+            assert_eq!(ObjectKey::of(key.as_bytes()), None, "{key}");
         }
     }
 }

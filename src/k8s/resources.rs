@@ -183,7 +183,7 @@ pub fn full_name(name: &str, group: &str) -> String {
 
 /// A key of etcd in its parts: `/registry/`, `services/specs`, `shop/web`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct ResourceKey<'a> {
     /// What all keys of the cluster start with.
     pub root: &'a str,
     /// Where the objects of one resource are.
@@ -194,9 +194,9 @@ pub struct Place<'a> {
     pub known: Option<&'static Resource>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> ResourceKey<'a> {
     /// The parts of `key`; `None` if it is none of an object.
-    pub fn of(key: &'a [u8]) -> Option<Place<'a>> {
+    pub fn of(key: &'a [u8]) -> Option<ResourceKey<'a>> {
         let key = std::str::from_utf8(key).ok()?;
         let end = key.strip_prefix('/')?.find('/')? + 2;
         let (root, below) = key.split_at_checked(end)?;
@@ -211,7 +211,7 @@ impl<'a> Place<'a> {
             (None, (name, _)) => name.len(),
         };
         let (directory, object) = below.split_at_checked(directory)?;
-        Some(Place {
+        Some(ResourceKey {
             root,
             directory,
             object: object.strip_prefix('/')?,

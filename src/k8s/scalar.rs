@@ -3,9 +3,9 @@
 use super::format::json;
 use super::format::yaml_read::{Plain, whole_number};
 use super::node::{Member, Node, Value};
-use super::validation_error::{Place, Reason, Refusal};
+use super::validation_error::{FieldPath, Reason, ValidationError};
 
-type Result<T> = std::result::Result<T, Refusal>;
+type Result<T> = std::result::Result<T, ValidationError>;
 
 /// Longest part of a value that a message shows, in characters.
 const SHOWN: usize = 60;
@@ -28,7 +28,7 @@ pub fn describe(node: &Node) -> String {
     }
 }
 
-fn wanted(wanted: &'static str, node: &Node, place: &Place<'_>) -> Refusal {
+fn wanted(wanted: &'static str, node: &Node, place: &FieldPath<'_>) -> ValidationError {
     let found = describe(node);
     place.refuse(node.line, Reason::Wanted { wanted, found })
 }
@@ -55,7 +55,7 @@ pub fn is_number(node: &Node) -> bool {
 ///
 /// # Errors
 /// It is none, or one that YAML takes for something else.
-pub fn text<'n>(node: &'n Node, place: &Place<'_>) -> Result<&'n str> {
+pub fn text<'n>(node: &'n Node, place: &FieldPath<'_>) -> Result<&'n str> {
     match &node.value {
         Value::Text(text) => Ok(text),
         Value::Plain(text) => match Plain::of(text) {
@@ -71,7 +71,7 @@ pub fn text<'n>(node: &'n Node, place: &Place<'_>) -> Result<&'n str> {
 ///
 /// # Errors
 /// It is none.
-pub fn boolean(node: &Node, place: &Place<'_>) -> Result<bool> {
+pub fn boolean(node: &Node, place: &FieldPath<'_>) -> Result<bool> {
     match &node.value {
         Value::Bool(value) => Ok(*value),
         Value::Plain(text) => match Plain::of(text) {
@@ -86,7 +86,7 @@ pub fn boolean(node: &Node, place: &Place<'_>) -> Result<bool> {
 ///
 /// # Errors
 /// It is none, or is out of the range of its type.
-pub fn int(node: &Node, place: &Place<'_>, bits: u8, signed: bool) -> Result<u64> {
+pub fn int(node: &Node, place: &FieldPath<'_>, bits: u8, signed: bool) -> Result<u64> {
     let number = match &node.value {
         Value::Number(text) => text.parse::<i128>().ok(),
         Value::Plain(text) => whole_number(text),
@@ -116,7 +116,7 @@ pub fn int(node: &Node, place: &Place<'_>, bits: u8, signed: bool) -> Result<u64
 ///
 /// # Errors
 /// It is none.
-pub fn double(node: &Node, place: &Place<'_>) -> Result<f64> {
+pub fn double(node: &Node, place: &FieldPath<'_>) -> Result<f64> {
     let number = match &node.value {
         Value::Number(text) | Value::Plain(text) if json::is_number(text) => text.parse().ok(),
         _ => None,
@@ -131,7 +131,7 @@ pub fn double(node: &Node, place: &Place<'_>) -> Result<f64> {
 ///
 /// # Errors
 /// A number that JSON does not have.
-pub fn resolve(node: &Node, place: &Place<'_>) -> Result<Node> {
+pub fn resolve(node: &Node, place: &FieldPath<'_>) -> Result<Node> {
     let line = node.line;
     let value = match &node.value {
         Value::Plain(text) => match Plain::of(text) {
@@ -149,12 +149,12 @@ pub fn resolve(node: &Node, place: &Place<'_>) -> Result<Node> {
         },
         Value::List(items) => {
             let items = items.iter().enumerate();
-            let items = items.map(|(index, item)| resolve(item, &Place::Item(place, index)));
+            let items = items.map(|(index, item)| resolve(item, &FieldPath::Item(place, index)));
             Value::List(items.collect::<Result<_>>()?)
         }
         Value::Map(members) => {
             let members = members.iter().map(|member| {
-                let below = Place::Field(place, &member.name);
+                let below = FieldPath::Field(place, &member.name);
                 Ok(Member {
                     name: member.name.clone(),
                     line: member.line,

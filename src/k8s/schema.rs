@@ -11,17 +11,17 @@ static COMPRESSED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kubernetes-
 /// Far more than they take.
 const MOST_TEXT: usize = 16 << 20;
 
-static TABLE: LazyLock<Table> = LazyLock::new(|| {
+static TABLE: LazyLock<Schema> = LazyLock::new(|| {
     let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MOST_TEXT);
     let text = text.ok().and_then(|text| String::from_utf8(text).ok());
     // The tests read the table. Without one, every value would be shown as it is stored.
-    let table = text.and_then(|text: String| Table::parse(&text));
+    let table = text.and_then(|text: String| Schema::parse(&text));
     table.unwrap_or_default()
 });
 
 /// Types of Kubernetes.
 #[derive(Debug, Default)]
-pub struct Table {
+pub struct Schema {
     versions: Vec<String>,
     messages: Vec<Message>,
     kinds: HashMap<(String, String), MessageId>,
@@ -52,7 +52,7 @@ pub struct Field {
     /// Its name in JSON.
     pub name: String,
     /// Type of its value, or of each of its values.
-    pub kind: Kind,
+    pub kind: FieldType,
     /// How many values it has.
     pub shape: Shape,
     /// Whether it is there can be told apart from whether it is zero.
@@ -80,7 +80,7 @@ pub enum Shape {
 
 /// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum FieldType {
     /// Text.
     Text,
     /// Bytes; base64 in JSON.
@@ -97,14 +97,14 @@ pub enum Kind {
     /// A number.
     Double,
     /// A type that has code of its own.
-    Special(Special),
+    Special(WellKnownType),
     /// Another message.
     Message(MessageId),
 }
 
 /// Types whose JSON does not follow from their fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Special {
+pub enum WellKnownType {
     /// A date and time to the second.
     Time,
     /// A date and time to the microsecond.
@@ -119,9 +119,9 @@ pub enum Special {
     Json,
 }
 
-impl Table {
+impl Schema {
     /// The table that the program carries.
-    pub fn get() -> &'static Table {
+    pub fn get() -> &'static Schema {
         &TABLE
     }
 
@@ -147,8 +147,8 @@ impl Table {
     }
 
     /// Reads a table; `None` if a line is wrong.
-    pub fn parse(text: &str) -> Option<Table> {
-        let mut table = Table::default();
+    pub fn parse(text: &str) -> Option<Schema> {
+        let mut table = Schema::default();
         let mut names = HashMap::new();
         for line in text.lines() {
             if let Some(rest) = line.strip_prefix("M ") {
@@ -195,24 +195,24 @@ impl Field {
         flags: &str,
         names: &HashMap<&str, MessageId>,
     ) -> Option<Field> {
-        let int = |bits, signed| Kind::Int { bits, signed };
+        let int = |bits, signed| FieldType::Int { bits, signed };
         let kind = match kind {
-            "string" => Kind::Text,
-            "bytes" => Kind::Bytes,
-            "bool" => Kind::Bool,
+            "string" => FieldType::Text,
+            "bytes" => FieldType::Bytes,
+            "bool" => FieldType::Bool,
             "int32" => int(32, true),
             // A table that does not tell the bits gets the larger range.
             "int64" | "int" => int(64, true),
             "uint32" => int(32, false),
             "uint64" | "uint" => int(64, false),
-            "double" => Kind::Double,
-            "Time" => Kind::Special(Special::Time),
-            "MicroTime" => Kind::Special(Special::MicroTime),
-            "Duration" => Kind::Special(Special::Duration),
-            "Quantity" => Kind::Special(Special::Quantity),
-            "IntOrString" => Kind::Special(Special::IntOrString),
-            "FieldsV1" | "RawExtension" => Kind::Special(Special::Json),
-            message => Kind::Message(*names.get(message)?),
+            "double" => FieldType::Double,
+            "Time" => FieldType::Special(WellKnownType::Time),
+            "MicroTime" => FieldType::Special(WellKnownType::MicroTime),
+            "Duration" => FieldType::Special(WellKnownType::Duration),
+            "Quantity" => FieldType::Special(WellKnownType::Quantity),
+            "IntOrString" => FieldType::Special(WellKnownType::IntOrString),
+            "FieldsV1" | "RawExtension" => FieldType::Special(WellKnownType::Json),
+            message => FieldType::Message(*names.get(message)?),
         };
         Some(Field {
             number: number.parse().ok()?,

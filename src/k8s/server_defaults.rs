@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use super::format::cbor;
 use super::node::{Member, Node, Value};
 use super::object::{self, MAGIC};
-use super::object_key::Place;
-use super::schema::Table;
+use super::object_key::ObjectKey;
+use super::schema::Schema;
 use super::well_known_types::write_time;
 use super::{custom_resources, scalar};
 use crate::codec::protobuf::Fields;
@@ -27,7 +27,7 @@ static NOW: LazyLock<i64> = LazyLock::new(|| {
 /// What becomes of `value`, written to `key`, where `before` was. `beside` is the value of another
 /// object of its kind.
 pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, beside: Option<&[u8]>) -> Finished {
-    let Some(place) = Place::of(key) else {
+    let Some(place) = ObjectKey::of(key) else {
         return Finished::AsWritten;
     };
     if before.is_some_and(|before| is_finished(&place, value, before)) {
@@ -51,7 +51,7 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, beside: Option<&[
     if node == written && like.is_none() {
         return Finished::AsWritten;
     }
-    let table = Table::get();
+    let table = Schema::get();
     let was = before.zip(was.as_ref());
     let finished = if value.starts_with(MAGIC) {
         let encode = |node| object::encode(table, node, None).ok();
@@ -77,7 +77,7 @@ fn is_cbor(value: &[u8]) -> Option<bool> {
 
 /// Whether the metadata is what it was, and has all that a server sets, as after most edits. Then
 /// nothing need be decoded.
-fn is_finished(place: &Place<'_>, value: &[u8], before: &[u8]) -> bool {
+fn is_finished(place: &ObjectKey<'_>, value: &[u8], before: &[u8]) -> bool {
     let (Some((kind, metadata)), Some(had)) = (object::metadata(value), object::metadata(before))
     else {
         return false;
@@ -99,7 +99,12 @@ fn is_finished(place: &Place<'_>, value: &[u8], before: &[u8]) -> bool {
 }
 
 /// Sets what the server keeps, whatever a client writes.
-fn set_metadata(node: &mut Node, place: &Place<'_>, was: Option<&Node>, uid: impl Fn() -> String) {
+fn set_metadata(
+    node: &mut Node,
+    place: &ObjectKey<'_>,
+    was: Option<&Node>,
+    uid: impl Fn() -> String,
+) {
     set_missing(node, "metadata", Some(&Node::new(Value::Map(Vec::new()))));
     let Some(metadata) = node.get_mut("metadata") else {
         return;

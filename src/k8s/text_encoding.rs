@@ -2,14 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::validation_error::{Place, Reason, Refusal};
+use super::validation_error::{FieldPath, Reason, ValidationError};
 
 /// The text of `content`: UTF-8, or UTF-16 as Notepad and PowerShell write it, with or without a
 /// mark of byte order. No object starts with another sign than one of ASCII, so two bytes tell.
 ///
 /// # Errors
 /// It is neither.
-pub fn of(content: &[u8]) -> Result<Cow<'_, str>, Refusal> {
+pub fn of(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
     let units = |read: fn([u8; 2]) -> u16, bytes: &[u8]| -> Option<Cow<'static, str>> {
         let (pairs, rest) = bytes.as_chunks();
         let text = char::decode_utf16(pairs.iter().map(|&pair| read(pair)));
@@ -24,7 +24,7 @@ pub fn of(content: &[u8]) -> Result<Cow<'_, str>, Refusal> {
         [0, first, ..] if first.is_ascii_graphic() => units(u16::from_be_bytes, content),
         _ => std::str::from_utf8(content).ok().map(Cow::Borrowed),
     };
-    text.ok_or_else(|| Place::Object.refuse(bad_line(content), Reason::NotText))
+    text.ok_or_else(|| FieldPath::Object.refuse(bad_line(content), Reason::NotText))
 }
 
 /// The line of the first byte that is not UTF-8.

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// Why a server would not read what was written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ValidationError {
     /// The line, from 1; 0 if no line can be named.
     pub line: usize,
     /// The field: `spec.containers[0].image`; empty for the object as a whole.
@@ -105,7 +105,7 @@ impl fmt::Display for Reason {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ValidationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.line > 0 {
             write!(f, "line {}: ", self.line)?;
@@ -117,23 +117,23 @@ impl fmt::Display for Refusal {
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for ValidationError {}
 
 /// Where in an object: a list of steps from the field in hand up to the object.
 #[derive(Debug, Clone, Copy)]
-pub enum Place<'a> {
+pub enum FieldPath<'a> {
     /// The object.
     Object,
     /// A field, or a member of a map.
-    Field(&'a Place<'a>, &'a str),
+    Field(&'a FieldPath<'a>, &'a str),
     /// An item of a list.
-    Item(&'a Place<'a>, usize),
+    Item(&'a FieldPath<'a>, usize),
 }
 
-impl Place<'_> {
+impl FieldPath<'_> {
     /// The refusal of what stands here.
-    pub fn refuse(&self, line: usize, reason: Reason) -> Refusal {
-        Refusal {
+    pub fn refuse(&self, line: usize, reason: Reason) -> ValidationError {
+        ValidationError {
             line,
             path: self.to_string(),
             reason,
@@ -143,7 +143,7 @@ impl Place<'_> {
     /// How many steps it is below the object.
     pub fn depth(&self) -> usize {
         let (mut depth, mut place) = (0, self);
-        while let Place::Field(above, _) | Place::Item(above, _) = place {
+        while let FieldPath::Field(above, _) | FieldPath::Item(above, _) = place {
             depth += 1;
             place = above;
         }
@@ -151,18 +151,18 @@ impl Place<'_> {
     }
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for FieldPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Place::Object => Ok(()),
-            Place::Item(above, index) => write!(f, "{above}[{index}]"),
-            Place::Field(above, name) => {
+            FieldPath::Object => Ok(()),
+            FieldPath::Item(above, index) => write!(f, "{above}[{index}]"),
+            FieldPath::Field(above, name) => {
                 above.fmt(f)?;
                 let is_plain = name
                     .bytes()
                     .all(|byte| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte));
                 match (above, is_plain && !name.is_empty()) {
-                    (Place::Object, true) => f.write_str(name),
+                    (FieldPath::Object, true) => f.write_str(name),
                     (_, true) => write!(f, ".{name}"),
                     (_, false) => write!(f, "[{name:?}]"),
                 }

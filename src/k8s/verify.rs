@@ -9,7 +9,7 @@ use super::custom_resources;
 use super::format::cbor;
 use super::format::protobuf_decode::DecodeError;
 use super::object::{self, ENCRYPTED, MAGIC};
-use super::schema::{Kind, MessageId, Shape, Special, Table};
+use super::schema::{FieldType, MessageId, Schema, Shape, WellKnownType};
 use super::well_known_types::is_quantity;
 use crate::codec::protobuf::{Fields, Payload, WireError};
 use crate::view;
@@ -61,12 +61,12 @@ type Result<T> = std::result::Result<T, Unreadable>;
 ///
 /// # Errors
 /// Why it cannot be decoded.
-pub fn verify(table: &Table, stored: &[u8]) -> Result<()> {
+pub fn verify(table: &Schema, stored: &[u8]) -> Result<()> {
     if stored.starts_with(ENCRYPTED) {
         return Ok(()); // only the server can tell
     }
     if stored.starts_with(cbor::MAGIC) {
-        let is_broken = cbor::read(stored) == Err(cbor::Fault::Broken);
+        let is_broken = cbor::read(stored) == Err(cbor::CborError::Broken);
         return (!is_broken).then_some(()).ok_or(Unreadable::Cbor);
     }
     if !stored.starts_with(MAGIC) {
@@ -92,7 +92,7 @@ fn find(bytes: &[u8], word: &[u8]) -> bool {
 }
 
 /// A message of a kind that the table has not. The first field of each is its metadata.
-fn unknown(table: &Table, message: &[u8]) -> Result<()> {
+fn unknown(table: &Schema, message: &[u8]) -> Result<()> {
     for field in Fields::new(message) {
         let field = field?;
         if let (1, Some(id)) = (field.number, custom_resources::metadata_type(table)) {
@@ -102,7 +102,7 @@ fn unknown(table: &Table, message: &[u8]) -> Result<()> {
     Ok(())
 }
 
-fn walk(table: &Table, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
+fn walk(table: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
     let Some(message) = table.message(id).filter(|_| depth < MAX_DEPTH) else {
         return Ok(());
     };
@@ -118,7 +118,7 @@ fn walk(table: &Table, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> 
         for part in Fields::new(stored.bytes()?) {
             let part = part?;
             match part.number {
-                1 => value(table, Kind::Text, 1, part.payload, depth)?,
+                1 => value(table, FieldType::Text, 1, part.payload, depth)?,
                 2 => value(table, field.kind, 2, part.payload, depth)?,
                 _ => {}
             }
@@ -127,16 +127,22 @@ fn walk(table: &Table, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> 
     Ok(())
 }
 
-fn value(table: &Table, kind: Kind, number: u32, payload: Payload<'_>, depth: usize) -> Result<()> {
+fn value(
+    table: &Schema,
+    kind: FieldType,
+    number: u32,
+    payload: Payload<'_>,
+    depth: usize,
+) -> Result<()> {
     match (kind, payload) {
-        (Kind::Text | Kind::Bytes, Payload::Bytes(_))
-        | (Kind::Bool | Kind::Int { .. }, Payload::Varint(_))
-        | (Kind::Double, Payload::Fixed64(_)) => Ok(()),
-        (Kind::Message(id), Payload::Bytes(bytes)) => walk(table, id, bytes, depth + 1),
-        (Kind::Special(special), Payload::Bytes(bytes)) => {
+        (FieldType::Text | FieldType::Bytes, Payload::Bytes(_))
+        | (FieldType::Bool | FieldType::Int { .. }, Payload::Varint(_))
+        | (FieldType::Double, Payload::Fixed64(_)) => Ok(()),
+        (FieldType::Message(id), Payload::Bytes(bytes)) => walk(table, id, bytes, depth + 1),
+        (FieldType::Special(special), Payload::Bytes(bytes)) => {
             for field in Fields::new(bytes) {
                 let field = field?;
-                let is_amount = special == Special::Quantity && field.number == 1;
+                let is_amount = special == WellKnownType::Quantity && field.number == 1;
                 let text = || std::str::from_utf8(field.bytes().ok()?).ok();
                 if is_amount && !text().is_some_and(is_quantity) {
                     return Err(Unreadable::Quantity);

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt::{self, Debug, Display};
 
 /// The keys of a cluster, read from its key files. They encrypt edits in a journal, too.
-pub trait Secrets: Any + Debug + Send + Sync {
+pub trait Keyring: Any + Debug + Send + Sync {
     /// Whether nothing is known of the cluster: no key, and no other way for its objects.
     fn is_empty(&self) -> bool;
 
@@ -18,28 +18,28 @@ pub trait Secrets: Any + Debug + Send + Sync {
     fn can_seal(&self) -> bool;
 
     /// Why a value stays closed that starts so; `None` if it is not encrypted, or can be read.
-    fn closed(&self, stored: &[u8]) -> Option<Closed>;
+    fn closed(&self, stored: &[u8]) -> Option<Undecryptable>;
 }
 
 /// They are the same if they were read at once.
-impl PartialEq for dyn Secrets {
-    fn eq(&self, other: &dyn Secrets) -> bool {
+impl PartialEq for dyn Keyring {
+    fn eq(&self, other: &dyn Keyring) -> bool {
         std::ptr::addr_eq(self, other)
     }
 }
 
-impl Eq for dyn Secrets {}
+impl Eq for dyn Keyring {}
 
 /// Why an encrypted value cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Closed {
+pub struct Undecryptable {
     /// What it is, after "is": `encrypted with …`.
     pub why: String,
     /// What to do about it, in whole sentences, if that is known.
     pub advice: Option<String>,
 }
 
-impl Display for Closed {
+impl Display for Undecryptable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.why)
     }

@@ -31,8 +31,8 @@ use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Error, Snapshot};
 use crate::view::name::Style;
 pub use history::HistorySource;
-use keyring::Secrets;
-use objects::{Objects, Saved};
+use keyring::Keyring;
+use objects::{ObjectFormat, Saved};
 use tree::Tree;
 
 /// A program with keys of its own in its database.
@@ -41,7 +41,7 @@ pub trait Program: Sync {
     fn title(&self) -> &'static str;
 
     /// What its keys are called.
-    fn names(&self) -> &'static Names;
+    fn names(&self) -> &'static WellKnownNames;
 
     /// Whether the database is one of its own. Takes the same short time for every database.
     fn owns(&self, snapshot: &Snapshot) -> bool;
@@ -61,12 +61,12 @@ pub trait Program: Sync {
         &self,
         snapshot: &Snapshot,
         revision: Option<i64>,
-        secrets: Option<Arc<dyn Secrets>>,
+        keyring: Option<Arc<dyn Keyring>>,
         style: Style,
     ) -> Result<Arc<dyn Tree>, OpenError>;
 
     /// `value` as text, if it is an object of a form that the program has.
-    fn shown(&self, value: &[u8], objects: Objects) -> Option<Vec<u8>>;
+    fn shown(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;
 
     /// What `content` means, saved over `stored`; `None` if a server would not read it.
     fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved>;
@@ -74,13 +74,13 @@ pub trait Program: Sync {
     /// Whether [`Tree::review`] says all that there is to be said of `new` in the place of `old`.
     fn reviews(&self, old: Option<&[u8]>, new: &[u8]) -> bool;
 
-    /// Whether the member with this value in the bucket of [members](Names::members) has started:
-    /// before that it holds no data.
+    /// Whether the member with this value in the bucket of [members](WellKnownNames::members) has
+    /// started: before that it holds no data.
     fn has_started(&self, member: &[u8]) -> bool;
 
     /// What the database says of the cluster that it is from, for `.boltfs/info`. `None` if it is
     /// not known which revision it has.
-    fn about(&self, snapshot: &Snapshot, keys: &About<'_>) -> Option<Value>;
+    fn about(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
 
     /// Why the program would not start with `element` in this bucket of the root.
     fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String>;
@@ -89,7 +89,7 @@ pub trait Program: Sync {
     fn needs(&self, bucket: &[u8]) -> bool;
 
     /// The first thing beside the records of its keys that keeps it from starting.
-    fn end(&self, snapshot: &Snapshot) -> Option<End>;
+    fn end(&self, snapshot: &Snapshot) -> Option<StartupError>;
 
     /// What a salvage may rely on in the records of `state`, which may be damaged. `before`: the
     /// state before, if it can be read. `likely`: put back records that were probably kept.
@@ -101,7 +101,7 @@ pub trait Program: Sync {
 
 /// What the keys of a program are called in a mount.
 #[derive(Debug)]
-pub struct Names {
+pub struct WellKnownNames {
     /// Their tree in the root. As it was at an older revision it is `TREE@REVISION`.
     pub tree: &'static str,
     /// The bucket of the root that their records lie in. It and the tree are two views of the same:
@@ -117,7 +117,7 @@ pub struct Names {
     pub lease: &'static str,
 }
 
-impl Names {
+impl WellKnownNames {
     /// The revision that a name in the root asks for: `Some(None)` for the latest, `None` if it is
     /// not that of a tree.
     pub fn revision(&self, name: &[u8]) -> Option<Option<i64>> {
@@ -135,7 +135,7 @@ impl Names {
 }
 
 /// What a mount knows of the keys that it shows.
-pub struct About<'a> {
+pub struct TreeInfo<'a> {
     /// Where they are in the mount.
     pub directory: &'a str,
     /// How many there are, if they were counted.
@@ -147,7 +147,7 @@ pub struct About<'a> {
 }
 
 /// What keeps a program from starting.
-pub struct End {
+pub struct StartupError {
     /// The keys from the root down to it.
     pub path: Vec<Vec<u8>>,
     /// What is wrong with it.

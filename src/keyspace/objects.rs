@@ -2,7 +2,7 @@
 
 /// How objects are shown. The numbers stand in journals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum Objects {
+pub enum ObjectFormat {
     /// As YAML.
     #[default]
     Yaml = 0,
@@ -14,30 +14,32 @@ pub enum Objects {
     Apply = 3,
 }
 
-impl Objects {
-    const ALL: [(Objects, &'static str); 4] = [
-        (Objects::Yaml, "yaml"),
-        (Objects::Json, "json"),
-        (Objects::Raw, "raw"),
-        (Objects::Apply, "apply"),
+impl ObjectFormat {
+    const ALL: [(ObjectFormat, &'static str); 4] = [
+        (ObjectFormat::Yaml, "yaml"),
+        (ObjectFormat::Json, "json"),
+        (ObjectFormat::Raw, "raw"),
+        (ObjectFormat::Apply, "apply"),
     ];
 
     /// The word for it in `-o k8s=WORD`.
     pub fn name(self) -> &'static str {
-        let known = Objects::ALL.iter().find(|(objects, _)| *objects == self);
+        let known = ObjectFormat::ALL
+            .iter()
+            .find(|(objects, _)| *objects == self);
         known.map_or("", |(_, name)| name)
     }
 
     /// What a word stands for.
-    pub fn of_name(name: &[u8]) -> Option<Objects> {
-        let mut all = Objects::ALL.iter();
+    pub fn of_name(name: &[u8]) -> Option<ObjectFormat> {
+        let mut all = ObjectFormat::ALL.iter();
         all.find(|(_, known)| known.as_bytes() == name)
             .map(|(objects, _)| *objects)
     }
 
     /// What a number in a journal stands for.
-    pub fn of_number(number: u8) -> Option<Objects> {
-        let mut all = Objects::ALL.iter();
+    pub fn of_number(number: u8) -> Option<ObjectFormat> {
+        let mut all = ObjectFormat::ALL.iter();
         all.find(|(known, _)| *known as u8 == number)
             .map(|(objects, _)| *objects)
     }

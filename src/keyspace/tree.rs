@@ -226,14 +226,14 @@ pub struct KeyStats {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Original {
     /// Where it is.
-    pub place: Place,
+    pub place: RecordLocation,
     /// It is a record of the same key.
     pub is_own: bool,
 }
 
 /// Where a record is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum RecordLocation {
     /// At this offset of the file.
     Base(u64),
     /// The one with this index among those that earlier commits have appended.

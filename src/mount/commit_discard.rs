@@ -8,9 +8,9 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::control::identity::Secret;
-use crate::control::report::{Order, Report};
+use crate::control::report::{ControlRequest, Report};
 use crate::fuse::{self, Control};
-use crate::host::mount::own_mount::Ours;
+use crate::host::mount::own_mount::OwnMount;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
@@ -19,9 +19,9 @@ use crate::store::open_store::Store;
 use crate::vfs::Error;
 
 /// Carries out orders for one mount.
-pub struct Orders {
+pub struct CommitDiscardHandler {
     store: Arc<Store>,
-    ours: Arc<Ours>,
+    ours: Arc<OwnMount>,
     /// Held while an order is carried out. True once there are to be no more.
     is_over: Mutex<bool>,
     /// Tells the kernel what has changed, once the mount is there.
@@ -30,10 +30,10 @@ pub struct Orders {
     secret: Secret,
 }
 
-impl Orders {
+impl CommitDiscardHandler {
     /// For `ours`, the mount of `store`. [`live`](Self::live) must follow once it is there.
-    pub fn new(store: Arc<Store>, ours: Arc<Ours>, secret: Secret) -> Orders {
-        Orders {
+    pub fn new(store: Arc<Store>, ours: Arc<OwnMount>, secret: Secret) -> CommitDiscardHandler {
+        CommitDiscardHandler {
             store,
             ours,
             is_over: Mutex::default(),
@@ -81,7 +81,7 @@ impl Orders {
 
     /// Carries out an order that came over the control socket. `listener` is told how far that has
     /// come.
-    pub fn obey(&self, order: Order, listener: Listener) -> Report {
+    pub fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
         let done = self.carry_out(order, Some(listener));
         match done {
             Ok(message) => Report::done(message),
@@ -92,7 +92,7 @@ impl Orders {
     /// Returns the outcome. Reading the control file shows the same.
     fn carry_out(
         &self,
-        order: Order,
+        order: ControlRequest,
         listener: Option<Listener>,
     ) -> Result<Message, (Error, Message)> {
         let is_over = self.is_over.lock();
@@ -100,8 +100,8 @@ impl Orders {
             return Err((Error::Sealed, "the mount has ended".to_owned().into()));
         }
         let work = || match order {
-            Order::Commit => self.commit(),
-            Order::Discard => self.discard().map(Message::from).map_err(|e| {
+            ControlRequest::Commit => self.commit(),
+            ControlRequest::Discard => self.discard().map(Message::from).map_err(|e| {
                 let why = format!("nothing was discarded: {e}");
                 (e, why.into())
             }),
@@ -150,10 +150,10 @@ impl Orders {
     }
 }
 
-impl Control for Orders {
+impl Control for CommitDiscardHandler {
     fn command(&self, command: &[u8]) -> Result<(), Error> {
         let word = String::from_utf8_lossy(command.trim_ascii());
-        match Order::of(&word) {
+        match ControlRequest::of(&word) {
             Some(order) => self.carry_out(order, None).map(drop).map_err(|(e, _)| e),
             None => {
                 let outcome = format!("unknown command {word:?}: write commit or discard");

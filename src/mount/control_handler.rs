@@ -10,30 +10,30 @@ use serde_json::{Value, json};
 
 use crate::control::change;
 use crate::control::protocol::Refusal;
-use crate::control::report::{Order, Report};
+use crate::control::report::{ControlRequest, Report};
 use crate::control::server::{Attempt, ChangesError, EachChange, Respond};
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
-use crate::host::mount::own_mount::Ours;
+use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::timeout::{self, A_WHILE};
 use crate::host::terminal::progress::Listener;
-use crate::mount::commit_discard::Orders;
+use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::watch::Event;
 use crate::overlay::{Change, Selection};
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
 /// Answers for one mount.
-pub struct Answers {
+pub struct ControlHandler {
     /// The database that is mounted.
     pub store: Arc<Store>,
     /// What is mounted.
     pub vfs: Arc<Vfs>,
     /// The mount.
-    pub ours: Arc<Ours>,
+    pub ours: Arc<OwnMount>,
     /// Carries out `commit` and `discard`.
-    pub orders: Arc<Orders>,
+    pub orders: Arc<CommitDiscardHandler>,
     /// For the mount of a command: the command's process number, once it runs.
     pub command: Option<Arc<OnceLock<u32>>>,
     /// Why small files are not read ahead, if they are not.
@@ -47,7 +47,7 @@ pub struct Answers {
 const ATTEMPTS: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-impl Answers {
+impl ControlHandler {
     /// Gets what programs have written to mapped files, unless the disk hangs: what is asked for is
     /// known without it.
     fn hand_over(&self) {
@@ -100,7 +100,7 @@ impl Answers {
     }
 }
 
-impl Respond for Answers {
+impl Respond for ControlHandler {
     fn command(&self) -> Option<Value> {
         let pid = self.command.as_ref()?.get();
         Some(json!({ "pid": pid }))
@@ -141,7 +141,7 @@ impl Respond for Answers {
         let _ = self.events.send(Event::Unmounted);
     }
 
-    fn obey(&self, order: Order, listener: Listener) -> Report {
+    fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
         self.orders.obey(order, listener)
     }
 

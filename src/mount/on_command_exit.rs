@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use crate::host::process::command::Exit;
 use crate::mount::watch::Event;
-use crate::store::commit::finish::{self, End};
+use crate::store::commit::finish::{self, FinalAction};
 use crate::store::open_store::Store;
 use crate::view::visible::visible;
 
@@ -21,15 +21,20 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Decides by how the command has ended. If it failed, the person is asked, but only if `can_ask`:
 /// the standard input is a terminal. `None`: nothing speaks against a commit.
-pub fn decide(exit: Exit, can_ask: bool, store: &Store, happened: &Receiver<Event>) -> Option<End> {
+pub fn decide(
+    exit: Exit,
+    can_ask: bool,
+    store: &Store,
+    happened: &Receiver<Event>,
+) -> Option<FinalAction> {
     if exit.hung_up {
-        return Some(End::Keep);
+        return Some(FinalAction::Keep);
     }
     if exit.status == 0 {
         return None;
     }
     if !can_ask || store.staged() == Some(0) {
-        return Some(End::CommandFailed);
+        return Some(FinalAction::CommandFailed);
     }
     let target = store.target().maybe_quote();
     let pending = match store.staged() {
@@ -47,9 +52,9 @@ pub fn decide(exit: Exit, can_ask: bool, store: &Store, happened: &Receiver<Even
 }
 
 /// Asks on the terminal. Without an answer the edits are kept.
-fn ask(question: &str, happened: &Receiver<Event>) -> End {
+fn ask(question: &str, happened: &Receiver<Event>) -> FinalAction {
     let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
-        return End::Keep;
+        return FinalAction::Keep;
     };
     take_terminal(&terminal);
     let question = visible(question).into_owned();
@@ -58,9 +63,9 @@ fn ask(question: &str, happened: &Receiver<Event>) -> End {
         let mut lines = BufReader::new(&terminal).lines();
         while (&terminal).write_all(question.as_bytes()).is_ok() {
             let end = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
-                Some("c" | "C" | "commit") => End::Commit { force: false },
-                Some("d" | "D" | "discard") => End::CommandFailed,
-                Some("k" | "K" | "keep") | None => End::Keep,
+                Some("c" | "C" | "commit") => FinalAction::Commit { force: false },
+                Some("d" | "D" | "discard") => FinalAction::CommandFailed,
+                Some("k" | "K" | "keep") | None => FinalAction::Keep,
                 Some(_) => continue,
             };
             let _ = answered.send(end);
@@ -68,16 +73,16 @@ fn ask(question: &str, happened: &Receiver<Event>) -> End {
         }
     };
     if thread::Builder::new().spawn(asking).is_err() {
-        return End::Keep;
+        return FinalAction::Keep;
     }
     loop {
         match answers.try_recv() {
             Ok(end) => return end,
-            Err(TryRecvError::Disconnected) => return End::Keep,
+            Err(TryRecvError::Disconnected) => return FinalAction::Keep,
             Err(TryRecvError::Empty) => {}
         }
         match happened.recv_timeout(POLL) {
-            Ok(Event::Signal(_)) => return End::Keep,
+            Ok(Event::Signal(_)) => return FinalAction::Keep,
             Ok(_) | Err(RecvTimeoutError::Timeout) => {}
             // No more events, but the answer may still come.
             Err(RecvTimeoutError::Disconnected) => thread::sleep(POLL),

@@ -11,8 +11,8 @@ use std::path::PathBuf;
 
 use crate::host::mount::syscall::Allow;
 use crate::host::process::accounts::{group, user};
-use crate::keyspace::objects::Objects;
-use crate::overlay::Look;
+use crate::keyspace::objects::ObjectFormat;
+use crate::overlay::ViewOptions;
 use crate::view::name::Style;
 
 /// Our own options, for an error message.
@@ -22,9 +22,9 @@ const OURS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM
 
 /// The options of a mount after `-o`. A later one overrides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct MountOptions {
     /// `ro`, `raw`, `etcd`, `k8s=`, `names=`, `strict`, `uid=`, `gid=` and `umask=`.
-    pub look: Look,
+    pub view: ViewOptions,
     /// `noexec`.
     pub no_exec: bool,
     /// `allow_other`, `allow_root`.
@@ -77,7 +77,7 @@ impl fmt::Display for OptionError {
 
 impl std::error::Error for OptionError {}
 
-impl Options {
+impl MountOptions {
     /// Adds the options of one `-o`.
     ///
     /// # Errors
@@ -92,7 +92,7 @@ impl Options {
     pub fn known(list: &OsStr) -> OsString {
         let mut known = Vec::new();
         for option in split(list.as_bytes()) {
-            if let Err(OptionError::Unknown(_)) = Options::default().set(&option) {
+            if let Err(OptionError::Unknown(_)) = MountOptions::default().set(&option) {
                 continue;
             }
             if !known.is_empty() {
@@ -121,26 +121,26 @@ impl Options {
         };
         let text = || value.and_then(|value| std::str::from_utf8(value).ok());
         match (name, value) {
-            (b"ro", None) => self.look.read_only = true,
-            (b"rw", None) => self.look.read_only = false,
+            (b"ro", None) => self.view.read_only = true,
+            (b"rw", None) => self.view.read_only = false,
             (b"noexec", None) => self.no_exec = true,
             (b"exec", None) => self.no_exec = false,
             (b"allow_other", None) => self.allow = Allow::Other,
             (b"allow_root", None) => self.allow = Allow::Root,
-            (b"raw", None) => self.look.raw = true,
-            (b"noraw", None) => self.look.raw = false,
-            (b"etcd", None) => self.look.keys_alone = true,
-            (b"noetcd", None) => self.look.keys_alone = false,
+            (b"raw", None) => self.view.raw = true,
+            (b"noraw", None) => self.view.raw = false,
+            (b"etcd", None) => self.view.keys_alone = true,
+            (b"noetcd", None) => self.view.keys_alone = false,
             (b"k8s", _) => {
-                let objects = value.and_then(Objects::of_name);
-                self.look.objects =
+                let objects = value.and_then(ObjectFormat::of_name);
+                self.view.objects =
                     objects.ok_or_else(|| wrong("give yaml, json, raw or apply"))?;
             }
-            (b"names", Some(b"hex")) => self.look.names = Style::Hex,
-            (b"names", Some(b"text")) => self.look.names = Style::Text,
+            (b"names", Some(b"hex")) => self.view.names = Style::Hex,
+            (b"names", Some(b"text")) => self.view.names = Style::Text,
             (b"names", _) => return Err(wrong("give names=hex or names=text")),
-            (b"strict", None) => self.look.strict = true,
-            (b"nostrict", None) => self.look.strict = false,
+            (b"strict", None) => self.view.strict = true,
+            (b"nostrict", None) => self.view.strict = false,
             (b"salvage", None) => self.salvage = true,
             (b"nosalvage", None) => self.salvage = false,
             (b"noprefetch", None) => self.no_prefetch = true,
@@ -152,13 +152,13 @@ impl Options {
                 self.backup = Some(PathBuf::from(OsString::from_vec(file.to_vec())));
             }
             (b"encryption-config", Some(file @ [_, ..])) => {
-                self.look.key_files.push(OsStr::from_bytes(file).into());
+                self.view.key_files.push(OsStr::from_bytes(file).into());
             }
             (b"encryption-config", _) => {
                 return Err(wrong("give the cluster's key file: encryption-config=FILE"));
             }
             (b"wal-dir", Some(dir @ [_, ..])) => {
-                self.look.wal.dir = Some(OsStr::from_bytes(dir).into());
+                self.view.wal.dir = Some(OsStr::from_bytes(dir).into());
             }
             (b"wal-dir", _) => return Err(wrong("give etcd's WAL directory: wal-dir=DIR")),
             (b"backup", _) => return Err(wrong("give the file: backup=FILE")),
@@ -172,7 +172,7 @@ impl Options {
 
     /// Sets `uid`, `gid` or `umask`. The error says what the value should be.
     fn set_owner(&mut self, name: &[u8], value: Option<&str>) -> Result<(), &'static str> {
-        let owner = &mut self.look.owner;
+        let owner = &mut self.view.owner;
         match name {
             b"uid" => owner.uid = Some(value.and_then(user).ok_or("there is no such user")?),
             b"gid" => owner.gid = Some(value.and_then(group).ok_or("there is no such group")?),
@@ -225,30 +225,30 @@ mod tests {
     use super::*;
     use crate::overlay::Owner;
 
-    fn parse(list: &str) -> Result<Options, OptionError> {
-        let mut options = Options::default();
+    fn parse(list: &str) -> Result<MountOptions, OptionError> {
+        let mut options = MountOptions::default();
         options.add(OsStr::new(list)).map(|()| options)
     }
 
     #[test]
     fn what_mount_passes_is_taken() {
         let options = parse("ro,allow_other,dev,suid,nofail,_netdev,x-systemd.automount,user=bob");
-        let wanted = Options {
-            look: Look {
+        let wanted = MountOptions {
+            view: ViewOptions {
                 read_only: true,
-                ..Look::default()
+                ..ViewOptions::default()
             },
             allow: Allow::Other,
-            ..Options::default()
+            ..MountOptions::default()
         };
         assert_eq!(options, Ok(wanted));
-        assert_eq!(parse("ro,rw,noexec,exec,,"), Ok(Options::default()));
+        assert_eq!(parse("ro,rw,noexec,exec,,"), Ok(MountOptions::default()));
         assert!(parse("noprefetch").is_ok_and(|options| options.no_prefetch));
-        assert_eq!(parse("noprefetch,prefetch"), Ok(Options::default()));
+        assert_eq!(parse("noprefetch,prefetch"), Ok(MountOptions::default()));
         assert_eq!(parse("meta=0,meta=1").unwrap().meta, Some(1));
-        assert!(parse("etcd").is_ok_and(|options| options.look.keys_alone));
-        assert_eq!(parse("etcd,noetcd"), Ok(Options::default()));
-        assert_eq!(parse("k8s=json").unwrap().look.objects, Objects::Json);
+        assert!(parse("etcd").is_ok_and(|options| options.view.keys_alone));
+        assert_eq!(parse("etcd,noetcd"), Ok(MountOptions::default()));
+        assert_eq!(parse("k8s=json").unwrap().view.objects, ObjectFormat::Json);
         assert!(matches!(parse("k8s=xml"), Err(OptionError::Value { .. })));
         for wrong in ["meta", "meta=", "meta=2", "meta=01"] {
             assert!(matches!(parse(wrong), Err(OptionError::Value { .. })));
@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn owner_and_permissions() {
-        let owner = |list| parse(list).map(|options| options.look.owner);
+        let owner = |list| parse(list).map(|options| options.view.owner);
         let wanted = Owner {
             uid: Some(12),
             gid: Some(0),
@@ -290,9 +290,9 @@ mod tests {
         assert_eq!(backup(r#"backup=/a"b,ro"#), PathBuf::from(r#"/a"b"#));
         assert_eq!(backup(r"backup=/a\b=c"), PathBuf::from(r"/a\b=c"));
         let both = parse(r#"backup="/a,b",ro"#).unwrap();
-        assert!(both.look.read_only);
+        assert!(both.view.read_only);
         assert!(parse("backup=").is_err() && parse("backup").is_err());
-        let mut options = Options::default();
+        let mut options = MountOptions::default();
         options.add(OsStr::from_bytes(b"backup=/\xff")).unwrap();
         assert_eq!(
             options.backup.unwrap().as_os_str(),
@@ -308,7 +308,7 @@ mod tests {
         );
         assert!(matches!(parse("ro=1"), Err(OptionError::Unknown(_))));
         assert_eq!(parse("remount,ro"), Err(OptionError::Remount));
-        let known = |list: &str| Options::known(OsStr::new(list));
+        let known = |list: &str| MountOptions::known(OsStr::new(list));
         assert_eq!(known("ro,alow_other,raw,uid="), "ro,raw,uid=");
         assert_eq!(known(r#"backup=/a\,b\\"c,hm"#), r#"backup=/a\,b\\\"c"#);
     }

@@ -16,10 +16,10 @@ use std::time::{Duration, Instant};
 
 use os_display::Quotable;
 
-use crate::fuse::{EVENT_LOOPS, RollCall};
+use crate::fuse::{EVENT_LOOPS, ReadyBarrier};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
-use crate::host::mount::syscall::{self, Manner, Refused};
+use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::procfs;
 use crate::mount::watch::{Event, SessionEnd};
 
@@ -53,7 +53,7 @@ pub fn spare_files() -> io::Result<Vec<File>> {
 ///
 /// # Errors
 /// Why one of them does not answer.
-pub fn call(roll: &RollCall, mount: &Mount, happened: &Receiver<Event>) -> io::Result<()> {
+pub fn call(roll: &ReadyBarrier, mount: &Mount, happened: &Receiver<Event>) -> io::Result<()> {
     // They are open until this returns. A mount that has no room for them could not be unmounted.
     let _reserved = spare_files()?;
     let mut asking = Command::new("/proc/self/exe")
@@ -77,7 +77,7 @@ pub fn call(roll: &RollCall, mount: &Mount, happened: &Receiver<Event>) -> io::R
 }
 
 fn await_answers(
-    roll: &RollCall,
+    roll: &ReadyBarrier,
     asking: &mut Child,
     happened: &Receiver<Event>,
 ) -> io::Result<()> {
@@ -165,7 +165,7 @@ pub fn undone(mount: &Mount, in_background: bool) -> String {
             _ => syscall::detach(place.as_fd(), &mount.point),
         },
         // No more files may be open.
-        Err(_) => syscall::unmount(&mount.point, Manner::Lazy),
+        Err(_) => syscall::unmount(&mount.point, UnmountMode::Lazy),
     };
     if !mountinfo::is_there(mount) {
         return "Nothing is mounted; the database is unchanged.".to_owned();

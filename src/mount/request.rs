@@ -9,16 +9,16 @@ use os_display::Quotable;
 
 use crate::bolt::OpenOptions;
 use crate::host::failure::Result;
-use crate::host::mount::syscall::{self, Allow, Manner, Plan};
+use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint};
 use crate::host::process::root_fs;
 use crate::host::process::signals;
-use crate::host::process::timeout::Patience;
+use crate::host::process::timeout::SlowNotice;
 use crate::mount::serve::{Ended, Mode, serve};
-use crate::open::{self, Access, Opened, Wal};
-use crate::overlay::Look;
-use crate::store::commit::destination::Goal;
-use crate::store::copy::salvaged::Lost;
+use crate::open::{self, Access, Opened, WalMode};
+use crate::overlay::ViewOptions;
+use crate::store::commit::destination::Destination;
+use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::damage;
 use crate::store::database::{self, Created};
 use crate::store::recovery;
@@ -34,7 +34,7 @@ pub struct MountRequest {
     /// The meta page (0 or 1) whose state is mounted, in place of the current one.
     pub meta: Option<u8>,
     /// How it is shown. If that is read-only, the lock is shared.
-    pub look: Look,
+    pub view: ViewOptions,
     /// Make a new database first. It must not exist.
     pub create: bool,
     /// Mount a copy, which is made now, of a database that may be in use. Only with `read_only`.
@@ -42,7 +42,7 @@ pub struct MountRequest {
     /// Salvage the database, and mount what was saved. Only with `read_only`.
     pub salvage: bool,
     /// Where commits go. Nothing is committed if `read_only`.
-    pub goal: Goal,
+    pub destination: Destination,
     /// Let no file of the mount be executed.
     pub no_exec: bool,
     /// Who may use the mount.
@@ -77,39 +77,39 @@ pub fn run(request: &MountRequest) -> Result<Ended> {
 }
 
 fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<Ended> {
-    let to_edit = !request.look.read_only
+    let to_edit = !request.view.read_only
         && request.meta.is_none()
-        && request.goal == Goal::Database { backup: None };
+        && request.destination == Destination::Database { backup: None };
     let source = database::find(&request.database, to_edit)?;
     let private;
     let given = match &request.point {
         Some(point) => point,
         None => {
-            private = mountpoint::Private::new()?;
+            private = mountpoint::TempMountPoint::new()?;
             private.path()
         }
     };
     take_away_dead(given);
     let point = mountpoint::check(given, &source)?;
-    let goal = if request.look.read_only {
-        Goal::Nowhere
+    let destination = if request.view.read_only {
+        Destination::DryRun
     } else {
-        request.goal.resolve(&source, Some(point.path()))?
+        request.destination.resolve(&source, Some(point.path()))?
     };
-    let access = Access::of(&request.look, &goal);
+    let access = Access::of(&request.view, &destination);
     let (opened, lost) = open(request, created, &source, access)?;
-    database::warn_of_newer(&source, &opened.snapshot, request.look.read_only);
-    let plan = Plan {
+    database::warn_of_newer(&source, &opened.snapshot, request.view.read_only);
+    let plan = MountPlan {
         source,
         point,
-        read_only: request.look.read_only,
+        read_only: request.view.read_only,
         no_exec: request.no_exec,
         allow: request.allow,
         prefetch: request.prefetch,
     };
-    let mut look = request.look.clone();
-    look.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
-    let store = Arc::new(opened.into_store(look, goal, plan.point.path())?);
+    let mut view = request.view.clone();
+    view.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
+    let store = Arc::new(opened.into_store(view, destination, plan.point.path())?);
     match &lost {
         Some(lost) => damage::tell_of_lost(&store, lost),
         None => damage::look_at_once(&store),
@@ -125,7 +125,7 @@ fn take_away_dead(given: &Path) {
         && let Ok(Some(dead)) = mountinfo::at(&point)
         && dead.is_ours()
         && mountpoint::is_dead(&point)
-        && syscall::unmount(&point, Manner::Lazy).is_ok()
+        && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
         let shown = given.maybe_quote();
         log::warn!("took a mount away from {shown} whose process had died");
@@ -138,15 +138,15 @@ fn open(
     created: Option<&Created>,
     source: &Path,
     access: Access,
-) -> Result<(Opened, Option<Lost>)> {
+) -> Result<(Opened, Option<SalvageLosses>)> {
     let options = open::Options {
         state: OpenOptions {
             meta: request.meta,
             // Edits of a file that was cut off could not be committed.
-            allow_truncated: request.look.read_only,
+            allow_truncated: request.view.read_only,
         },
         wait: request.wait,
-        wal: request.look.wal.clone(),
+        wal: request.view.wal.clone(),
         ..open::Options::default()
     };
     if request.salvage {
@@ -160,14 +160,14 @@ fn open(
             Opened::alone(file, snapshot)
         }
         None if request.snapshot => open::in_use(source, &options)?,
-        None => open::open(source, access, Wal::Replay, &options)?,
+        None => open::open(source, access, WalMode::Replay, &options)?,
     };
     Ok((opened, None))
 }
 
 /// Says why there is no mount yet, until what this returns is dropped.
-fn say_if_it_takes_long(source: &Path) -> Patience {
-    let waiting = Patience::new();
+fn say_if_it_takes_long(source: &Path) -> SlowNotice {
+    let waiting = SlowNotice::new();
     let shown = source.maybe_quote().to_string();
     waiting.wait_for(move || {
         Some(format!(

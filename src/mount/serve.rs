@@ -8,26 +8,26 @@ use std::sync::{Arc, OnceLock};
 
 use os_display::Quotable;
 
-use crate::control::protocol::Phase;
+use crate::control::protocol::MountPhase;
 use crate::control::report::Report;
 use crate::control::server::{Server, Socket, Waiters};
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountpoint;
-use crate::host::mount::own_mount::Ours;
-use crate::host::mount::syscall::Plan;
+use crate::host::mount::own_mount::OwnMount;
+use crate::host::mount::syscall::MountPlan;
 use crate::host::process::background;
 use crate::host::process::command::{self, Exit, Running};
 use crate::host::process::signals::{self, Blocked};
-use crate::host::process::timeout::{self, Patience};
+use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::progress::Listener;
-use crate::mount::commit_discard::Orders;
-use crate::mount::control_handler::Answers;
+use crate::mount::commit_discard::CommitDiscardHandler;
+use crate::mount::control_handler::ControlHandler;
 use crate::mount::on_command_exit;
 use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
 use crate::mount::watch::{Event, SessionEnd, until_end};
-use crate::store::commit::finish::{self, End};
+use crate::store::commit::finish::{self, FinalAction};
 use crate::store::damage;
 use crate::store::open_store::Store;
 
@@ -54,8 +54,8 @@ pub struct Ended {
 /// A mount that is there.
 struct Live {
     happened: Receiver<Event>,
-    ours: Arc<Ours>,
-    orders: Arc<Orders>,
+    ours: Arc<OwnMount>,
+    orders: Arc<CommitDiscardHandler>,
     /// `None` if it could not be started: commands then do not reach this mount.
     server: Option<Server>,
     command: Option<Running>,
@@ -67,7 +67,7 @@ struct Live {
 ///
 /// # Errors
 /// Nothing was mounted.
-pub fn serve(mode: &Mode, plan: &Plan, store: &Arc<Store>) -> Result<Ended> {
+pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended> {
     let in_background = matches!(mode, Mode::Background);
     // Found out now: the terminal may be closed later.
     let can_ask = matches!(mode, Mode::Command(_)) && io::stdin().is_terminal();
@@ -118,7 +118,7 @@ pub fn serve(mode: &Mode, plan: &Plan, store: &Arc<Store>) -> Result<Ended> {
 /// Tells the person, and whoever waits, that the mount is there, and starts the command.
 fn go_live(
     mode: &Mode,
-    plan: &Plan,
+    plan: &MountPlan,
     store: &Arc<Store>,
     session: Session,
     blocked: Blocked,
@@ -134,7 +134,7 @@ fn go_live(
         happened,
     } = session;
     let command_pid = matches!(mode, Mode::Command(_)).then(Arc::<OnceLock<u32>>::default);
-    let answers = Answers {
+    let answers = ControlHandler {
         vfs: store.vfs(),
         store: Arc::clone(store),
         ours: Arc::clone(&ours),
@@ -187,7 +187,7 @@ fn go_live(
 }
 
 /// Says on a terminal where etcd's keys are, if the database has them.
-fn tell_of_keys(plan: &Plan, store: &Store) {
+fn tell_of_keys(plan: &MountPlan, store: &Store) {
     if !io::stderr().is_terminal() {
         return;
     }
@@ -204,13 +204,17 @@ fn tell_of_keys(plan: &Plan, store: &Store) {
     ));
 }
 
-fn mounted_on(plan: &Plan) -> String {
+fn mounted_on(plan: &MountPlan) -> String {
     let (source, point) = (plan.source.maybe_quote(), plan.point.path().maybe_quote());
     format!("{source} is mounted on {point}")
 }
 
 /// Answers commands. A mount can do without, unless open files are too few: its end needs some.
-fn listen(plan: &Plan, socket: io::Result<Socket>, answers: Answers) -> io::Result<Option<Server>> {
+fn listen(
+    plan: &MountPlan,
+    socket: io::Result<Socket>,
+    answers: ControlHandler,
+) -> io::Result<Option<Server>> {
     match socket.and_then(|socket| Server::start(socket, Box::new(answers))) {
         Ok(server) => Ok(Some(server)),
         Err(e) if ready::is_out_of_files(&e) => Err(e),
@@ -241,7 +245,7 @@ fn conclude(
     end: SessionEnd,
     live: Live,
     store: &Store,
-    decided: Option<End>,
+    decided: Option<FinalAction>,
     in_background: bool,
 ) -> Report {
     if let SessionEnd::Failed(e) = &end {
@@ -257,23 +261,23 @@ fn conclude(
     let wish = waiters.as_ref().map(Waiters::wish).unwrap_or_default();
     let end = match decided {
         Some(end) => end,
-        None if wish.keep => End::Keep,
-        None if wish.discard => End::Discard,
-        None => End::Commit { force: wish.force },
+        None if wish.keep => FinalAction::Keep,
+        None if wish.discard => FinalAction::Discard,
+        None => FinalAction::Commit { force: wish.force },
     };
     let reads_all = damage::first_commit_reads_all(store);
     if let Some(waiters) = &waiters {
-        waiters.tell_phase(Phase::Committing { reads_all });
+        waiters.tell_phase(MountPhase::Committing { reads_all });
     }
-    let waiting = Patience::new();
-    if !in_background && matches!(end, End::Commit { .. }) {
+    let waiting = SlowNotice::new();
+    if !in_background && matches!(end, FinalAction::Commit { .. }) {
         let target = store.target().to_owned();
         waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     }
     let (here, there) = (waiting.listener(store.target()), waiters.clone());
     let listener: Listener = Arc::new(move |doing, percent| {
         if let Some(waiters) = &there {
-            waiters.tell_phase(Phase::Progress { doing, percent });
+            waiters.tell_phase(MountPhase::Progress { doing, percent });
         }
         if !in_background {
             here(doing, percent);

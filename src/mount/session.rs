@@ -12,21 +12,21 @@ use nix::errno::Errno;
 
 use crate::control::identity::Secret;
 use crate::control::server::Socket;
-use crate::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, RollCall};
+use crate::fuse::{BusyPoll, EVENT_LOOPS, Fuse, Guarded, MAX_TRANSFER, Prefetch, ReadyBarrier};
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
-use crate::host::mount::own_mount::Ours;
-use crate::host::mount::syscall::{self, Allow, Plan};
+use crate::host::mount::own_mount::OwnMount;
+use crate::host::mount::syscall::{self, Allow, MountPlan};
 use crate::host::process::limits;
-use crate::mount::commit_discard::Orders;
+use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::ready;
 use crate::mount::watch::{Event, SessionEnd};
 use crate::store::open_store::Store;
 
 /// A session whose threads have all answered a request.
 pub struct Session {
-    pub ours: Arc<Ours>,
-    pub orders: Arc<Orders>,
+    pub ours: Arc<OwnMount>,
+    pub orders: Arc<CommitDiscardHandler>,
     /// Where commands reach this mount. It is there before anybody can ask for the secret.
     pub socket: io::Result<Socket>,
     /// Whether anybody has asked for what is in it.
@@ -74,7 +74,11 @@ impl From<Failure> for NotServed {
 ///
 /// # Errors
 /// Nothing is mounted.
-pub fn begin(plan: &Plan, store: &Arc<Store>, in_background: bool) -> Result<(Mount, Session)> {
+pub fn begin(
+    plan: &MountPlan,
+    store: &Arc<Store>,
+    in_background: bool,
+) -> Result<(Mount, Session)> {
     let _turn = plan.point.take_turn()?;
     // Without them a mount could be made, and not be looked at or taken away.
     drop(ready::spare_files().map_err(|e| {
@@ -101,7 +105,7 @@ pub fn begin(plan: &Plan, store: &Arc<Store>, in_background: bool) -> Result<(Mo
 fn start(
     device: OwnedFd,
     undo: &Undo<'_>,
-    plan: &Plan,
+    plan: &MountPlan,
     store: &Arc<Store>,
     own_queues: bool,
 ) -> std::result::Result<Session, NotServed> {
@@ -111,9 +115,9 @@ fn start(
         .try_clone()
         .map(Arc::new)
         .map_err(undo.after("cannot double a descriptor"))?;
-    let ours = Arc::new(Ours::new(Arc::clone(&connection), mount));
+    let ours = Arc::new(OwnMount::new(Arc::clone(&connection), mount));
     let secret = Secret::new().map_err(undo.after("the kernel has no random numbers"))?;
-    let orders = Arc::new(Orders::new(
+    let orders = Arc::new(CommitDiscardHandler::new(
         Arc::clone(store),
         Arc::clone(&ours),
         secret.clone(),
@@ -123,7 +127,7 @@ fn start(
     let fuse = Fuse::new(store.vfs(), orders.clone(), Arc::clone(&connection))
         .map_err(undo.after("cannot start a thread"))?;
     let looked_at = fuse.looked_at();
-    let roll = RollCall::new(EVENT_LOOPS);
+    let roll = ReadyBarrier::new(EVENT_LOOPS);
     let filesystem = Guarded::new(fuse, poll, Arc::clone(&roll));
     let prefetch = filesystem.prefetch();
     let config = config(plan, own_queues);
@@ -165,7 +169,11 @@ fn start(
 }
 
 /// Starts to read small files ahead, or returns why not.
-fn no_prefetch(plan: &Plan, prefetch: &Arc<Prefetch>, connection: Arc<OwnedFd>) -> Option<String> {
+fn no_prefetch(
+    plan: &MountPlan,
+    prefetch: &Arc<Prefetch>,
+    connection: Arc<OwnedFd>,
+) -> Option<String> {
     let why = if !plan.prefetch {
         "-o noprefetch".to_owned()
     } else if limits::are_files_few() {
@@ -178,7 +186,7 @@ fn no_prefetch(plan: &Plan, prefetch: &Arc<Prefetch>, connection: Arc<OwnedFd>) 
     Some(why)
 }
 
-fn config(plan: &Plan, own_queues: bool) -> fuser::Config {
+fn config(plan: &MountPlan, own_queues: bool) -> fuser::Config {
     let mut config = fuser::Config::default();
     config.acl = match plan.allow {
         Allow::Owner => SessionACL::Owner,

@@ -10,7 +10,7 @@ use os_display::Quotable;
 
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
-use crate::host::mount::own_mount::Ours;
+use crate::host::mount::own_mount::OwnMount;
 use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
 use crate::store::open_store::Store;
@@ -44,7 +44,7 @@ pub enum SessionEnd {
 pub fn until_end(
     happened: &Receiver<Event>,
     mount: &Mount,
-    ours: &Ours,
+    ours: &OwnMount,
     store: &Store,
     command: Option<Running>,
 ) -> (SessionEnd, Option<Exit>) {
@@ -111,7 +111,7 @@ pub fn until_end(
 /// after the kernel has handed over what was written there; no edit is taken from then on.
 ///
 /// Returns true if one was in use: the session may then go on.
-fn unmount_everywhere(ours: &Ours, store: &Store) -> bool {
+fn unmount_everywhere(ours: &OwnMount, store: &Store) -> bool {
     let places = ours.places().unwrap_or_else(|e| {
         log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
         Vec::new()

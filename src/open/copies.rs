@@ -8,7 +8,7 @@ use super::data_dir::{
     data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
     warn_of_v2_keys,
 };
-use super::{Access, Opened, Options, Wal};
+use super::{Access, Opened, Options, WalMode};
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::datadir::layer::{commit_to, state_of};
@@ -17,9 +17,9 @@ use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::copy;
-use crate::store::copy::in_use::{self, Taken};
+use crate::store::copy::in_use::{self, VerifiedCopy};
 use crate::store::copy::live;
-use crate::store::copy::salvaged::{self, Lost, Salvaged};
+use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 
 /// Opens a temporary copy of the database at `path`, which may be in use.
 ///
@@ -31,14 +31,14 @@ pub fn in_use(path: &Path, options: &Options) -> Result<Opened> {
         original: Some(original),
         ..Opened::alone(copy, snapshot)
     };
-    opened.with_data_dir(Access::Read, Wal::Replay, options)
+    opened.with_data_dir(Access::Read, WalMode::Replay, options)
 }
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.
 ///
 /// # Errors
 /// Nothing can be salvaged.
-pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, Lost)> {
+pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
     let (original, copy, snapshot, lost) =
         salvaged::open_copy(path, options.state.meta, options.wait)?;
     let opened = Opened {
@@ -47,9 +47,9 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, Lost)> {
     };
     // Replay over incomplete data would take the wrong branch of a transaction.
     let wal = if lost.is_whole {
-        Wal::Replay
+        WalMode::Replay
     } else {
-        Wal::Leave
+        WalMode::Leave
     };
     Ok((opened.with_data_dir(Access::Read, wal, options)?, lost))
 }
@@ -64,7 +64,7 @@ pub fn snapshot(
     patience: Duration,
     freeze: bool,
     wal: &WalOptions,
-) -> Result<(Taken, Option<String>)> {
+) -> Result<(VerifiedCopy, Option<String>)> {
     let waiting = waiting_database(path, wal);
     let source = waiting.as_deref().unwrap_or(path);
     let taken = in_use::take(source, place, patience, freeze)?;
@@ -122,7 +122,7 @@ enum FromWal {
 fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Result<FromWal> {
     let failed = |e| copy::failed(copy.path(), &e);
     let base = state_of(copy).map_err(failed)?;
-    let Some(directory) = data_dir((path, &base), (Access::Copy, Wal::Replay), options)? else {
+    let Some(directory) = data_dir((path, &base), (Access::Copy, WalMode::Replay), options)? else {
         return Ok(FromWal::Nothing);
     };
     let files = wal_files(&directory, &base, options)?;

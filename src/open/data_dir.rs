@@ -19,7 +19,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::store::database;
 use crate::view::plural;
 
-use super::options::{Access, Wal};
+use super::options::{Access, WalMode};
 
 /// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
 /// `consistent_index` or revision. Returns `None` if it is unreadable.
@@ -54,7 +54,7 @@ pub(super) fn waiting_database(path: &Path, options: &WalOptions) -> Option<Path
 /// or if it has no WAL.
 pub(super) fn data_dir(
     (path, base): (&Path, &Snapshot),
-    (access, wal): (Access, Wal),
+    (access, wal): (Access, WalMode),
     options: &WalOptions,
 ) -> Result<Option<DataDir>> {
     let directory = DataDir::of_database(path);
@@ -70,7 +70,7 @@ pub(super) fn data_dir(
     if directory.has_wal() || options.dir.is_some() {
         return Ok(Some(directory));
     }
-    if options.ignore || wal == Wal::Given || !is_etcd(base) {
+    if options.ignore || wal == WalMode::Given || !is_etcd(base) {
         return Ok(None);
     }
     let what = format!(

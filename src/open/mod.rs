@@ -17,5 +17,5 @@ pub use copies::{salvage, snapshot};
 pub use data_dir::peek;
 pub use etcd::verify_etcd;
 pub use opened::{Opened, open, to_check, to_replace};
-pub use options::{Access, Options, Wal};
+pub use options::{Access, Options, WalMode};
 pub use store::transaction;

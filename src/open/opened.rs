@@ -25,7 +25,7 @@ use super::data_dir::{
     data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
     warn_of_unapplied, warn_of_v2_keys,
 };
-use super::options::{Access, Options, Wal};
+use super::options::{Access, Options, WalMode};
 
 /// An open, locked database.
 pub struct Opened {
@@ -47,7 +47,7 @@ pub struct Opened {
 ///
 /// # Errors
 /// The database cannot be opened, locked or read; or a WAL that is needed cannot be replayed.
-pub fn open(path: &Path, access: Access, wal: Wal, options: &Options) -> Result<Opened> {
+pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let exclusive = matches!(access, Access::Rewrite | Access::Edit);
     let (file, snapshot) = database::open(path, exclusive, options.state, options.wait)?;
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
@@ -68,7 +68,7 @@ pub fn to_check(given: &Path, options: &Options) -> Result<Opened> {
     let map = database::map(&file)?;
     let snapshot = Snapshot::open(map.clone(), options.state);
     let snapshot = snapshot.map_err(|e| unusable(given, &map, options.state.meta, &e))?;
-    Opened::alone(file, snapshot).with_data_dir(Access::Read, Wal::Leave, options)
+    Opened::alone(file, snapshot).with_data_dir(Access::Read, WalMode::Leave, options)
 }
 
 /// Locks the database at `path`, which is about to be replaced and may be unreadable.
@@ -96,7 +96,7 @@ impl Opened {
     pub(super) fn with_data_dir(
         mut self,
         access: Access,
-        wal: Wal,
+        wal: WalMode,
         options: &Options,
     ) -> Result<Opened> {
         let path = self.file.path().to_owned();
@@ -109,13 +109,15 @@ impl Opened {
             self.take_waiting(&waiting, (access, wal), options)?;
         }
         let wal = match wal {
-            Wal::Given => return Ok(self),
-            Wal::Replay if is_older || options.wal.ignore => Wal::Leave,
+            WalMode::Given => return Ok(self),
+            WalMode::Replay if is_older || options.wal.ignore => WalMode::Leave,
             wal => wal,
         };
         match self.read_wal(directory, (access, wal), &options.wal) {
             Err(failure) if access == Access::Edit => return Err(failure),
-            Err(failure) if access != Access::Read && wal == Wal::Replay => return Err(failure),
+            Err(failure) if access != Access::Read && wal == WalMode::Replay => {
+                return Err(failure);
+            }
             Err(failure) => log::warn!("this is the database without its WAL: {failure}"),
             Ok(()) => {}
         }
@@ -126,12 +128,12 @@ impl Opened {
     fn take_waiting(
         &mut self,
         waiting: &Path,
-        (access, wal): (Access, Wal),
+        (access, wal): (Access, WalMode),
         options: &Options,
     ) -> Result<()> {
         let exclusive = access == Access::Rewrite;
         let (mut file, snapshot) = database::open(waiting, exclusive, options.state, options.wait)?;
-        if wal != Wal::Leave {
+        if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
             let same = file.file().try_clone().map_err(|e| {
                 let what = format!("cannot open {}: {e}", waiting.maybe_quote());
@@ -154,7 +156,7 @@ impl Opened {
     fn read_wal(
         &mut self,
         directory: DataDir,
-        (access, mode): (Access, Wal),
+        (access, mode): (Access, WalMode),
         options: &WalOptions,
     ) -> Result<()> {
         let files = wal_files(&directory, &self.snapshot, options)?;
@@ -164,7 +166,7 @@ impl Opened {
         let (mut replayed, mut lacks_writes) = (None, false);
         match (&mut summary, mode) {
             (None, _) => {}
-            (Some(summary), Wal::Replay) => {
+            (Some(summary), WalMode::Replay) => {
                 let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
                 replayed =
                     state::replay(database, &wal, replay_options(options), summary, layered)?;
@@ -176,7 +178,7 @@ impl Opened {
             }
         }
         let v2_keys = directory.count_v2_keys(&wal);
-        if mode == Wal::Replay {
+        if mode == WalMode::Replay {
             warn_of_losses(&files, &wal, summary.as_ref());
             warn_of_v2_keys(&directory, v2_keys);
         }
@@ -193,7 +195,7 @@ impl Opened {
             lacks_writes,
         });
         self.wal = summary;
-        if let (Some(summary), Wal::Replay) = (summary, mode) {
+        if let (Some(summary), WalMode::Replay) = (summary, mode) {
             self.finish_replay(files, &summary, access)?;
         }
         Ok(())

@@ -20,7 +20,7 @@ pub enum Access {
 
 /// What becomes of the WAL entries that the database file lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wal {
+pub enum WalMode {
     /// They are replayed, as etcd does at its start.
     Replay,
     /// The command works on the pages of the file alone, and says how many writes it leaves out.

@@ -2,24 +2,24 @@
 
 use std::path::Path;
 
-use super::{Access, Opened, Options, Wal, open};
+use super::{Access, Opened, Options, WalMode, open};
 use crate::datadir::key_files::read_keys;
 use crate::datadir::target::DataDirTarget;
 use crate::etcd::is_etcd;
 use crate::host::failure::Result;
 use crate::keyspace::wal::WalOptions;
-use crate::overlay::Look;
-use crate::store::commit::destination::Goal;
-use crate::store::commit::transaction::{Request, Transaction};
-use crate::store::open_store::{Around, Store};
+use crate::overlay::ViewOptions;
+use crate::store::commit::destination::Destination;
+use crate::store::commit::transaction::{Transaction, TransactionRequest};
+use crate::store::open_store::{CommitTarget, Store};
 
 impl Access {
     /// Returns the access that a file system with these options needs.
-    pub fn of(look: &Look, goal: &Goal) -> Access {
-        match goal {
-            _ if look.read_only => Access::Read,
-            Goal::Database { .. } => Access::Edit,
-            Goal::Output { .. } | Goal::Nowhere => Access::Copy,
+    pub fn of(view: &ViewOptions, destination: &Destination) -> Access {
+        match destination {
+            _ if view.read_only => Access::Read,
+            Destination::Database { .. } => Access::Edit,
+            Destination::Output { .. } | Destination::DryRun => Access::Copy,
         }
     }
 }
@@ -30,19 +30,31 @@ impl Opened {
     ///
     /// # Errors
     /// A key file cannot be read, or no commit could be made; and as [`Store::new`].
-    pub fn into_store(self, mut look: Look, goal: Goal, point: &Path) -> Result<Store> {
-        look.secrets = Some(read_keys(&look.key_files)?);
-        let is_edited = !look.read_only && goal.output().is_none() && is_etcd(&self.snapshot);
+    pub fn into_store(
+        self,
+        mut view: ViewOptions,
+        destination: Destination,
+        point: &Path,
+    ) -> Result<Store> {
+        view.keyring = Some(read_keys(&view.key_files)?);
+        let is_edited =
+            !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
         let member = self.member.filter(|_| is_edited);
         let target = match member.map(|member| DataDirTarget::new(member, &self.snapshot)) {
-            Some(Err(failure)) if goal == Goal::Nowhere => {
+            Some(Err(failure)) if destination == Destination::DryRun => {
                 log::warn!("without --dry-run this is refused: {failure}");
                 None
             }
             target => target.transpose()?,
         };
-        let around = target.map(|target| Box::new(target) as Box<dyn Around>);
-        let mut store = Store::new(look, goal, point, (self.file, self.snapshot), around)?;
+        let commit_target = target.map(|target| Box::new(target) as Box<dyn CommitTarget>);
+        let mut store = Store::new(
+            view,
+            destination,
+            point,
+            (self.file, self.snapshot),
+            commit_target,
+        )?;
         store.keep_original(self.original);
         if let Some(history) = self.history {
             store.vfs().keep_past(history);
@@ -55,7 +67,7 @@ impl Opened {
 ///
 /// # Errors
 /// As [`Transaction::open`].
-pub fn transaction(request: &Request, wal: WalOptions) -> Result<Transaction> {
+pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Transaction> {
     Transaction::open(request, |path, writes, state| {
         let options = Options {
             state,
@@ -68,7 +80,7 @@ pub fn transaction(request: &Request, wal: WalOptions) -> Result<Transaction> {
         } else {
             Access::Read
         };
-        let opened = open(path, access, Wal::Leave, &options)?;
+        let opened = open(path, access, WalMode::Leave, &options)?;
         Ok((opened.file, opened.snapshot))
     })
 }

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Snapshot};
-use crate::etcd::mvcc::compact::Plan;
+use crate::etcd::mvcc::compact::CompactionPlan;
 use crate::etcd::mvcc::index::Index;
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
-use crate::store::copy::snapshot_hash::Trailer;
+use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::proof::Proved;
 
 /// One compaction of an etcd database.
@@ -21,7 +21,7 @@ pub struct Defragmentation<'a> {
     /// Its state, which was checked.
     pub base: &'a Snapshot,
     /// The MVCC records to drop.
-    pub plan: &'a Plan,
+    pub plan: &'a CompactionPlan,
     /// Leave the NOSPACE alarms out.
     pub disarm: bool,
 }
@@ -35,13 +35,13 @@ impl Defragmentation<'_> {
     pub fn write(
         &self,
         output: Option<&Path>,
-        trailer: Trailer,
+        trailer: SnapshotHash,
         progress: &Progress,
     ) -> Result<u64, CommitError> {
         let (new, copy) = copy::start_empty(output.unwrap_or(self.file.path()))?;
         let is_right = |now: &Snapshot, _: &_| verify_same(self.base, now);
         let disk = Proved::empty(&copy, &is_right, progress);
-        let each = progress.each(Doing::Compacting, self.plan.kept);
+        let each = progress.each(Phase::Compacting, self.plan.kept);
         let meta = self.write_to(&disk, &mut || each());
         let meta = disk.judge(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {

@@ -5,12 +5,12 @@ pub mod key_sample;
 pub mod listing_order;
 pub mod misplaced_keys;
 
-use super::base::dir_cache::{Dirs, LongNames};
+use super::base::dir_cache::{DirCache, LongNames};
 use super::base::listing_order::{Elements, Order};
-use super::base::misplaced_keys::Displaced;
+use super::base::misplaced_keys::MisplacedKeys;
 use super::ino::Ino;
 use super::key_tree::open_trees::{KeyDir, Trees};
-use super::options::Look;
+use super::options::ViewOptions;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
 use crate::keyspace::{HistorySource, Program};
 use crate::programs;
@@ -26,8 +26,8 @@ pub(super) const NO_SLOT: u32 = u32::MAX;
 /// The mounted snapshot and the directories of it that were visited.
 pub struct Base {
     snapshot: Snapshot,
-    look: Arc<Look>,
-    dirs: RwLock<Dirs>,
+    view: Arc<ViewOptions>,
+    dirs: RwLock<DirCache>,
     /// The program that the database belongs to, and its keys as directories and files.
     pub(super) program: Option<&'static dyn Program>,
     pub(super) trees: Trees,
@@ -79,10 +79,10 @@ impl BaseDir<'_> {
 
 impl Base {
     /// The base of a mount of `snapshot`, which is shown so.
-    pub fn new(snapshot: Snapshot, look: Arc<Look>) -> Base {
+    pub fn new(snapshot: Snapshot, view: Arc<ViewOptions>) -> Base {
         Base {
-            look,
-            dirs: RwLock::new(Dirs::new(snapshot.root_ref())),
+            view,
+            dirs: RwLock::new(DirCache::new(snapshot.root_ref())),
             program: programs::of(&snapshot),
             snapshot,
             trees: Trees::default(),
@@ -97,8 +97,8 @@ impl Base {
     }
 
     /// How it is shown.
-    pub fn look(&self) -> &Look {
-        &self.look
+    pub fn view(&self) -> &ViewOptions {
+        &self.view
     }
 
     /// The base element of `ino`; `None` for a root and for a staged or fixed node.
@@ -261,7 +261,7 @@ impl Base {
                 let index = self
                     .snapshot
                     .map()
-                    .steady(|| Arc::new(LongNames::of(dir.bucket, self.look.names)));
+                    .steady(|| Arc::new(LongNames::of(dir.bucket, self.view.names)));
                 if let Some(d) = self.dirs.write().slots.get_mut(dir.slot as usize) {
                     d.long_names = Some(index.clone());
                 }
@@ -271,7 +271,7 @@ impl Base {
         let first = index.keys.partition_point(|&(h, _)| h < hash);
         for &(_, offset) in index.keys[first..].iter().take_while(|&&(h, _)| h == hash) {
             let key = self.snapshot.element_at(offset)?.key;
-            if self.look.names.encode(key, false) == name {
+            if self.view.names.encode(key, false) == name {
                 return Ok(Some(key.to_owned()));
             }
         }
@@ -351,7 +351,7 @@ impl Base {
             Some(displaced) => displaced,
             None => {
                 let map = self.snapshot().map();
-                let found = Arc::new(map.steady(|| Displaced::of(dir.bucket)));
+                let found = Arc::new(map.steady(|| MisplacedKeys::of(dir.bucket)));
                 self.of_disordered(dir, |d| *d = Some(found.clone()));
                 found
             }
@@ -387,18 +387,18 @@ impl Base {
         self.set_value_disordered(bucket.at().value_offset);
     }
 
-    /// Calls `look` with the known keys of `dir` that no look-up finds, if the bucket has keys out
+    /// Calls `read` with the known keys of `dir` that no look-up finds, if the bucket has keys out
     /// of order.
     fn of_disordered<T>(
         &self,
         dir: &BaseDir<'_>,
-        look: impl FnOnce(&mut Option<Arc<Displaced>>) -> T,
+        read: impl FnOnce(&mut Option<Arc<MisplacedKeys>>) -> T,
     ) -> Option<T> {
         let slot = dir.slot as usize;
         if !self.dirs.read().slots.get(slot)?.disordered {
             return None;
         }
-        Some(look(&mut self.dirs.write().slots.get_mut(slot)?.displaced))
+        Some(read(&mut self.dirs.write().slots.get_mut(slot)?.displaced))
     }
 
     /// Notes that damage has kept something in `dir` from being removed.

@@ -5,9 +5,9 @@
 
 use std::borrow::Cow;
 
-use super::key_tree::object_cache::SavedObjects;
+use super::key_tree::object_cache::ObjectCache;
 use crate::decoded::{broken, decoded};
-use crate::keyspace::objects::{Objects, Saved};
+use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
 use crate::view::remark::{self, Remark};
 use crate::view::text::{self, Note, Stored};
@@ -42,7 +42,7 @@ pub enum Form {
     /// JSON indented, anything else as it is stored.
     Text,
     /// Objects so, anything else as text.
-    Objects(Objects),
+    Objects(ObjectFormat),
     /// Text as such, anything else as what it can be. Read-only.
     Decoded,
 }
@@ -54,10 +54,10 @@ impl Form {
         self,
         content: Cow<'a, [u8]>,
         previous: Option<Cow<'a, [u8]>>,
-        saved: &SavedObjects,
+        saved: &ObjectCache,
     ) -> Stored<'a> {
         let raw = match self {
-            Form::Raw | Form::Decoded | Form::Objects(Objects::Raw) => true,
+            Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => true,
             Form::Text => false,
             Form::Objects(_) => match (saved.save(&content, previous.as_deref()), previous) {
                 (Some(Saved::Same), Some(previous)) => {
@@ -88,7 +88,7 @@ impl Form {
     /// What is shown of `value`.
     pub fn shown(self, value: &[u8]) -> Cow<'_, [u8]> {
         match self {
-            Form::Raw | Form::Objects(Objects::Raw) => Cow::Borrowed(value),
+            Form::Raw | Form::Objects(ObjectFormat::Raw) => Cow::Borrowed(value),
             Form::Text => text::shown(value, false),
             Form::Decoded => decoded(value),
             Form::Objects(objects) => match programs::shown(value, objects) {

@@ -194,7 +194,7 @@ impl<'a> Merged<'a> {
             let path = self.path(ino).unwrap_or_default();
             let what = format!(
                 "what was written to {}",
-                naming::path(&path, self.base.look().names)
+                naming::path(&path, self.base.view().names)
             );
             match e {
                 ReadError::Lost(source) => Error::LostEdit { what, source },

@@ -1,7 +1,7 @@
 //! How the entries of a directory are called: keys by the rules of `view::name`, steps of a tree
 //! of keys by those of [`keyspace::step`](crate::keyspace::step).
 
-use super::options::Look;
+use super::options::ViewOptions;
 use crate::keyspace::step::{self, Level, Step};
 use crate::programs;
 use crate::view::name::{MAX_PATH, NameError, Style};
@@ -75,10 +75,10 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
 
 /// As [`path`], from the root that the mount shows: with `keys_alone` it is that of the tree of
 /// keys.
-pub fn shown_path(keys: &[impl AsRef<[u8]>], look: &Look) -> String {
-    let path = path(keys, look.names);
+pub fn shown_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
+    let path = path(keys, view.names);
     match keys.first() {
-        Some(root) if look.keys_alone && programs::is_tree(root.as_ref()) => {
+        Some(root) if view.keys_alone && programs::is_tree(root.as_ref()) => {
             let inside = root.as_ref().len() + 1;
             path.get(inside..).unwrap_or_default().to_owned()
         }

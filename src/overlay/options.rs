@@ -1,12 +1,12 @@
 //! How a database is shown, and what may be done with it.
 //!
-//! The command line makes one [`Look`]. It is passed on whole: whoever needs one of its fields
-//! reads it there.
+//! The command line makes one [`ViewOptions`]. It is passed on whole: whoever needs one of its
+//! fields reads it there.
 
 use super::form::Form;
 use super::ino::Ino;
-use crate::keyspace::keyring::Secrets;
-use crate::keyspace::objects::Objects;
+use crate::keyspace::keyring::Keyring;
+use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::wal::WalOptions;
 use crate::view::name::Style;
 use std::path::PathBuf;
@@ -14,15 +14,15 @@ use std::sync::Arc;
 
 /// How a database is shown, and what may be done with it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Look {
+pub struct ViewOptions {
     /// Show and store values without translation.
     pub raw: bool,
     /// How the objects in a tree of keys are shown.
-    pub objects: Objects,
+    pub objects: ObjectFormat,
     /// The key files of the cluster whose tree of keys it is.
     pub key_files: Vec<PathBuf>,
     /// What is in them, once they are read.
-    pub secrets: Option<Arc<dyn Secrets>>,
+    pub keyring: Option<Arc<dyn Keyring>>,
     /// Which writes of a WAL next to the database are included.
     pub wal: WalOptions,
     /// How keys are shown that are not all text.
@@ -41,7 +41,7 @@ pub struct Look {
     pub owner: Owner,
 }
 
-impl Look {
+impl ViewOptions {
     /// How the value of `ino` is shown, or those in it.
     pub fn form(&self, ino: Ino) -> Form {
         match (self.raw, ino.is_in_tree()) {
@@ -52,10 +52,10 @@ impl Look {
     }
 
     /// What encrypted objects are read with: nothing where values are shown as stored.
-    pub fn opening(&self) -> Option<Arc<dyn Secrets>> {
-        match self.raw || self.objects == Objects::Raw {
+    pub fn opening(&self) -> Option<Arc<dyn Keyring>> {
+        match self.raw || self.objects == ObjectFormat::Raw {
             true => None,
-            false => self.secrets.clone(),
+            false => self.keyring.clone(),
         }
     }
 }

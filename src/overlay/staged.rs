@@ -10,7 +10,7 @@ pub mod whiteouts;
 
 use super::ino::Ino;
 use super::staged::content::Content;
-use super::staged::inode_remap::Numbers;
+use super::staged::inode_remap::InodeRemap;
 use super::staged::whiteouts::Whiteouts;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -126,7 +126,7 @@ pub struct Staged {
     version: u64,
     /// How often it was reverted.
     reverts: u64,
-    numbers: Arc<Numbers>,
+    numbers: Arc<InodeRemap>,
 }
 
 impl Staged {
@@ -170,7 +170,7 @@ impl Staged {
     }
 
     /// The inode numbers that the kernel has for nodes.
-    pub fn numbers(&self) -> &Numbers {
+    pub fn numbers(&self) -> &InodeRemap {
         &self.numbers
     }
 

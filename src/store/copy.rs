@@ -21,12 +21,12 @@ use crate::bolt::limits::MIN_FILE;
 use crate::bolt::page::HEADER;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Layered, Meta, Snapshot};
 use crate::host::failure::{self, Failure};
-use crate::host::file::new_file::{self, NewFile, Over, PutError};
+use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::commit::errors::room_for;
-use crate::store::copy::snapshot_hash::Trailer;
+use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::view::plural;
 
 /// Returns a function that turns an I/O error into "could not DOING, and nothing was committed".
@@ -85,7 +85,7 @@ pub fn abandoned(e: CommitError) -> CommitError {
 
 /// Fills `new` with the content of `source`.
 fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
-    let mut tell = progress.of(Doing::Copying);
+    let mut tell = progress.of(Phase::Copying);
     new.fill(source.file(), &mut tell)?;
     let Some((layer, below)) = source.layer() else {
         return Ok(());
@@ -110,7 +110,7 @@ pub fn finish(
     (new, copy): (NewFile, &DbFile),
     source: &File,
     meta: &Meta,
-    trailer: Trailer,
+    trailer: SnapshotHash,
     replace: bool,
     progress: &Progress,
 ) -> Result<(), CommitError> {
@@ -119,8 +119,8 @@ pub fn finish(
     new.look_like(source)
         .map_err(cannot("give the new file its owner and permissions"))?;
     let over = match replace {
-        true => Over::This(source),
-        false => Over::Nothing,
+        true => Replace::This(source),
+        false => Replace::Nothing,
     };
     if replace {
         for (name, e) in xattr::copy_others(source, new.file()) {
@@ -234,16 +234,16 @@ pub fn stand_in((new, copy): (NewFile, DbFile), source: &DbFile) -> Result<DbFil
 fn renew_trailer(
     copy: &DbFile,
     meta: &Meta,
-    trailer: Trailer,
+    trailer: SnapshotHash,
     progress: &Progress,
 ) -> io::Result<()> {
-    if trailer == Trailer::None {
+    if trailer == SnapshotHash::None {
         return Ok(());
     }
     let in_use = meta.bytes_in_use().ok_or(io::ErrorKind::FileTooLarge)?;
     let len = in_use.max(MIN_FILE);
     copy.set_len(len)?;
-    if trailer == Trailer::Right {
+    if trailer == SnapshotHash::Right {
         let hash = snapshot_hash::hash_of(&copy.map()?, progress);
         copy.write_all_at(&hash, len)?;
     }

@@ -21,9 +21,9 @@ use crate::bolt::check::{self, Kind, Report, Severity, check};
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
 use crate::store::advice::{COPY_AGAIN, look};
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit::refuse_overwriting;
-use crate::store::copy::salvaged::Lost;
+use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::copy::snapshot_hash;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
@@ -54,7 +54,8 @@ impl Store {
     /// # Errors
     /// As [`refuse_overwriting`].
     pub(super) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
-        let overwrites = self.goal == Goal::Database { backup: None } && self.around.is_none();
+        let overwrites = self.destination == Destination::Database { backup: None }
+            && self.commit_target.is_none();
         match overwrites && self.vfs.committed_txid().is_none() {
             true => refuse_overwriting(self.path(), self.vfs.snapshot()),
             false => Ok(()),
@@ -97,7 +98,7 @@ pub fn look_at_once(store: &Store) {
 }
 
 /// For a mount of what was saved of a damaged database: tells what was not.
-pub fn tell_of_lost(store: &Store, lost: &Lost) {
+pub fn tell_of_lost(store: &Store, lost: &SalvageLosses) {
     let missing = lost.missing.iter().map(ToString::to_string);
     let strays = lost.strays.iter();
     let strays = strays.map(|stray| format!(".boltfs/lost+found/{stray}"));
@@ -156,7 +157,7 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     };
     let rest = match vfs.snapshot().root().root_page() {
         Err(_) => "No bucket can be read without the root page",
-        Ok(_) if vfs.options().look.read_only => "The undamaged part can be read",
+        Ok(_) if vfs.options().view.read_only => "The undamaged part can be read",
         Ok(_) => "The undamaged part can be read and edited",
     };
     log::warn!(

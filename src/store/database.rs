@@ -10,7 +10,7 @@ use os_display::Quotable;
 use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock::{self, Lockable};
-use crate::host::file::new_file::{NewFile, Over, PutError};
+use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
 use crate::store::advice::unusable;
 use crate::store::file_type;
@@ -262,7 +262,7 @@ pub fn create(path: &Path) -> Result<Created> {
     let new = NewFile::start(path).map_err(cannot)?;
     let file = fill_new(&new).map_err(cannot)?;
     let created = Created(DbFile::from_file(file, path));
-    match new.put(Over::Nothing) {
+    match new.put(Replace::Nothing) {
         Ok(()) => Ok(created),
         Err(PutError::Not(e)) => Err(cannot(e)),
         Err(PutError::Unknown(e)) => {

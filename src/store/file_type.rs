@@ -9,14 +9,14 @@ use os_display::Quotable;
 
 /// A kind of file that people take for a bbolt database, or that may contain one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Kind {
+pub struct FileType {
     /// With an article: "a gzip file".
     pub name: &'static str,
     /// What to do; `{}` is the file.
     next: &'static str,
 }
 
-impl Kind {
+impl FileType {
     /// Says what to do with the file `path` of this kind.
     pub fn next(&self, path: &Path) -> String {
         self.next.replace("{}", &path.maybe_quote().to_string())
@@ -31,26 +31,26 @@ enum At {
     End(u64),
 }
 
-const LEVELDB: Kind = Kind {
+const LEVELDB: FileType = FileType {
     name: "a file of LevelDB or RocksDB",
     next: "boltfs does not read that. The whole directory is the database: open it with \
            leveldbutil or `ldb`.",
 };
-const BADGER: Kind = Kind {
+const BADGER: FileType = FileType {
     name: "a file of Badger",
     next: "boltfs does not read that. The whole directory is the database: open it with `badger`.",
 };
-const LMDB: Kind = Kind {
+const LMDB: FileType = FileType {
     name: "an LMDB database",
     next: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
 };
 
 /// The kinds that have characteristic bytes. The first ones may contain a bbolt database.
-const KINDS: &[(At, &[u8], Kind)] = &[
+const KINDS: &[(At, &[u8], FileType)] = &[
     (
         At::Start(0),
         b"\x1f\x8b",
-        Kind {
+        FileType {
             name: "a gzip file",
             next: "Unpack it first: gzip -dc {} > copy.db",
         },
@@ -58,7 +58,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(0),
         b"PK\x03\x04",
-        Kind {
+        FileType {
             name: "a zip file",
             next: "Unpack it first (k3s and RKE2 compress snapshots so): unzip -p {} > copy.db",
         },
@@ -66,7 +66,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(0),
         b"\x28\xb5\x2f\xfd",
-        Kind {
+        FileType {
             name: "a Zstandard file",
             next: "Unpack it first: zstd -dc {} > copy.db",
         },
@@ -74,7 +74,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(0),
         b"\xfd7zXZ\0",
-        Kind {
+        FileType {
             name: "an xz file",
             next: "Unpack it first: xz -dc {} > copy.db",
         },
@@ -82,7 +82,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(0),
         b"BZh",
-        Kind {
+        FileType {
             name: "a bzip2 file",
             next: "Unpack it first: bzip2 -dc {} > copy.db",
         },
@@ -90,7 +90,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(257),
         b"ustar",
-        Kind {
+        FileType {
             name: "a tar archive",
             next: "Unpack it first: tar -xf {}",
         },
@@ -98,7 +98,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
     (
         At::Start(0),
         b"SQLite format 3\0",
-        Kind {
+        FileType {
             name: "an SQLite database",
             next: "boltfs does not read that. Print it with: sqlite3 {} .dump",
         },
@@ -112,7 +112,7 @@ const KINDS: &[(At, &[u8], Kind)] = &[
 ];
 
 /// Returns the kind of the file at `path`; `None` if it is not one of these.
-pub fn of_file(path: &Path) -> Option<Kind> {
+pub fn of_file(path: &Path) -> Option<FileType> {
     let file = File::open(path).ok()?;
     let len = file.metadata().ok()?.len();
     let has = |at: &At, wanted: &[u8]| {

@@ -17,13 +17,13 @@ use crate::host::file::new_file;
 use crate::host::file::permissions;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::OpenError;
-use crate::overlay::{Look, Owner};
-use crate::store::commit::destination::Goal;
+use crate::overlay::{Owner, ViewOptions};
+use crate::store::commit::destination::Destination;
 use crate::store::commit::notes;
-use crate::store::commit::output_lock::{self, Claim};
-use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
-use crate::vfs::{self, Committing, Moment, Vfs};
-use crate::view::info::{About, Mode};
+use crate::store::commit::output_lock::{self, OutputLock};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
+use crate::view::info::{Mode, MountInfo};
 use crate::view::plural;
 
 /// An open, locked database and the file system over it.
@@ -33,25 +33,25 @@ pub struct Store {
     /// The database, if `base` is not all of its file, but a copy or has more.
     pub(super) original: Option<DbFile>,
     /// What commits have to change beside the database.
-    pub(super) around: Option<Box<dyn Around>>,
-    pub(super) goal: Goal,
+    pub(super) commit_target: Option<Box<dyn CommitTarget>>,
+    pub(super) destination: Destination,
     pub(super) vfs: Arc<Vfs>,
-    pub(super) written: Mutex<Written>,
+    pub(super) written: Mutex<CommitState>,
     /// Findings of a check of the mounted state, once there was one.
     pub(super) proof: OnceLock<check::Report>,
     /// Keeps other mounts from the output file.
-    claim: Mutex<Option<Claim>>,
+    claim: Mutex<Option<OutputLock>>,
     /// What [`snapshot_hash::of`] says of the mounted state, once somebody asked.
-    trailer: OnceLock<Trailer>,
+    trailer: OnceLock<SnapshotHash>,
     /// How far a commit has come.
     pub progress: Progress,
 }
 
 /// The files that belong to a database which is edited, as in the data directory of a program: a
 /// commit has to change them all.
-pub trait Around: Send + Sync {
+pub trait CommitTarget: Send + Sync {
     /// Returns the reason not to commit the edits staged at `moment` without `--force`, if any.
-    fn refusal(&self, vfs: &Vfs, moment: &Moment) -> Option<Failure>;
+    fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure>;
 
     /// Commits what is staged, and puts all files in their place. Returns the new database.
     ///
@@ -60,7 +60,7 @@ pub trait Around: Send + Sync {
     fn write(
         &self,
         store: &Store,
-        written: &Written,
+        written: &CommitState,
         committing: &Committing<'_>,
     ) -> Result<(Committed, DbFile), CommitError>;
 
@@ -69,11 +69,11 @@ pub trait Around: Send + Sync {
 }
 
 /// What the commits of this mount have written.
-pub struct Written {
+pub struct CommitState {
     /// The new file with the last commit; `None` if that is in the mounted file.
     pub file: Option<DbFile>,
     /// Length and time of the file with the last commit, as we left it.
-    pub stamp: Stamp,
+    pub stamp: FileStamp,
     /// The last commit. The next one starts from it.
     pub prior: Option<Committed>,
     /// The file of `--backup` exists.
@@ -83,7 +83,7 @@ pub struct Written {
     pub unknown: Option<Failure>,
 }
 
-impl Written {
+impl CommitState {
     /// The file that holds the last commit. `base` is the mounted file.
     pub fn file_or<'a>(&'a self, base: &'a DbFile) -> &'a DbFile {
         self.file.as_ref().unwrap_or(base)
@@ -98,11 +98,11 @@ impl Store {
     /// The file's owner and mode cannot be read, another mount has the output file, or the
     /// directory of a file that commits replace cannot be written to.
     pub fn new(
-        look: Look,
-        goal: Goal,
+        view: ViewOptions,
+        destination: Destination,
         point: &Path,
         (file, snapshot): (DbFile, Snapshot),
-        around: Option<Box<dyn Around>>,
+        commit_target: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
         let unreadable = |e: io::Error| {
             let what = format!("{}: {e}", file.path().maybe_quote());
@@ -110,25 +110,25 @@ impl Store {
         };
         let metadata = file.file().metadata().map_err(unreadable)?;
         let mode = permissions::mode(file.file()).map_err(unreadable)?;
-        let about = about(&look, &goal, file.path(), point);
-        let mut options = file_system_options(look, &goal, &metadata, mode);
+        let about = about(&view, &destination, file.path(), point);
+        let mut options = file_system_options(view, &destination, &metadata, mode);
         options.about = about;
-        let written_to = goal.output().and_then(Path::parent);
+        let written_to = destination.output().and_then(Path::parent);
         options.space = Some(free_space(written_to.unwrap_or(file.path()).to_owned()));
-        let claim = match goal.output() {
+        let claim = match destination.output() {
             Some(file) => output_lock::claim(file)?,
             None => None,
         };
         let store = Store {
             original: None,
-            around,
+            commit_target,
             claim: Mutex::new(claim),
             base: file,
-            goal,
+            destination,
             vfs: Arc::new(Vfs::new(snapshot, options)),
-            written: Mutex::new(Written {
+            written: Mutex::new(CommitState {
                 file: None,
-                stamp: Stamp::of(&metadata),
+                stamp: FileStamp::of(&metadata),
                 prior: None,
                 backed_up: false,
                 unknown: None,
@@ -137,13 +137,13 @@ impl Store {
             trailer: OnceLock::new(),
             progress: Progress::default(),
         };
-        let look = &store.vfs.options().look;
-        if !look.read_only {
+        let view = &store.vfs.options().view;
+        if !view.read_only {
             store.prepare_for_trailer()?;
         }
-        if look.keys_alone {
+        if view.keys_alone {
             store.open_keys("keys to show", "--etcd")?;
-        } else if look.bump.is_some() {
+        } else if view.bump.is_some() {
             store.open_keys("revision to raise", "--bump-revision and --mark-compacted")?;
         }
         Ok(store)
@@ -155,7 +155,7 @@ impl Store {
     }
 
     /// The file that must still be at its path.
-    pub fn placed<'a>(&'a self, written: &'a Written) -> &'a DbFile {
+    pub fn placed<'a>(&'a self, written: &'a CommitState) -> &'a DbFile {
         written.file_or(self.original.as_ref().unwrap_or(&self.base))
     }
 
@@ -175,7 +175,7 @@ impl Store {
     }
 
     /// Returns what the file ends in. The first call reads all of an etcd snapshot.
-    pub fn trailer(&self) -> Trailer {
+    pub fn trailer(&self) -> SnapshotHash {
         *self
             .trailer
             .get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
@@ -183,8 +183,8 @@ impl Store {
 
     /// Returns true if commits make a new file instead of changing the one that is there.
     pub fn writes_new_file(&self) -> bool {
-        self.goal.output().is_some()
-            || self.around.is_some()
+        self.destination.output().is_some()
+            || self.commit_target.is_some()
             || snapshot_hash::is_there(self.vfs.snapshot())
     }
 
@@ -192,7 +192,7 @@ impl Store {
     fn prepare_for_trailer(&self) -> Result<()> {
         let base = self.vfs.snapshot();
         let database = self.path();
-        if !self.goal.writes_database() || !snapshot_hash::is_there(base) {
+        if !self.destination.writes_database() || !snapshot_hash::is_there(base) {
             return Ok(());
         }
         let shown = database.maybe_quote();
@@ -221,7 +221,7 @@ impl Store {
             log::warn!("cannot remove what an interrupted commit left beside {shown}: {e}");
         }
         // The hash of a huge file is verified by the first commit.
-        if check::is_quick(base) && self.trailer() == Trailer::Wrong {
+        if check::is_quick(base) && self.trailer() == SnapshotHash::Wrong {
             log::warn!("{shown}: {WRONG_HASH}; a commit leaves it out");
         }
         Ok(())
@@ -235,15 +235,17 @@ impl Store {
     /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
     /// `force` accepts edits that the database's program cannot read, and gives up a newer commit
     /// whose meta page is damaged.
-    pub fn refusal(&self, moment: &Moment, force: bool) -> Option<Failure> {
+    pub fn refusal(&self, moment: &StagedSnapshot, force: bool) -> Option<Failure> {
         if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
         }
-        let around = self.around.as_ref().filter(|_| !force);
-        if let Some(refusal) = around.and_then(|around| around.refusal(&self.vfs, moment)) {
+        let commit_target = self.commit_target.as_ref().filter(|_| !force);
+        if let Some(refusal) =
+            commit_target.and_then(|commit_target| commit_target.refusal(&self.vfs, moment))
+        {
             return Some(refusal);
         }
-        let strict = self.vfs.options().look.strict;
+        let strict = self.vfs.options().view.strict;
         if force && !strict {
             return None;
         }
@@ -267,7 +269,7 @@ impl Store {
 
     /// The path of the file that commits make or change.
     pub fn target(&self) -> &Path {
-        self.goal.output().unwrap_or(self.path())
+        self.destination.output().unwrap_or(self.path())
     }
 
     /// The meta of the last commit of this mount.
@@ -277,8 +279,8 @@ impl Store {
     }
 
     /// Where commits go.
-    pub fn goal(&self) -> &Goal {
-        &self.goal
+    pub fn destination(&self) -> &Destination {
+        &self.destination
     }
 
     /// Whether the file at the database's path still has the state that was mounted, as far as it
@@ -294,10 +296,10 @@ impl Store {
 
     /// Says how to recover the journal of this mount, for the middle of a sentence.
     pub fn how_to_recover(&self) -> String {
-        let wal = self.vfs.options().look.wal.typed();
+        let wal = self.vfs.options().view.wal.typed();
         if self.vfs.committed_txid().is_some() {
             // The journal starts from the last commit, which is the current state of the target.
-            return match self.goal.output() {
+            return match self.destination.output() {
                 Some(file) => format!("mount {} with --recover", file.maybe_quote()),
                 None => format!("mount again with {wal}--recover"),
             };
@@ -310,7 +312,7 @@ impl Store {
             );
         }
         let (mut first, mut options) = (String::new(), String::new());
-        if let Some(file) = self.goal.output() {
+        if let Some(file) = self.destination.output() {
             let shown = file.maybe_quote();
             options = format!("--output {shown} ");
             if file.symlink_metadata().is_ok() {
@@ -386,17 +388,17 @@ impl Store {
 
 /// Length and time of a file. Every write changes one of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
+pub struct FileStamp {
     /// Length in bytes.
     pub len: u64,
     /// Time of the last change, in seconds and nanoseconds.
     modified: (i64, i64),
 }
 
-impl Stamp {
+impl FileStamp {
     /// Returns the stamp of a file.
-    pub fn of(metadata: &fs::Metadata) -> Stamp {
-        Stamp {
+    pub fn of(metadata: &fs::Metadata) -> FileStamp {
+        FileStamp {
             len: metadata.len(),
             modified: (metadata.mtime(), metadata.mtime_nsec()),
         }
@@ -406,16 +408,16 @@ impl Stamp {
 /// Returns attributes and permissions as the database file, the goal and the options of the mount
 /// ask for.
 fn file_system_options(
-    look: Look,
-    goal: &Goal,
+    view: ViewOptions,
+    destination: &Destination,
     metadata: &fs::Metadata,
     mode: u32,
-) -> vfs::Options {
+) -> vfs::VfsOptions {
     let time = metadata.modified().unwrap_or(std::time::UNIX_EPOCH);
-    let mut options = vfs::Options::of_file(metadata.uid(), metadata.gid(), mode, time);
-    let Owner { uid, gid, umask } = look.owner;
+    let mut options = vfs::VfsOptions::of_file(metadata.uid(), metadata.gid(), mode, time);
+    let Owner { uid, gid, umask } = view.owner;
     let me = nix::unistd::geteuid();
-    if !look.read_only && !goal.writes_database() && uid.is_none() && !me.is_root() {
+    if !view.read_only && !destination.writes_database() && uid.is_none() && !me.is_root() {
         // A user who can read the database may edit the copy that `--output` makes of it.
         options.uid = me.as_raw();
         options.file_mode |= 0o600;
@@ -427,7 +429,7 @@ fn file_system_options(
         options.file_mode = 0o666 & !umask;
         options.dir_mode = 0o777 & !umask;
     }
-    options.look = Arc::new(look);
+    options.view = Arc::new(view);
     options
 }
 
@@ -444,21 +446,26 @@ fn free_space(path: PathBuf) -> Arc<vfs::Space> {
 }
 
 /// Returns the part of `.boltfs/info` that does not change while the mount lives.
-fn about(look: &Look, goal: &Goal, database: &Path, point: &Path) -> About {
+fn about(
+    view: &ViewOptions,
+    destination: &Destination,
+    database: &Path,
+    point: &Path,
+) -> MountInfo {
     let now = Timestamp::now();
     let started = Timestamp::from_second(now.as_second()).unwrap_or(now);
-    let mode = match goal {
-        _ if look.read_only => Mode::ReadOnly,
-        Goal::Database { .. } => Mode::ReadWrite,
-        Goal::Output { .. } => Mode::Output,
-        Goal::Nowhere => Mode::DryRun,
+    let mode = match destination {
+        _ if view.read_only => Mode::ReadOnly,
+        Destination::Database { .. } => Mode::ReadWrite,
+        Destination::Output { .. } => Mode::Output,
+        Destination::DryRun => Mode::DryRun,
     };
-    About {
+    MountInfo {
         database: database.display().to_string(),
         mountpoint: point.display().to_string(),
         mode,
-        output: goal.output().map(|path| path.display().to_string()),
-        backup: goal.backup().map(|path| path.display().to_string()),
+        output: destination.output().map(|path| path.display().to_string()),
+        backup: destination.backup().map(|path| path.display().to_string()),
         started: started.to_string(),
         user: nix::unistd::geteuid().as_raw(),
     }

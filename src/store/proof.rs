@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::bolt::check::{Report, Severity, check, check_changed_since};
 use crate::bolt::{CommitError, Committed, Disk, Error, Map, Meta, PageSet, Snapshot};
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::journal::{self, MARKED};
 
 /// Finds what else is wrong with a new state that has no damage. Returns it in words.
@@ -27,7 +27,7 @@ pub fn any(_now: &Snapshot, _report: &Report) -> Result<(), String> {
 /// # Errors
 /// What is wrong with it.
 pub fn prove(now: &Snapshot, is_right: &IsRight<'_>, progress: &Progress) -> Result<Report, Error> {
-    let mut tell = progress.of(Doing::Checking);
+    let mut tell = progress.of(Phase::Checking);
     let report = check(now, Default::default(), &mut |far| {
         tell(far.done, far.pages);
     });

@@ -7,7 +7,7 @@ use super::{Result, Vfs};
 use crate::overlay::{Ino, Key, Kind, Staged};
 
 /// The file that a key has under its other name, where a new one takes its place.
-pub(super) struct Twin {
+pub(super) struct Alias {
     pub key: Key,
     pub ino: Ino,
     /// The base has this key.
@@ -19,7 +19,7 @@ impl Vfs {
     ///
     /// # Errors
     /// Damage that would keep it from being removed.
-    pub(super) fn twin(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Twin>> {
+    pub(super) fn twin(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
         if !dir.is_in_tree() {
             return Ok(None);
         }
@@ -28,7 +28,7 @@ impl Vfs {
         };
         let in_base = self.verify_edit(staged, dir, &key)?;
         let key = Key::from(key);
-        Ok(Some(Twin { key, ino, in_base }))
+        Ok(Some(Alias { key, ino, in_base }))
     }
 
     /// The number of the file that will give way to a new one called `name` in `dir`, since both

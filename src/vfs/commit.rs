@@ -1,6 +1,6 @@
-//! Commits what is staged, and reports what is pending. Both work on a [`Moment`].
+//! Commits what is staged, and reports what is pending. Both work on a [`StagedSnapshot`].
 
-use super::edit_lock::LongTurn;
+use super::edit_lock::LongEditGuard;
 use super::{Result, Vfs};
 use crate::bolt::writer::{Committed, Stats};
 use crate::bolt::{self, Changes, Disk, Snapshot};
@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// What was staged, and what the last commit had left, at one moment.
-pub struct Moment {
+pub struct StagedSnapshot {
     pub(super) staged: Arc<Staged>,
     pub(super) last: Arc<LastCommit>,
     /// This mount has committed nothing before.
@@ -24,13 +24,13 @@ pub struct Moment {
 /// A commit that has the turn. Edits wait until it is dropped; readers do not.
 pub struct Committing<'a> {
     vfs: &'a Vfs,
-    _long: LongTurn<'a>,
-    moment: Moment,
+    _long: LongEditGuard<'a>,
+    moment: StagedSnapshot,
 }
 
 impl Committing<'_> {
     /// What is committed.
-    pub fn moment(&self) -> &Moment {
+    pub fn moment(&self) -> &StagedSnapshot {
         &self.moment
     }
 
@@ -49,7 +49,7 @@ impl Committing<'_> {
         commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
         let vfs = self.vfs;
-        let Moment { staged, last, .. } = &self.moment;
+        let StagedSnapshot { staged, last, .. } = &self.moment;
         let appended = overlay::appended(vfs.merged(staged), vfs.rules(last))?;
         let changes = overlay::changes(vfs.merged(staged), vfs.rules(last), appended.as_deref())?;
         let done = commit(disk, vfs.snapshot(), changes)?;
@@ -117,7 +117,7 @@ impl Vfs {
         left_out: Option<&FileSet>,
         write: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
-        let Moment { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.moment();
         let rules = StoreRules {
             left_out,
             ..self.rules(&last)
@@ -169,10 +169,10 @@ impl Vfs {
     }
 
     /// What is staged now, with what the last commit has left.
-    pub fn moment(&self) -> Moment {
+    pub fn moment(&self) -> StagedSnapshot {
         let is_first = self.committed_txid().is_none();
         let (staged, last) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
-        Moment {
+        StagedSnapshot {
             staged,
             last,
             is_first,
@@ -186,7 +186,7 @@ impl Vfs {
     /// As there.
     pub fn pending_at(
         &self,
-        moment: &Moment,
+        moment: &StagedSnapshot,
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
@@ -206,7 +206,7 @@ impl Vfs {
     /// As [`pending_at`](Self::pending_at).
     pub fn survey_at(
         &self,
-        moment: &Moment,
+        moment: &StagedSnapshot,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<Option<Stats>, bolt::Error> {
         if moment.is_first {
@@ -253,7 +253,7 @@ impl Vfs {
     /// Length of the staged contents for which `counts` says so, without those that were committed
     /// and not written to since.
     fn new_bytes(&self, counts: impl Fn(&Content) -> bool) -> usize {
-        let Moment { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.moment();
         let was = |ino| last.staged().node(ino)?.content.as_ref();
         let new = staged.nodes().filter_map(|(ino, node)| {
             let content = node.content.as_ref()?;
@@ -272,7 +272,7 @@ impl Vfs {
     /// How many revisions the first commit of this mount leaves out.
     pub(super) fn bump(&self) -> Option<i64> {
         self.options
-            .look
+            .view
             .bump
             .or(self.recovered_bump.get().copied())
     }
@@ -285,7 +285,7 @@ impl Vfs {
     /// # Errors
     /// The keys cannot be opened.
     pub fn recover_bump(&self, by: i64) -> Result<bool, OpenError> {
-        if by == 0 || self.options.look.bump.is_some() {
+        if by == 0 || self.options.view.bump.is_some() {
             return Ok(false);
         }
         self.open_keys()?;
@@ -304,7 +304,7 @@ impl Vfs {
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
         let _long = self.turns.take_long();
-        let Moment { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.moment();
         let mut none = true;
         self.differences(&last, &staged, Selection::All, &mut |_| {
             none = false;

@@ -6,7 +6,7 @@ use crate::bolt::{self, Damage};
 use crate::overlay::{Ino, Key, Staged};
 
 /// A node of the base that gets an entry in its directory, because something in it will be staged.
-pub(super) struct Entering {
+pub(super) struct CopyUp {
     pub dir: Ino,
     pub key: Key,
     pub ino: Ino,
@@ -75,7 +75,7 @@ impl Vfs {
     ///
     /// # Errors
     /// Damage that would keep the edit from being written.
-    pub(super) fn way_to(&self, staged: &Staged, dir: Ino) -> Result<Vec<Entering>> {
+    pub(super) fn way_to(&self, staged: &Staged, dir: Ino) -> Result<Vec<CopyUp>> {
         let mut way = Vec::new();
         let mut at = dir;
         while let Some((parent, key)) = self.merged(staged).place(at) {
@@ -83,7 +83,7 @@ impl Vfs {
                 break;
             }
             let in_base = self.verify_edit_of(staged, parent, &key, at)?;
-            way.push(Entering {
+            way.push(CopyUp {
                 dir: parent,
                 key: Key::from(&key[..]),
                 ino: at,
@@ -100,7 +100,7 @@ impl Vfs {
     ///
     /// # Errors
     /// As there.
-    pub(super) fn way_into(&self, staged: &Staged, ino: Ino) -> Result<Vec<Entering>> {
+    pub(super) fn way_into(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
         let tree = self.merged(staged);
         let Some((dir, key)) = tree.place(ino) else {
             return Ok(Vec::new());
@@ -111,7 +111,7 @@ impl Vfs {
         let key = Key::from(&key[..]);
         let in_base = self.verify_edit_of(staged, dir, &key, ino)?;
         let mut way = self.way_to(staged, dir)?;
-        way.push(Entering {
+        way.push(CopyUp {
             dir,
             key,
             ino,

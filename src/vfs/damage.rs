@@ -253,6 +253,6 @@ impl Vfs {
 
     /// The path at the end of these keys from the root, by the names of the mount.
     fn shown_path(&self, keys: &[impl AsRef<[u8]>]) -> String {
-        naming::shown_path(keys, &self.options.look)
+        naming::shown_path(keys, &self.options.view)
     }
 }

@@ -2,7 +2,7 @@
 
 #[cfg(feature = "shuttle")]
 use super::faults::Fault;
-use super::{Error, Forgotten, Moment, Result, Vfs};
+use super::{Error, Invalidations, Result, StagedSnapshot, Vfs};
 use crate::overlay::{Ino, Staged};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ impl Vfs {
     ///
     /// # Errors
     /// [`Error::ReadOnly`], [`Error::Sealed`].
-    pub fn discard(&self) -> Result<Forgotten> {
-        if self.options.look.read_only {
+    pub fn discard(&self) -> Result<Invalidations> {
+        if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
         let _long = self.turns.take_long_unsealed()?;
-        let Moment { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.moment();
         let forgotten = self.forgotten(&staged, last.staged());
         let reverted = Arc::new(staged.reverted(last.staged()));
         self.staged.replace(Arc::clone(&reverted));
@@ -43,8 +43,8 @@ impl Vfs {
     }
 
     /// What the kernel would have to forget after a discard of what is staged now.
-    pub fn to_forget(&self) -> Forgotten {
-        let Moment { staged, last, .. } = self.moment();
+    pub fn to_forget(&self) -> Invalidations {
+        let StagedSnapshot { staged, last, .. } = self.moment();
         self.forgotten(&staged, last.staged())
     }
 
@@ -117,8 +117,8 @@ impl Vfs {
         is_known && !self.merged(staged).is_linked(ino)
     }
 
-    fn forgotten(&self, staged: &Staged, last: &Staged) -> Forgotten {
-        let mut forgotten = Forgotten::default();
+    fn forgotten(&self, staged: &Staged, last: &Staged) -> Invalidations {
+        let mut forgotten = Invalidations::default();
         for tree in [staged, last] {
             for dir in tree.dirs() {
                 let naming = self.merged(tree).naming(dir);

@@ -6,8 +6,8 @@
 //! 3. [`Applied`], which only `record` makes: the tree changes in memory. Nothing can fail any
 //!    more.
 
-use super::copy_up::Entering;
-use super::edit_lock::Turn;
+use super::copy_up::CopyUp;
+use super::edit_lock::EditGuard;
 use super::journaling::append::Names;
 use super::shared_tree::{OwnTree, Reading};
 use super::{Error, Result, Vfs};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// An edit that has the turn and has changed nothing yet.
 pub(super) struct Plan<'a> {
     vfs: &'a Vfs,
-    turn: Turn<'a>,
+    turn: EditGuard<'a>,
     /// How often the map had lost bytes when the edit began.
     losses: usize,
     need: Need,
@@ -31,7 +31,7 @@ pub(super) struct Applied<'a> {
     /// Where the journal has it: what reads it back, and where it ends there. `None` if there is no
     /// journal.
     pub at: Option<(Arc<ContentReader>, u64)>,
-    _turn: Turn<'a>,
+    _turn: EditGuard<'a>,
 }
 
 impl Vfs {
@@ -41,7 +41,7 @@ impl Vfs {
     /// [`Error::ReadOnly`], [`Error::Sealed`], [`Error::Lost`] and, on a thread that is
     /// [answering](super::answering), [`Error::Busy`].
     pub(super) fn plan(&self) -> Result<Plan<'_>> {
-        if self.options.look.read_only {
+        if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
         let turn = self.turns.take()?;
@@ -185,8 +185,8 @@ impl DerefMut for Applied<'_> {
 
 impl Applied<'_> {
     /// Gives nodes of the base an entry in their directories, from the top down.
-    pub fn enter(&mut self, entering: Vec<Entering>) {
-        for Entering {
+    pub fn enter(&mut self, entering: Vec<CopyUp>) {
+        for CopyUp {
             dir,
             key,
             ino,

@@ -35,15 +35,15 @@ pub fn answering<T>(answer: impl FnOnce() -> T) -> T {
 
 /// Gives turns.
 #[derive(Default)]
-pub(super) struct Turns {
-    state: Mutex<State>,
+pub(super) struct EditLock {
+    state: Mutex<EditLockState>,
     /// Signals the end of a long operation.
     over: Condvar,
 }
 
 /// What is known about turns.
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct EditLockState {
     /// A long operation has the turn.
     long: bool,
     /// No more edits are taken.
@@ -51,22 +51,22 @@ pub(super) struct State {
 }
 
 /// The turn of one edit.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
-    state: MutexGuard<'a, State>,
+pub(super) struct EditGuard<'a> {
+    turns: &'a EditLock,
+    state: MutexGuard<'a, EditLockState>,
 }
 
 /// The turn of a long operation.
-pub(super) struct LongTurn<'a> {
-    turns: &'a Turns,
+pub(super) struct LongEditGuard<'a> {
+    turns: &'a EditLock,
 }
 
-impl Turns {
+impl EditLock {
     /// Waits for the turn of an edit.
     ///
     /// # Errors
     /// [`Error::Sealed`]; [`Error::Busy`] on a thread that is [answering].
-    pub fn take(&self) -> Result<Turn<'_>> {
+    pub fn take(&self) -> Result<EditGuard<'_>> {
         let turn = self.take_even_sealed()?;
         if turn.state.sealed {
             return Err(Error::Sealed);
@@ -78,7 +78,7 @@ impl Turns {
     ///
     /// # Errors
     /// [`Error::Busy`] on a thread that is [answering].
-    pub fn take_even_sealed(&self) -> Result<Turn<'_>> {
+    pub fn take_even_sealed(&self) -> Result<EditGuard<'_>> {
         let mut state = if ANSWERS.get() {
             // The edit that has the turn may read pages from a slow disk.
             sync::lock_within(&self.state, PATIENCE).ok_or(Error::Busy)?
@@ -91,24 +91,24 @@ impl Turns {
             }
             state = self.over.wait(state);
         }
-        Ok(Turn { turns: self, state })
+        Ok(EditGuard { turns: self, state })
     }
 
     /// Waits for the turn of a long operation, even if no more edits are taken.
-    pub fn take_long(&self) -> LongTurn<'_> {
+    pub fn take_long(&self) -> LongEditGuard<'_> {
         let mut state = self.state.lock();
         while state.long {
             state = self.over.wait(state);
         }
         state.long = true;
-        LongTurn { turns: self }
+        LongEditGuard { turns: self }
     }
 
     /// As [`take_long`](Self::take_long).
     ///
     /// # Errors
     /// [`Error::Sealed`].
-    pub fn take_long_unsealed(&self) -> Result<LongTurn<'_>> {
+    pub fn take_long_unsealed(&self) -> Result<LongEditGuard<'_>> {
         let long = self.take_long();
         if self.is_sealed() {
             Err(Error::Sealed)
@@ -132,30 +132,30 @@ impl Turns {
     }
 }
 
-impl<'a> Turn<'a> {
+impl<'a> EditGuard<'a> {
     /// Runs a long step in the turn of this edit. Nobody else gets the turn in between.
     ///
     /// # Errors
     /// [`Error::Busy`] on a thread that is [answering], or that of `step`.
-    pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Turn<'a>, T)> {
+    pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
         if ANSWERS.get() {
             return Err(Error::Busy);
         }
-        let Turn { turns, mut state } = self;
+        let EditGuard { turns, mut state } = self;
         state.long = true;
         drop(state);
-        let long = LongTurn { turns };
+        let long = LongEditGuard { turns };
         let done = step()?;
         // The long turn becomes a short one without an end in between.
         std::mem::forget(long);
         let mut state = turns.state.lock();
         state.long = false;
         turns.over.notify_all();
-        Ok((Turn { turns, state }, done))
+        Ok((EditGuard { turns, state }, done))
     }
 }
 
-impl Drop for LongTurn<'_> {
+impl Drop for LongEditGuard<'_> {
     fn drop(&mut self) {
         self.turns.state.lock().long = false;
         self.turns.over.notify_all();

@@ -2,8 +2,8 @@
 
 use super::control_dir::nodes;
 use super::{Error, Result, Vfs};
-use crate::keyspace::objects::Objects;
-use crate::keyspace::{HistorySource, Names, OpenError, step};
+use crate::keyspace::objects::ObjectFormat;
+use crate::keyspace::{HistorySource, OpenError, WellKnownNames, step};
 use crate::overlay::merged::ListEntry;
 use crate::overlay::{Found, Ino, Kind, Position, Staged};
 use crate::programs;
@@ -32,7 +32,7 @@ impl Vfs {
     /// The node that is shown as `ino`. For a root it is that of the tree of keys where this is all
     /// that the mount shows.
     pub(super) fn root_shown(&self, ino: Ino) -> Ino {
-        if !self.options.look.keys_alone || !ino.is_root() {
+        if !self.options.view.keys_alone || !ino.is_root() {
             return ino;
         }
         self.base.latest_tree_in(ino).unwrap_or(ino)
@@ -40,7 +40,7 @@ impl Vfs {
 
     /// The number that the kernel has for the directory `ino`: the reverse.
     pub(super) fn number_of_root(&self, ino: Ino) -> Ino {
-        let is_shown = self.options.look.keys_alone && self.root_shown(Ino::ROOT) == ino;
+        let is_shown = self.options.view.keys_alone && self.root_shown(Ino::ROOT) == ino;
         if is_shown { Ino::ROOT } else { ino }
     }
 
@@ -54,7 +54,7 @@ impl Vfs {
 
     /// Whether the files in `dir` have [`APPLY`] at the end of their names.
     fn is_for_apply(&self, dir: Ino) -> bool {
-        dir.is_in_tree() && self.options.look.objects == Objects::Apply
+        dir.is_in_tree() && self.options.view.objects == ObjectFormat::Apply
     }
 
     /// Completes the name of an entry of `dir`, as listings show it.
@@ -124,7 +124,7 @@ impl Vfs {
     /// The name of the tree in the root; empty if it is the root itself.
     pub(super) fn tree_name(&self) -> &'static str {
         let names = self.base.names();
-        let names = names.filter(|_| !self.options.look.keys_alone);
+        let names = names.filter(|_| !self.options.view.keys_alone);
         names.map_or("", |names| names.tree)
     }
 
@@ -150,7 +150,7 @@ impl Vfs {
         let Some(program) = self.base.program() else {
             return Ok(());
         };
-        let Names { tree, records, .. } = program.names();
+        let WellKnownNames { tree, records, .. } = program.names();
         let (key, other) = match key {
             key if key == tree.as_bytes() => (tree, records),
             key if key == records.as_bytes() => (records, tree),

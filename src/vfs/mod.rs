@@ -18,15 +18,16 @@
 //! 3. `staged`: the tree that readers see. Held to take a share of it, and to change it once the
 //!    edit is recorded: see `shared_tree.rs`.
 //! 4. `committed`: what the last commit has left. Held to take a share, and to put in a new one.
-//! 5. `texts`, `control_dir::damage_findings`, `cache::text_cache`, `saved`, `key_stats`, `removed_by_commit`: text that was made
-//!    for readers, what edited objects mean, what a commit changed, and damage that was reported.
-//!    Held for work in memory alone; no thread holds two of them.
+//! 5. `texts`, `control_dir::damage_findings`, `cache::text_cache`, `saved`, `key_stats`,
+//!    `removed_by_commit`: text that was made for readers, what edited objects mean, what a commit
+//!    changed, and damage that was reported. Held for work in memory alone; no thread holds two of
+//!    them.
 //! 6. The locks inside [`Base`](crate::overlay::Base), [`LastCommit`](crate::overlay::LastCommit)
 //!    and the journal's [`ContentReader`](crate::journal::ContentReader): what was found in the
 //!    base, and where written bytes are in the journal. Held for work in memory alone.
 //!
-//! An operation that takes long works on a [`Moment`]: shares of 3 and 4, which later edits leave
-//! as they are.
+//! An operation that takes long works on a [`StagedSnapshot`]: shares of 3 and 4, which later edits
+//! leave as they are.
 
 mod alias;
 pub mod cache;
@@ -47,15 +48,15 @@ mod options;
 mod shared_tree;
 mod state;
 
-pub use cache::invalidation::Forgotten;
+pub use cache::invalidation::Invalidations;
 pub use cache::read_ahead::Sibling;
-pub use commit::{Committing, Moment};
+pub use commit::{Committing, StagedSnapshot};
 pub use control_dir::nodes::{is_control, is_fixed};
 pub use discard::Leftover;
 pub use edit_lock::answering;
 pub use error::{Error, Result};
 pub use journaling::encrypted::ENCRYPTS;
-pub use journaling::journal_file::{JournalPlace, Replaced};
+pub use journaling::journal_file::{JournalStorage, Replaced};
 pub use journaling::lifecycle::JournalState;
 pub use journaling::partial::Selected;
 pub use journaling::replay::{Replayed, Resumed};
@@ -64,5 +65,5 @@ pub use ops::attr::{Attr, SetAttr, SetTime, StatFs};
 pub use ops::dir::DirEntry;
 pub use ops::rename::RenameMode;
 pub use ops::xattr::SetXattr;
-pub use options::{Options, Space};
+pub use options::{Space, VfsOptions};
 pub use state::Vfs;

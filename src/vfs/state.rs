@@ -1,17 +1,17 @@
 //! The state of the file system, and what every operation needs of it.
 
-use super::cache::text_cache::ShownCache;
+use super::cache::text_cache::TextCache;
 use super::control_dir::damage_findings::Findings;
 use super::control_dir::nodes::{self, Texts};
-use super::edit_lock::Turns;
+use super::edit_lock::EditLock;
 use super::journaling::journal_file::Journaled;
 use super::shared_tree::{Reading, SharedTree};
-use super::{Error, Forgotten, Options, Result};
+use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::Snapshot;
 use crate::bolt::check::Counts;
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::KeyStats;
-use crate::overlay::{Attrs, Base, Form, Ino, Kind, LastCommit, Merged, SavedObjects, Staged};
+use crate::overlay::{Attrs, Base, Form, Ino, Kind, LastCommit, Merged, ObjectCache, Staged};
 use crate::sync::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -25,16 +25,16 @@ pub struct Vfs {
     /// What the last commit, or copy, has changed in a tree of keys.
     pub(super) key_stats: Mutex<Option<KeyStats>>,
     /// Files that a commit has removed and that the kernel may still have in its cache.
-    pub(super) removed_by_commit: Mutex<Forgotten>,
-    pub(super) options: Options,
-    pub(super) shown: ShownCache,
+    pub(super) removed_by_commit: Mutex<Invalidations>,
+    pub(super) options: VfsOptions,
+    pub(super) shown: TextCache,
     /// What edited objects mean, for the next one who asks.
-    pub(super) saved: SavedObjects,
+    pub(super) saved: ObjectCache,
     /// What was found out about damage.
     pub(super) findings: Mutex<Findings>,
     /// A panic has interrupted a request, so what is staged may be half changed.
     pub(super) broken: AtomicBool,
-    pub(super) turns: Turns,
+    pub(super) turns: EditLock,
     pub(super) journal: Mutex<Journaled>,
     /// The content of the files in `.boltfs`.
     pub(super) texts: Texts,
@@ -46,19 +46,19 @@ pub struct Vfs {
 
 impl Vfs {
     /// The file system of a mount of `snapshot`.
-    pub fn new(snapshot: Snapshot, options: Options) -> Vfs {
+    pub fn new(snapshot: Snapshot, options: VfsOptions) -> Vfs {
         Vfs {
-            base: Base::new(snapshot, options.look.clone()),
+            base: Base::new(snapshot, options.view.clone()),
             staged: SharedTree::default(),
             committed: RwLock::default(),
             key_stats: Mutex::default(),
             removed_by_commit: Mutex::default(),
             options,
-            shown: ShownCache::default(),
-            saved: SavedObjects::default(),
+            shown: TextCache::default(),
+            saved: ObjectCache::default(),
             findings: Mutex::default(),
             broken: AtomicBool::new(false),
-            turns: Turns::default(),
+            turns: EditLock::default(),
             journal: Mutex::default(),
             texts: Texts::default(),
             recovered_bump: OnceLock::new(),
@@ -72,7 +72,7 @@ impl Vfs {
     }
 
     /// How it was mounted.
-    pub fn options(&self) -> &Options {
+    pub fn options(&self) -> &VfsOptions {
         &self.options
     }
 
@@ -122,7 +122,7 @@ impl Vfs {
 
     /// Refuses an edit of the tree as it was at mounting, and of the fixed nodes.
     pub(super) fn must_be_editable(&self, ino: Ino) -> Result<()> {
-        let is_other_form = ino.is_in_tree() && self.options.look.objects == Objects::Apply;
+        let is_other_form = ino.is_in_tree() && self.options.view.objects == ObjectFormat::Apply;
         let is_decoded = ino.undecoded().is_some();
         if is_decoded || self.base.is_pristine(ino) || nodes::is_fixed(ino) || is_other_form {
             return Err(Error::ReadOnly);
@@ -132,12 +132,12 @@ impl Vfs {
 
     /// How the value of `ino` is shown.
     pub(super) fn form(&self, ino: Ino) -> Form {
-        self.options.look.form(ino)
+        self.options.view.form(ino)
     }
 
     /// The attributes that every node starts with.
     pub(super) fn first_attrs(&self, kind: Kind) -> Attrs {
-        let Options {
+        let VfsOptions {
             uid,
             gid,
             file_mode,

@@ -27,7 +27,7 @@ impl Mode {
 
 /// What stays the same for the life of a mount. Paths are as messages show them.
 #[derive(Debug, Clone)]
-pub struct About {
+pub struct MountInfo {
     /// The database.
     pub database: String,
     /// The directory that it is mounted on.
@@ -45,9 +45,9 @@ pub struct About {
 }
 
 /// A mount that nobody has described yet: messages call its database `DB`.
-impl Default for About {
-    fn default() -> About {
-        About {
+impl Default for MountInfo {
+    fn default() -> MountInfo {
+        MountInfo {
             database: "DB".to_owned(),
             mountpoint: String::new(),
             mode: Mode::ReadWrite,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use boltfs::bolt::{CommitError, CommitOptions, Committed, Disk, Map, commit, empty_database};
 use boltfs::journal::{Origin, Reader};
 use boltfs::overlay::{FileSet, Ino, Kind};
-use boltfs::vfs::{Attr, Error, JournalPlace, Options, RenameMode, Result, SetAttr, Vfs};
+use boltfs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs, VfsOptions};
 
 use super::commits;
 use super::disk::MemDisk;
@@ -78,9 +78,9 @@ pub fn database(content: &Tree, page_size: u32) -> Vec<u8> {
 }
 
 /// What a database file that belongs to root and is readable by all gives.
-pub fn options() -> Options {
+pub fn options() -> VfsOptions {
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_000);
-    Options::of_file(0, 0, 0o644, time)
+    VfsOptions::of_file(0, 0, 0o644, time)
 }
 
 impl Fs {
@@ -90,12 +90,12 @@ impl Fs {
     }
 
     /// Over a database of this content, with other options.
-    pub fn with(content: &Tree, options: Options) -> Fs {
+    pub fn with(content: &Tree, options: VfsOptions) -> Fs {
         Fs::over(database(content, 4096), options)
     }
 
     /// Over a database file.
-    pub fn over(bytes: Vec<u8>, options: Options) -> Fs {
+    pub fn over(bytes: Vec<u8>, options: VfsOptions) -> Fs {
         let disk = MemDisk::new(bytes);
         Fs {
             vfs: Vfs::new(disk.snapshot(), options),
@@ -122,7 +122,7 @@ impl Fs {
         if let Some(journal) = self.journal() {
             let journal = journal.bytes();
             let mut reader = Reader::new(&journal).expect("a journal starts with its header");
-            let (meta, raw) = (recovered.vfs.snapshot().meta(), self.vfs.options().look.raw);
+            let (meta, raw) = (recovered.vfs.snapshot().meta(), self.vfs.options().view.raw);
             assert_eq!(reader.origin(), Origin::of(meta, raw));
             let made = recovered.vfs.replay(&mut reader);
             made.unwrap_or_else(|(number, e)| {

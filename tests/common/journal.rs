@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use boltfs::bolt::{Disk, Map};
-use boltfs::vfs::{JournalPlace, Replaced};
+use boltfs::vfs::{JournalStorage, Replaced};
 
 use super::disk::MemDisk;
 
@@ -23,7 +23,7 @@ struct State {
     failing_syncs: Arc<AtomicU32>,
 }
 
-impl JournalPlace for Beside {
+impl JournalStorage for Beside {
     fn create(&mut self) -> io::Result<Box<dyn Disk>> {
         if let Some(errno) = self.0.refusals.lock().unwrap().pop() {
             return Err(io::Error::from_raw_os_error(errno));

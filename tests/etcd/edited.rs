@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use boltfs::etcd::check::check;
-use boltfs::etcd::mvcc::append::{Appended, Change, EditError, Options, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, EditError, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 
 use super::store::{
@@ -13,11 +13,11 @@ use crate::common::{Etcd, Rng, TempDir};
 
 pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, Change<'_>> {
+fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
     let changes = edits.iter().map(|(key, value)| {
         let change = match value {
-            Some(value) => Change::Put(value),
-            None => Change::Delete,
+            Some(value) => KeyChange::Put(value),
+            None => KeyChange::Delete,
         };
         (key.clone(), change)
     });
@@ -87,7 +87,7 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
         &snapshot,
         &index,
         &changes(&edits),
-        Options::default(),
+        AppendOptions::default(),
         &Appended::default(),
     )
     .unwrap();
@@ -143,7 +143,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
             &snapshot,
             &index,
             &changes(edits),
-            Options::default(),
+            AppendOptions::default(),
             earlier,
         )
         .unwrap()
@@ -194,7 +194,7 @@ fn a_bumped_revision_is_compacted_up_to() {
     let snapshot = save(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let by = 1_000_000_000;
-    let options = Options { bump: Some(by) };
+    let options = AppendOptions { bump: Some(by) };
     let edits = Edits::from([(b"b".to_vec(), Some(b"new".to_vec()))]);
     for (name, edits, last) in [
         ("with-edits", edits, revision + by + 1),
@@ -219,7 +219,7 @@ fn a_bumped_revision_is_compacted_up_to() {
         assert!(old.to_string().contains("compacted"), "{old}");
     }
     for by in [0, -1] {
-        let options = Options { bump: Some(by) };
+        let options = AppendOptions { bump: Some(by) };
         let error = append(
             &snapshot,
             &index,
@@ -238,12 +238,12 @@ fn an_empty_key_and_the_end_of_all_revisions_are_refused() {
     let snapshot = save(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let run = |key: &[u8], bump| {
-        let changes = BTreeMap::from([(key.to_vec(), Change::Put(b"value"))]);
+        let changes = BTreeMap::from([(key.to_vec(), KeyChange::Put(b"value"))]);
         append(
             &snapshot,
             &index,
             &changes,
-            Options { bump },
+            AppendOptions { bump },
             &Appended::default(),
         )
     };

@@ -7,7 +7,7 @@ use boltfs::bolt::Snapshot;
 use boltfs::etcd::is_etcd;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::{Index, IndexError};
-use boltfs::etcd::tree::directories::{self, Directory, Kind};
+use boltfs::etcd::tree::directories::{self, Directory, NodeKind};
 use boltfs::keyspace::names;
 use boltfs::view::name::Style;
 
@@ -29,8 +29,8 @@ fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
                 false => [&path[..], b"/", &entry.name].concat(),
             };
             match entry.kind {
-                Kind::Directory(below) => todo.push((path, below)),
-                Kind::File(position) => match found.entry(path) {
+                NodeKind::Directory(below) => todo.push((path, below)),
+                NodeKind::File(position) => match found.entry(path) {
                     Entry::Vacant(place) => drop(place.insert(position)),
                     Entry::Occupied(place) => panic!("two files at {:?}", place.key()),
                 },

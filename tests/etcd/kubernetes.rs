@@ -16,7 +16,7 @@ use boltfs::k8s::display::{Form, Saved, Shown, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
 use boltfs::k8s::format::{json, yaml_read, yaml_write};
 use boltfs::k8s::node::Node;
-use boltfs::k8s::schema::Table;
+use boltfs::k8s::schema::Schema;
 use boltfs::k8s::{apply_form, object};
 
 use super::store::{open, unpack};
@@ -42,7 +42,7 @@ fn objects() -> BTreeMap<String, Vec<u8>> {
 }
 
 fn decode(stored: &[u8]) -> Node {
-    object::decode(Table::get(), stored).unwrap()
+    object::decode(Schema::get(), stored).unwrap()
 }
 
 fn yaml_of(stored: &[u8]) -> String {
@@ -77,7 +77,7 @@ fn every_object_comes_back_from_yaml_and_json() {
             };
             assert_eq!(save(&text, Some(stored)), Ok(Saved::Same), "{key}");
             let node = read(std::str::from_utf8(&text).unwrap()).unwrap();
-            let bytes = object::encode(Table::get(), &node, Some(stored)).unwrap();
+            let bytes = object::encode(Schema::get(), &node, Some(stored)).unwrap();
             assert_eq!(decode(&bytes), before, "{key}");
             same += usize::from(bytes == *stored);
         }
@@ -135,7 +135,7 @@ fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
         assert_eq!(matches!(shown, Shown::Object(_)), is_object, "{key}");
     }
     let unknown = b"k8s\0\x0a\x09\x0a\x02v9\x12\x03Foo\x12\x00\x1a\x00\x22\x00";
-    let error = object::decode(Table::get(), unknown).unwrap_err();
+    let error = object::decode(Schema::get(), unknown).unwrap_err();
     assert!(matches!(error, DecodeError::UnknownKind { .. }), "{error}");
 }
 
@@ -163,7 +163,7 @@ fn fields_that_the_table_does_not_know_are_carried_along() {
     // Applied without them, it would be another object.
     assert_eq!(
         apply_form::applied(decode(&newer), None),
-        Err(apply_form::Hindrance::UnknownFields)
+        Err(apply_form::NotApplicable::UnknownFields)
     );
     let told = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
     assert!(told.starts_with("leftOut: "), "{told}");
@@ -234,8 +234,8 @@ fn an_object_to_apply_has_nothing_that_the_server_sets() {
         }
         assert_eq!(applied.get("status"), None, "{key}");
         // It is an object of the kind still.
-        assert!(object::is_known(Table::get(), &applied), "{key}");
-        object::encode(Table::get(), &read(&text).unwrap(), None).unwrap();
+        assert!(object::is_known(Schema::get(), &applied), "{key}");
+        object::encode(Schema::get(), &read(&text).unwrap(), None).unwrap();
     }
     let pod = decode(&objects()["/registry/pods/default/pod-1"]);
     assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
@@ -305,7 +305,7 @@ fn damaged_objects_and_texts_never_panic_and_keep_the_law() {
     for round in 0..6000 {
         let stored = &objects[round % objects.len()];
         let damaged = mutate(&mut rng, stored);
-        if let Ok(node) = object::decode(Table::get(), &damaged) {
+        if let Ok(node) = object::decode(Schema::get(), &damaged) {
             let text = yaml_write::write(&node);
             let saved = save(text.as_bytes(), Some(&damaged));
             assert_eq!(saved, Ok(Saved::Same), "{text}");

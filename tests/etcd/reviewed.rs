@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::cluster::validation::{Concern, review};
-use boltfs::etcd::mvcc::append::{Appended, Change, Options, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 use boltfs::k8s::object::{ENCRYPTED, MAGIC};
@@ -15,7 +15,7 @@ use crate::common::TempDir;
 /// What is said of one change, fatal or not.
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let index = Index::latest(snapshot).unwrap();
-    let changes = BTreeMap::from([(key.as_bytes().to_vec(), Change::Put(value))]);
+    let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
     let remarks = review(snapshot, &index, &changes);
     assert!(remarks.iter().all(|remark| remark.key == key.as_bytes()));
     remarks.into_iter().map(|remark| remark.concern).collect()
@@ -107,10 +107,10 @@ fn nothing_is_said_of_objects_that_stay_where_they_are() {
     assert_eq!(review(&snapshot, &index, &changes), []);
 }
 
-fn changes_of<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, Change<'a>> {
+fn changes_of<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
     let changes = changed.iter();
     changes
-        .map(|(key, value)| (key.to_vec(), Change::Put(value)))
+        .map(|(key, value)| (key.to_vec(), KeyChange::Put(value)))
         .collect()
 }
 
@@ -129,7 +129,7 @@ fn a_pod_that_is_being_deleted_and_loses_a_finalizer_is_remarked_on() {
     let terminating = edited(&living, |text| text.replacen(finalizers, &deleted, 1));
     let changes = [(key.as_bytes(), terminating.clone())];
     let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
-    let options = Options::default();
+    let options = AppendOptions::default();
     let appended = append(&snapshot, &index, &changes_of(&changes), options, &none).unwrap();
     commit_to(&writable(&file), &snapshot, appended.edits());
     let found = concerns(&open(&file), key, &edited(&terminating, without));

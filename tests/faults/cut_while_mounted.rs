@@ -12,7 +12,7 @@ use boltfs::bolt::{
     empty_database, survive_lost_bytes,
 };
 use boltfs::overlay::{Ino, Kind};
-use boltfs::vfs::{Options, Vfs};
+use boltfs::vfs::{Vfs, VfsOptions};
 
 use crate::common::build::{Build, paged, plain};
 use crate::common::commits::findings;
@@ -218,7 +218,7 @@ fn a_shrinking_file_is_served_as_far_as_it_goes() {
         database(rng, &path, 4096);
         let (file, base) = open(&path);
         let len = file.size().unwrap();
-        let options = Options::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
+        let options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
         let vfs = Vfs::new(base, options);
         let (whole, errors) = walk(&vfs);
         assert!(errors == 0 && whole.len() > 50);
@@ -267,7 +267,7 @@ fn keys_after_deleted_ones_are_listed() {
     fs::write(&path, build.file()).unwrap();
 
     let (_file, base) = open(&path);
-    let options = Options::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
+    let options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
     let vfs = Vfs::new(base, options);
     let bucket = vfs.lookup(Ino::ROOT, b"bucket").unwrap().ino;
     for n in 0..10 {

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use boltfs::overlay::{Attrs, Ino};
-use boltfs::vfs::{Error, Options, SetAttr, SetTime, SetXattr};
+use boltfs::vfs::{Error, SetAttr, SetTime, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, USER, bucket, options, tree, value};
 use crate::common::tree::{Node, Tree};
@@ -28,7 +28,7 @@ fn owner_mode_and_times_start_as_those_of_the_database_file() {
         (0o100440, 0o440, 0o550),
         (0o664, 0o664, 0o775),
     ] {
-        let fs = Fs::with(&small(), Options::of_file(7, 8, file, time));
+        let fs = Fs::with(&small(), VfsOptions::of_file(7, 8, file, time));
         for (path, mode) in [("", dir), ("b", dir), ("b/sub", dir), ("b/k", key)] {
             let attrs = fs.stat(path).unwrap().attrs;
             assert_eq!((attrs.uid, attrs.gid, attrs.mode), (7, 8, mode), "{path}");

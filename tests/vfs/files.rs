@@ -262,7 +262,7 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
 #[test]
 fn nothing_can_be_edited_in_a_read_only_mount() {
     let mut read_only = options();
-    std::sync::Arc::make_mut(&mut read_only.look).read_only = true;
+    std::sync::Arc::make_mut(&mut read_only.view).read_only = true;
     let fs = Fs::with(&one(), read_only);
     let k = fs.at("b/k").unwrap();
     refused!(fs.vfs.write(k, 0, b"x", false), Error::ReadOnly);

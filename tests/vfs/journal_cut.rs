@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use boltfs::journal::Reader;
 use boltfs::overlay::Ino;
-use boltfs::vfs::{Options, RenameMode, SetXattr};
+use boltfs::vfs::{RenameMode, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, bucket, database, options, tree, value};
 use crate::common::rng::{Rng, seeded};
@@ -144,9 +144,9 @@ fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     }
 }
 
-fn raw() -> Options {
+fn raw() -> VfsOptions {
     let mut options = options();
-    std::sync::Arc::make_mut(&mut options.look).raw = true;
+    std::sync::Arc::make_mut(&mut options.view).raw = true;
     options
 }
 

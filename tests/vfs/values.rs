@@ -455,7 +455,7 @@ fn you_read_what_you_wrote() {
 #[test]
 fn raw_shows_and_stores_the_bytes() {
     let mut raw = options();
-    std::sync::Arc::make_mut(&mut raw.look).raw = true;
+    std::sync::Arc::make_mut(&mut raw.view).raw = true;
     let mut fs = Fs::with(&sample(), raw);
     for key in fs.ls("b") {
         let stored = sample()

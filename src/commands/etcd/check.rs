@@ -11,7 +11,7 @@ use crate::etcd::check::{Finding, Severity, check};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::RecordKey;
-use crate::k8s::encryption::{Closed, Keys};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::view::name;
 use crate::view::plural;
 use crate::view::visible;
@@ -57,7 +57,7 @@ pub struct EtcdReport {
 impl EtcdReport {
     /// Checks the records of etcd, and with `keys` the encrypted values; `None` if the database is
     /// not etcd's.
-    pub fn of(snapshot: &Snapshot, keys: &Keys) -> Option<EtcdReport> {
+    pub fn of(snapshot: &Snapshot, keys: &EncryptionKeys) -> Option<EtcdReport> {
         if !is_etcd(snapshot) {
             return None;
         }
@@ -103,7 +103,7 @@ impl EtcdReport {
     }
 
     /// Adds what kube-apiserver cannot decrypt. One such Secret keeps it from getting ready.
-    fn add_encrypted(&mut self, snapshot: &Snapshot, keys: &Keys) {
+    fn add_encrypted(&mut self, snapshot: &Snapshot, keys: &EncryptionKeys) {
         let Ok(index) = Index::latest(snapshot) else {
             return;
         };
@@ -111,11 +111,11 @@ impl EtcdReport {
         for kv in index.iter(snapshot) {
             let closed = match keys.open(kv.key, kv.value) {
                 Ok(_) => continue,
-                Err(Closed::Plugin(_)) => {
+                Err(DecryptError::Plugin(_)) => {
                     unknown += 1;
                     continue;
                 }
-                Err(Closed::NoKey { .. }) if keys.is_empty() => {
+                Err(DecryptError::NoKey { .. }) if keys.is_empty() => {
                     unknown += 1;
                     continue;
                 }

@@ -23,12 +23,12 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
-use crate::open::{self, Access, Opened, Wal, verify_etcd};
+use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::ops::defragment::Defragmentation;
-use crate::store::commit::destination::{Goal, NewFileOption};
+use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
-use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::{copy, database};
 use crate::view::plural;
@@ -72,10 +72,11 @@ impl CompactArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.file.database, false)?;
-        let goal = crate::commands::args::goal(self.output, self.backup, self.dry_run);
-        let goal = goal.resolve(&path, None)?;
+        let destination =
+            crate::commands::args::destination(self.output, self.backup, self.dry_run);
+        let destination = destination.resolve(&path, None)?;
         let (opened, keeps_alarm) =
-            open_to_compact(&path, &goal, &self.file, self.overwrite.force)?;
+            open_to_compact(&path, &destination, &self.file, self.overwrite.force)?;
         let (file, base) = (&opened.file, &opened.snapshot);
         let progress = Progress::shown(&path);
         refuse_damaged(&path, base, &progress)?;
@@ -91,16 +92,16 @@ impl CompactArgs {
         };
         let before = file.file().metadata().map_or(0, |metadata| metadata.len());
         let mut notes = alarm_notes(base, &job);
-        let is_done = plan.is_empty(base) && !job.disarm && goal.output().is_none();
+        let is_done = plan.is_empty(base) && !job.disarm && destination.output().is_none();
         let text = if is_done && job.size().is_some_and(|size| size >= base_len(base)) {
             let (path, revision) = (path.maybe_quote(), plan.revision);
             format!("nothing to compact: {path} holds nothing older than revision {revision}")
-        } else if goal == Goal::Nowhere {
+        } else if destination == Destination::DryRun {
             let what = format!("dry run: would compact {}", path.maybe_quote());
             summary(&what, &job, (before, job.size()))
         } else {
-            let after = write(&job, &goal, &progress, &mut notes)?;
-            let what = match goal.output() {
+            let after = write(&job, &destination, &progress, &mut notes)?;
+            let what = match destination.output() {
                 Some(copy) => format!(
                     "{} is a copy of {}, compacted",
                     copy.maybe_quote(),
@@ -110,7 +111,7 @@ impl CompactArgs {
             };
             summary(&what, &job, (before, Some(after)))
         };
-        notes.extend(match goal.output() {
+        notes.extend(match destination.output() {
             Some(_) => opened.note_on_copy(),
             None => in_data_dir(&path, &self.file.wal.options()),
         });
@@ -125,31 +126,31 @@ impl CompactArgs {
 /// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
 fn open_to_compact(
     path: &Path,
-    goal: &Goal,
+    destination: &Destination,
     args: &DatabaseArgs,
     force: bool,
 ) -> Result<(Opened, bool)> {
-    let access = match goal.writes_database() {
+    let access = match destination.writes_database() {
         true => Access::Rewrite,
         false => Access::Copy,
     };
     let is_one_of_several = |state: &Snapshot| {
-        let stays = goal.output().is_none() && DataDir::of_database(path).is_some();
+        let stays = destination.output().is_none() && DataDir::of_database(path).is_some();
         stays && Cluster::read(state).members.len() > 1
     };
     let wal = match open::peek(path).is_some_and(|state| is_one_of_several(&state)) {
-        true => Wal::Leave,
-        false => Wal::Replay,
+        true => WalMode::Leave,
+        false => WalMode::Replay,
     };
     let options = open::Options {
-        overwrite_lost_commit: force || goal.backup().is_some(),
+        overwrite_lost_commit: force || destination.backup().is_some(),
         ..args.options()
     };
     let opened = open::open(path, access, wal, &options)?;
-    match goal {
-        Goal::Nowhere => warn_of_edits(path),
-        Goal::Database { .. } => refuse_beside_journal(path)?,
-        Goal::Output { file, .. } => {
+    match destination {
+        Destination::DryRun => warn_of_edits(path),
+        Destination::Database { .. } => refuse_beside_journal(path)?,
+        Destination::Output { file, .. } => {
             refuse_beside_journal(file)?;
             warn_of_edits(path);
         }
@@ -181,30 +182,30 @@ fn base_len(base: &Snapshot) -> u64 {
 /// Writes the backup and the result. Returns the size of the result in bytes.
 fn write(
     job: &Defragmentation<'_>,
-    goal: &Goal,
+    destination: &Destination,
     progress: &Progress,
     notes: &mut Vec<String>,
 ) -> Result<u64> {
     let (file, path) = (job.file, job.file.path());
-    let _claim = goal.output().map(output_lock::claim).transpose()?;
-    if let Some(backup) = goal.backup() {
+    let _claim = destination.output().map(output_lock::claim).transpose()?;
+    if let Some(backup) = destination.backup() {
         copy::unchanged(file, backup, NewFileOption::Backup, progress)?;
         let backup = backup.maybe_quote();
         notes.push(format!("the database as it was before is kept in {backup}"));
     }
-    if goal.writes_database() {
+    if destination.writes_database() {
         // A killed process may have left a partial result, which takes up room.
         let _ = new_file::remove_stale(path);
         notes.extend(copy::note_other_names(file.file(), path));
     }
     let trailer = snapshot_hash::of(job.base, progress);
-    if trailer == Trailer::Wrong {
+    if trailer == SnapshotHash::Wrong {
         notes.push(format!(
             "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
         ));
     }
-    let target = goal.output().unwrap_or(path);
-    job.write(goal.output(), trailer, progress)
+    let target = destination.output().unwrap_or(path);
+    job.write(destination.output(), trailer, progress)
         .map_err(|e| match &e {
             CommitError::NotCommitted(Error::Io { source, .. }) if room_for(source).is_some() => {
                 let needed = job.size().map_or("more".to_owned(), size);

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use clap::Args;
 
 use crate::bolt::Snapshot;
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::datadir::history::HistoryRange;
 use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::host::failure::{Failure, Result};
-use crate::open::{Access, Opened, Options, Wal, verify_etcd};
+use crate::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 
@@ -26,7 +26,7 @@ pub struct DatabaseArgs {
     pub wal: WalArgs,
 
     #[command(flatten)]
-    pub lock: Lock,
+    pub lock: LockArgs,
 }
 
 impl DatabaseArgs {
@@ -44,7 +44,7 @@ pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
 /// As [`open`], with what is known of its data directory.
 pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
     let path = database::find(&file.database, false)?;
-    let opened = crate::open::open(&path, Access::Read, Wal::Replay, &file.options())?;
+    let opened = crate::open::open(&path, Access::Read, WalMode::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);
     Ok(opened)

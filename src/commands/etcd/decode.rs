@@ -16,7 +16,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::k8s::display::{Form, Shown};
-use crate::k8s::encryption::{Closed, Keys};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::view::{text, visible};
 
 /// Longest input, in bytes.
@@ -181,7 +181,11 @@ fn from_json(input: &[u8]) -> Option<Vec<Pair>> {
 }
 
 /// A value as a mount shows it.
-fn shown(keys: &Keys, pair: &Pair, form: Form) -> std::result::Result<Vec<u8>, Closed> {
+fn shown(
+    keys: &EncryptionKeys,
+    pair: &Pair,
+    form: Form,
+) -> std::result::Result<Vec<u8>, DecryptError> {
     let text = match &pair.key[..] {
         b"" => keys.open_anywhere(&pair.value)?,
         key => keys.open(key, &pair.value)?,

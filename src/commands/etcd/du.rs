@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::database_args::{DatabaseArgs, open};
 use crate::commands::rows::aligned;
 use crate::commands::size::size;
-use crate::etcd::mvcc::usage::{Amount, Group, One, Usage, usage};
+use crate::etcd::mvcc::usage::{Amount, Group, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
@@ -183,7 +183,7 @@ fn usage_json(found: &Usage) -> Value {
         let names = json!({"directory": group.directory, "namespace": group.namespace});
         with(names, &group.amount)
     });
-    let ones = |list: &[One]| {
+    let ones = |list: &[KeyUsage]| {
         let list = list.iter().map(|one| {
             let key = String::from_utf8_lossy(&one.key);
             with(json!({"key": key, "version": one.version}), &one.amount)

@@ -15,7 +15,7 @@ use crate::k8s::display::{self, Saved};
 use crate::k8s::format::json;
 use crate::k8s::node::Node;
 use crate::k8s::resources::{self, directory_of};
-use crate::k8s::validation_error::{Place, Refusal};
+use crate::k8s::validation_error::{FieldPath, ValidationError};
 use crate::k8s::{apply_form, scalar};
 
 /// Make of YAML what etcd stores, for `etcdctl put`
@@ -88,14 +88,14 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// What a server would store for an object that is written as text.
-fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, Refusal> {
+fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, ValidationError> {
     if let Saved::Changed(value) = display::save(content, None)? {
         return Ok(value);
     }
     // Custom resources are stored as JSON.
     let mut text = String::new();
     let object = display::read(&String::from_utf8_lossy(content))?;
-    json::write(&mut text, &scalar::resolve(&object, &Place::Object)?);
+    json::write(&mut text, &scalar::resolve(&object, &FieldPath::Object)?);
     text.push('\n');
     Ok(text.into_bytes())
 }
@@ -121,8 +121,8 @@ fn key_of(object: &Node) -> Option<String> {
 fn verify_name(object: &Node, key: &str) -> Result<()> {
     let metadata = object.get("metadata");
     let says = |name| metadata.and_then(|metadata| text(metadata, name));
-    let place = resources::Place::of(key.as_bytes());
-    let Some(place) = place.filter(resources::Place::is_kubernetes) else {
+    let place = resources::ResourceKey::of(key.as_bytes());
+    let Some(place) = place.filter(resources::ResourceKey::is_kubernetes) else {
         return Ok(());
     };
     if (says("namespace"), says("name")) == (place.names().0, Some(place.names().1)) {

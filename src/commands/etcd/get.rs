@@ -15,8 +15,8 @@ use crate::bolt::Snapshot;
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys;
-use crate::etcd::cluster::manifests::{Manifests, Wanted, Why};
-use crate::etcd::cluster::selector::{Asked, joined};
+use crate::etcd::cluster::manifests::{ManifestScope, Manifests, OmissionReason};
+use crate::etcd::cluster::selector::{ResourceSelector, joined};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};
@@ -26,7 +26,7 @@ use crate::k8s::columns;
 use crate::k8s::display::{Form, Shown, write};
 use crate::k8s::format::json;
 use crate::k8s::object::{self, ENCRYPTED, MAGIC};
-use crate::k8s::schema::Table;
+use crate::k8s::schema::Schema;
 use crate::view::plural;
 use crate::view::text::{self, is_text};
 use crate::view::visible::{self, line};
@@ -239,7 +239,7 @@ impl Selection {
             let range = index.range(snapshot, &below(key, get.prefix));
             let namespace = get.namespace.as_deref();
             let of_kind = (range.is_empty() && !get.prefix)
-                .then(|| Asked::read(snapshot, index, key, namespace))
+                .then(|| ResourceSelector::read(snapshot, index, key, namespace))
                 .flatten();
             selection.has_kinds |= of_kind.is_some();
             let found = match of_kind {
@@ -334,7 +334,7 @@ fn describe(value: &[u8]) -> String {
         let key = key.unwrap_or_default();
         return format!("{len} bytes, encrypted by kube-apiserver ({provider}, key {key})");
     }
-    match object::decode(Table::get(), value) {
+    match object::decode(Schema::get(), value) {
         Err(e) if value.starts_with(MAGIC) => format!("{len} bytes, a Kubernetes object: {e}"),
         _ => format!("{len} bytes that are no text"),
     }
@@ -345,7 +345,7 @@ const NAMED: usize = 10;
 
 /// Prints one stream that `kubectl apply -f -` takes, and says what is not in it.
 fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<u8> {
-    let wanted = Wanted {
+    let wanted = ManifestScope {
         namespace: get.namespace.as_deref(),
         made_again: get.all,
     };
@@ -382,7 +382,7 @@ fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<
     let is_whole = manifests
         .left_out
         .keys()
-        .all(|(why, _)| *why == Why::MadeAgain);
+        .all(|(why, _)| *why == OmissionReason::MadeAgain);
     Ok(u8::from(!is_whole || index.damaged() > 0))
 }
 
@@ -391,13 +391,13 @@ fn say_left_out(manifests: &Manifests, database: &Path) {
     let mut made_again = Vec::new();
     for ((why, kind), keys) in &manifests.left_out {
         let reason = match why {
-            Why::MadeAgain => {
+            OmissionReason::MadeAgain => {
                 made_again.push(format!("{} ({})", line(kind), keys.len()));
                 continue;
             }
-            Why::Encrypted => "encrypted".to_owned(),
-            Why::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
-            Why::Hindered(why) => why.to_string(),
+            OmissionReason::Encrypted => "encrypted".to_owned(),
+            OmissionReason::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
+            OmissionReason::Hindered(why) => why.to_string(),
         };
         for key in keys.iter().take(NAMED) {
             say(&format!("left out: {}: {reason}", visible::key(key)));

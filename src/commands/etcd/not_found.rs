@@ -1,10 +1,10 @@
 //! What became of keys that are not there, in words.
 
 use crate::bolt::Snapshot;
-use crate::etcd::cluster::selector::Asked;
+use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::history::{self, Deleted};
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::object_key::Place;
+use crate::k8s::object_key::ObjectKey;
 use crate::view::visible::{self, line};
 
 /// What the keys start with that `key` stands for if it is none itself.
@@ -27,7 +27,8 @@ pub(super) fn missing(
 ) -> String {
     let shown = visible::key(key);
     let revision = index.revision();
-    if let Some(asked) = Asked::read(past, index, key, namespace).filter(|_| !by_prefix) {
+    if let Some(asked) = ResourceSelector::read(past, index, key, namespace).filter(|_| !by_prefix)
+    {
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
         return match history::deleted(past, |other| asked.means(other), revision) {
@@ -62,7 +63,7 @@ pub(super) fn missing(
 /// What is said of a namespace without objects.
 pub(super) fn no_namespace(snapshot: &Snapshot, index: &Index, namespace: &str) -> String {
     let is_it = |key: &[u8]| {
-        let place = Place::of(key);
+        let place = ObjectKey::of(key);
         place.is_some_and(|place| {
             place.resource.ends_with(b"/namespaces/") && place.name == namespace
         })

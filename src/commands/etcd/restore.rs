@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::host::failure::Result;
 use crate::host::process::signals;
@@ -86,7 +86,7 @@ pub struct RestoreArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl RestoreArgs {

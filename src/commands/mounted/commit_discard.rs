@@ -7,19 +7,19 @@ use std::path::Path;
 use super::connect;
 use os_display::Quotable;
 
-use crate::control::protocol::Phase;
-use crate::control::report::{Order, Report};
+use crate::control::protocol::MountPhase;
+use crate::control::report::{ControlRequest, Report};
 use crate::host::failure::{Failure, Result};
-use crate::host::process::timeout::{self, Patience};
+use crate::host::process::timeout::{self, SlowNotice};
 
 /// Has `order` carried out in the mount that `given` is, or is inside of. Returns the report of its
 /// process.
 ///
 /// # Errors
 /// No database is mounted there, or the process cannot be asked.
-pub fn run_order(given: &Path, order: Order) -> Result<Report> {
+pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
     let mount = connect::mount_at(given, order.word())?;
-    if order == Order::Discard {
+    if order == ControlRequest::Discard {
         connect::verify_whole(given, &mount, "discard")?;
     }
     let point = mount.point.maybe_quote();
@@ -28,14 +28,14 @@ pub fn run_order(given: &Path, order: Order) -> Result<Report> {
         format!("Try: echo {} > {}", order.word(), control.maybe_quote())
     };
     let mut client = connect::connect(&mount, &otherwise)?;
-    let waiting = Patience::new();
-    if order == Order::Commit {
+    let waiting = SlowNotice::new();
+    if order == ControlRequest::Commit {
         let source = mount.source.clone();
         waiting.wait_for(move || Some(timeout::committing(&source, false)));
     }
     let listener = waiting.listener(&mount.source);
     let mut each = |phase| {
-        if let Phase::Progress { doing, percent } = phase {
+        if let MountPhase::Progress { doing, percent } = phase {
             listener(doing, percent);
         }
     };

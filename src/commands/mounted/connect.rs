@@ -9,10 +9,10 @@ use os_display::Quotable;
 use crate::control::client::Client;
 use crate::control::identity::Unreachable;
 use crate::host::failure::{Failure, Result};
-use crate::host::mount::mountinfo::{self, Mount, Place};
+use crate::host::mount::mountinfo::{self, Mount, PathLocation};
 use crate::host::mount::mountpoint::no_table;
 use crate::host::mount::own_mount;
-use crate::host::process::timeout::{Patience, unanswered};
+use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::journal;
 use crate::ops::worktree::status;
 use crate::store::recovery::journal_file::abandoned_output;
@@ -32,8 +32,8 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
         )
     })?;
     let point = match place {
-        Place::Ours(mount) => return Ok(*mount),
-        Place::Elsewhere(point) => point,
+        PathLocation::Ours(mount) => return Ok(*mount),
+        PathLocation::Elsewhere(point) => point,
     };
     match table.iter().rfind(|mount| mount.point == point) {
         Some(mount) => Err(Failure::new(
@@ -174,7 +174,7 @@ pub fn say_dead(mount: &Mount) -> Failure {
 
 /// Why this user cannot ask the process that serves a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stranger {
+pub enum ForeignMount {
     /// It belongs to the user with this number, and answers only that user and root.
     User(u32),
     /// It belongs to a user outside this user namespace.
@@ -182,10 +182,10 @@ pub enum Stranger {
 }
 
 /// Returns the owner of `mount` if this user may not talk to its process. Asks nobody for that.
-fn stranger(mount: &Mount) -> Option<Stranger> {
+fn stranger(mount: &Mount) -> Option<ForeignMount> {
     let me = nix::unistd::geteuid().as_raw();
     let user = mount.user_id().filter(|&user| user != me && me != 0)?;
-    Some(Stranger::User(user))
+    Some(ForeignMount::User(user))
 }
 
 /// Returns true if we may not ask because we are in a user namespace: our number there is not the
@@ -196,14 +196,16 @@ fn is_outside(e: &io::Error) -> bool {
         && !mapped.split_whitespace().eq(["0", "0", "4294967295"])
 }
 
-impl Stranger {
+impl ForeignMount {
     /// Says whose mount it is, as the end of a sentence that starts with the mount point.
     pub fn words(self) -> String {
         match self {
-            Stranger::User(user) => {
+            ForeignMount::User(user) => {
                 format!("was mounted by user {user}, and answers to that user and to root alone")
             }
-            Stranger::Outside => "belongs to a user outside this namespace; not asked".to_owned(),
+            ForeignMount::Outside => {
+                "belongs to a user outside this namespace; not asked".to_owned()
+            }
         }
     }
 }
@@ -216,7 +218,7 @@ pub enum NoAnswer {
     /// It did not answer in time.
     Silent,
     /// It belongs to another user.
-    Stranger(Stranger),
+    Stranger(ForeignMount),
     /// Another reason.
     Other(Failure),
 }
@@ -240,7 +242,7 @@ pub fn try_connect(
     if let Some(stranger) = stranger(mount) {
         return Err(NoAnswer::Stranger(stranger));
     }
-    let waiting = Patience::new();
+    let waiting = SlowNotice::new();
     if patience.is_none() {
         let mount = mount.clone();
         waiting.wait_for(move || {
@@ -266,7 +268,7 @@ pub fn try_connect(
             format!("a process answers for {point} that does not know its secret; not believed"),
             otherwise(),
         ),
-        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Stranger(Stranger::Outside),
+        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Stranger(ForeignMount::Outside),
         Unreachable::Io(e) => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
             let what = format!("cannot ask the process that serves {point}: {}", words(&e));
             Failure::new(what, otherwise())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::connect::{self, NoAnswer, Stranger};
+use super::connect::{self, ForeignMount, NoAnswer};
 use crate::commands::size::size;
 use crate::control::change::{self, ShownChange};
 use crate::control::client::Client;
@@ -154,7 +154,7 @@ fn request(
         })
 }
 
-fn print_stranger(out: &mut dyn Write, mount: &Mount, stranger: Stranger) -> io::Result<()> {
+fn print_stranger(out: &mut dyn Write, mount: &Mount, stranger: ForeignMount) -> io::Result<()> {
     let [point, database] = [&mount.point, &mount.source].map(|path| path.maybe_quote());
     writeln!(out, "{database} is mounted on {point}")?;
     writeln!(out, "  It {}.", stranger.words())

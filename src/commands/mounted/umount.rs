@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use super::connect::{self, NoAnswer};
 use crate::control::client::{Answer, Client, Unmount};
-use crate::control::protocol::{Phase, Refusal};
+use crate::control::protocol::{MountPhase, Refusal};
 use crate::control::report::Report;
 use crate::control::server::namespace;
 use crate::host::failure::{Failure, Result};
@@ -20,8 +20,8 @@ use crate::host::mount::busy;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint::unmount_command;
 use crate::host::mount::own_mount;
-use crate::host::mount::syscall::{self, Manner, Refused};
-use crate::host::process::timeout::{self, Patience, unanswered};
+use crate::host::mount::syscall::{self, Refused, UnmountMode};
+use crate::host::process::timeout::{self, SlowNotice, unanswered};
 use crate::journal;
 use crate::store::recovery::discard::discard;
 use crate::view::visible::visible;
@@ -68,7 +68,7 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     client
         .give_up_after(patience)
         .map_err(|e| broke_off(&mount, &e))?;
-    let waiting = Patience::new();
+    let waiting = SlowNotice::new();
     let unmounting = mount.clone();
     waiting.wait_for(move || {
         let given_up = "Ctrl-C gives up: then nothing is committed and nothing is discarded. If it \
@@ -103,16 +103,21 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
 }
 
 /// Waits for the report. If that takes long, a message says what it waits for.
-fn report(client: &mut Client, mount: &Mount, waiting: &Patience, discard: bool) -> Result<Report> {
+fn report(
+    client: &mut Client,
+    mount: &Mount,
+    waiting: &SlowNotice,
+    discard: bool,
+) -> Result<Report> {
     client
         .give_up_after(None)
         .map_err(|e| broke_off(mount, &e))?;
     let listener = waiting.listener(&mount.source);
-    let mut on_phase = |phase: Phase| {
+    let mut on_phase = |phase: MountPhase| {
         let mount = mount.clone();
         match phase {
-            Phase::Progress { doing, percent } => listener(doing, percent),
-            Phase::InUse => waiting.wait_for(move || {
+            MountPhase::Progress { doing, percent } => listener(doing, percent),
+            MountPhase::InUse => waiting.wait_for(move || {
                 Some(format!(
                     "{} is unmounted here, but another mount namespace or a process still has it; \
                      no edit is taken from there in a few seconds' time",
@@ -120,8 +125,8 @@ fn report(client: &mut Client, mount: &Mount, waiting: &Patience, discard: bool)
                 ))
             }),
             // Nothing will be committed.
-            Phase::Committing { .. } if discard => waiting.wait_for(|| None),
-            Phase::Committing { reads_all } => {
+            MountPhase::Committing { .. } if discard => waiting.wait_for(|| None),
+            MountPhase::Committing { reads_all } => {
                 waiting.wait_for(move || Some(timeout::committing(&mount.source, reads_all)));
             }
         }
@@ -136,7 +141,7 @@ fn unmount_copy(mount: &Mount) -> Result<bool> {
     if !mountinfo::table().is_ok_and(|table| table.iter().any(|m| m.is_same(mount))) {
         return Ok(false);
     }
-    match syscall::unmount(&mount.point, Manner::Plain) {
+    match syscall::unmount(&mount.point, UnmountMode::Plain) {
         Ok(()) => Ok(true),
         Err(Refused::NotMounted) => Ok(false),
         Err(Refused::Busy) => Err(busy(mount, &[])),
@@ -257,13 +262,13 @@ fn detached(mount: &Mount, users: &[String]) -> Report {
 fn cut_off(mount: &Mount) -> Failure {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what = format!("the process that serves {point} does not answer");
-    let mut cut = syscall::unmount(&mount.point, Manner::Force);
+    let mut cut = syscall::unmount(&mount.point, UnmountMode::Force);
     for _ in 0..ATTEMPTS {
         if cut != Err(Refused::Busy) {
             break;
         }
         thread::sleep(RETRY_AFTER);
-        cut = syscall::unmount(&mount.point, Manner::Force);
+        cut = syscall::unmount(&mount.point, UnmountMode::Force);
     }
     match cut {
         Ok(()) | Err(Refused::NotMounted) => Failure::new(
@@ -290,7 +295,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
             _ => beside,
         }
     });
-    if syscall::unmount(&mount.point, Manner::Lazy).is_err() {
+    if syscall::unmount(&mount.point, UnmountMode::Lazy).is_err() {
         return Err(Failure::new(
             what,
             format!(

@@ -16,7 +16,7 @@ const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
 /// What a cluster knows.
 #[derive(Debug, Clone, Default)]
-pub struct Api {
+pub struct Discovery {
     /// The versions that are served, by their groups; that of the core is empty.
     served: BTreeMap<String, Vec<String>>,
     /// The custom resources, by group and kind.
@@ -32,10 +32,10 @@ pub struct Definition {
     pub versions: Vec<(String, bool)>,
 }
 
-impl Api {
+impl Discovery {
     /// Reads what the database has below `root`, which is `/registry/` in most clusters.
-    pub fn read(snapshot: &Snapshot, index: &Index, root: &[u8]) -> Api {
-        let mut api = Api::default();
+    pub fn read(snapshot: &Snapshot, index: &Index, root: &[u8]) -> Discovery {
+        let mut api = Discovery::default();
         for directory in [SERVICES, DEFINITIONS] {
             let prefix = [root, directory.as_bytes()].concat();
             for position in index.range(snapshot, &prefix) {
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn the_stablest_version_comes_first() {
-        let mut api = Api::default();
+        let mut api = Discovery::default();
         assert_eq!(api.served("apps", "Deployment"), None);
         for name in [
             "v1beta1.apps",
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_definition_tells_of_its_kind() {
-        let mut api = Api::default();
+        let mut api = Discovery::default();
         let definition =
             br#"{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",
             "spec":{"group":"ex.example","names":{"plural":"gadgets","kind":"Gadget"},

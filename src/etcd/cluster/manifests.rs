@@ -5,19 +5,19 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::discovery::Api;
+use super::discovery::Discovery;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::k8s::apply_form::{self, Hindrance};
+use crate::k8s::apply_form::{self, NotApplicable};
 use crate::k8s::convert::split;
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::k8s::object_key::Place;
+use crate::k8s::object_key::ObjectKey;
 
 /// Which objects are meant.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted<'a> {
+pub struct ManifestScope<'a> {
     /// Those of this namespace, and the namespace; `None` for all of the cluster.
     pub namespace: Option<&'a str>,
     /// Those too that the cluster makes again.
@@ -26,7 +26,7 @@ pub struct Wanted<'a> {
 
 /// Why an object is left out.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Why {
+pub enum OmissionReason {
     /// The cluster makes it again.
     MadeAgain,
     /// It is encrypted.
@@ -34,7 +34,7 @@ pub enum Why {
     /// It is of a kind, or in a form, that cannot be read here.
     Unreadable,
     /// It could not be applied as it was.
-    Hindered(Hindrance),
+    Hindered(NotApplicable),
 }
 
 /// The objects to apply, in an order in which a server takes them.
@@ -45,8 +45,8 @@ pub struct Manifests {
     /// it knows, before it applies anything.
     pub needs_second_pass: bool,
     /// What is left out: the keys, by kind and reason.
-    pub left_out: BTreeMap<(Why, String), Vec<Vec<u8>>>,
-    api: Api,
+    pub left_out: BTreeMap<(OmissionReason, String), Vec<Vec<u8>>>,
+    api: Discovery,
 }
 
 /// Controllers, and what each makes again from its own object.
@@ -93,8 +93,8 @@ struct Relations {
 
 impl Manifests {
     /// Finds the objects that are wanted among the live keys. Reads each of them.
-    pub fn find(snapshot: &Snapshot, index: &Index, wanted: Wanted<'_>) -> Manifests {
-        let (mut relations, mut api) = (Relations::default(), Api::default());
+    pub fn find(snapshot: &Snapshot, index: &Index, wanted: ManifestScope<'_>) -> Manifests {
+        let (mut relations, mut api) = (Relations::default(), Discovery::default());
         let mut meant = Vec::new();
         for position in 0..index.len() {
             let Some(kv) = index.read(snapshot, position) else {
@@ -137,20 +137,22 @@ impl Manifests {
         &self,
         kv: &KeyValue<'_>,
         relations: &Relations,
-        wanted: Wanted<'_>,
-    ) -> Result<u8, Why> {
+        wanted: ManifestScope<'_>,
+    ) -> Result<u8, OmissionReason> {
         if kv.value.starts_with(ENCRYPTED) {
-            return Err(Why::Encrypted);
+            return Err(OmissionReason::Encrypted);
         }
-        let object = object::read(kv.value).ok_or(Why::Unreadable)?;
+        let object = object::read(kv.value).ok_or(OmissionReason::Unreadable)?;
         if !wanted.made_again && relations.is_made_again(&object) {
-            return Err(Why::MadeAgain);
+            return Err(OmissionReason::MadeAgain);
         }
         let rank = self.rank(&object);
-        self.applied(object).map(|_| rank).map_err(Why::Hindered)
+        self.applied(object)
+            .map(|_| rank)
+            .map_err(OmissionReason::Hindered)
     }
 
-    fn applied(&self, object: Node) -> Result<Node, Hindrance> {
+    fn applied(&self, object: Node) -> Result<Node, NotApplicable> {
         let (group, kind) = (
             split(object.text_at(&["apiVersion"])).0,
             object.text_at(&["kind"]),
@@ -197,7 +199,7 @@ impl Manifests {
 
 /// Whether a key belongs to a namespace, or to Kubernetes at all.
 fn is_meant(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
-    let place = Place::of(kv.key);
+    let place = ObjectKey::of(kv.key);
     match (namespace, place) {
         (None, Some(place)) => place.resource.len() > place.root.len(),
         (None, None) => object::kind_of(kv.value).is_some(),
@@ -212,7 +214,7 @@ fn is_meant(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
 /// What a value is, for people.
 fn kind(kv: &KeyValue<'_>) -> String {
     let resource = || {
-        let resource = Place::of(kv.key)?.resource;
+        let resource = ObjectKey::of(kv.key)?.resource;
         let mut parts = resource.rsplit(|&byte| byte == b'/').skip(1);
         Some(String::from_utf8_lossy(parts.next()?).into_owned())
     };

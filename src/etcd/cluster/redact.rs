@@ -5,15 +5,15 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::discovery::Api;
+use super::discovery::Discovery;
 use crate::codec::protobuf::{Fields, Payload, put_bytes};
 use crate::k8s::convert::join;
-use crate::k8s::encryption::{Closed, Keys};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::k8s::resources::Place;
-use crate::k8s::schema::Table;
+use crate::k8s::resources::ResourceKey;
+use crate::k8s::schema::Schema;
 use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
 
 /// What stands for each byte that is replaced.
@@ -25,7 +25,7 @@ pub enum Redacted {
     /// The same object with other content, not encrypted.
     Object(Vec<u8>),
     /// An object that has nothing but its name, or bytes that say nothing: it could not be opened.
-    Closed(Vec<u8>, Closed),
+    Closed(Vec<u8>, DecryptError),
     /// Bytes that say nothing: it is no object that can be read.
     Bytes(Vec<u8>),
 }
@@ -37,18 +37,18 @@ pub fn all(value: &[u8]) -> Vec<u8> {
 
 /// What is known of a cluster whose values are replaced.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct RedactionContext {
     /// What opens its encrypted objects.
-    pub keys: Arc<Keys>,
+    pub keys: Arc<EncryptionKeys>,
     /// Its custom resources.
-    pub api: Api,
+    pub api: Discovery,
 }
 
-impl Known {
+impl RedactionContext {
     /// What the copy has instead of the value of an etcd key; `None` if the value stays. Secrets,
     /// what is encrypted, and what is `wanted` are replaced.
     pub fn redact(&self, key: &[u8], value: &[u8], wanted: bool) -> Option<Redacted> {
-        let place = Place::of(key);
+        let place = ResourceKey::of(key);
         let resource = place.and_then(|place| place.known);
         let is_secret = resource.is_some_and(|known| known.kind == "Secret");
         if !is_secret && !wanted && !value.starts_with(ENCRYPTED) {
@@ -69,7 +69,7 @@ impl Known {
                 true => replace_secret(&mut node),
                 false => replace_content(&mut node),
             }
-            object::encode(Table::get(), &node, Some(&opened)).ok()
+            object::encode(Schema::get(), &node, Some(&opened)).ok()
         });
         Some(match redacted {
             Some(object) => Redacted::Object(object),
@@ -78,7 +78,7 @@ impl Known {
     }
 
     /// An object of which nothing is known but its place.
-    fn name_alone(&self, place: &Place<'_>) -> Option<Vec<u8>> {
+    fn name_alone(&self, place: &ResourceKey<'_>) -> Option<Vec<u8>> {
         let (version, kind) = match (place.known, place.directory.split_once('/')) {
             (Some(known), _) => (join(&known.group, "v1"), &*known.kind),
             (None, Some((group, plural))) => self.api.defined(group, plural)?,
@@ -96,7 +96,7 @@ impl Known {
         object.set("apiVersion", Node::text(version));
         object.set("kind", Node::text(kind));
         object.set("metadata", metadata);
-        object::encode(Table::get(), &object, None).ok()
+        object::encode(Schema::get(), &object, None).ok()
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::resources::{Place, ROOTS, Resource};
+use crate::k8s::resources::{ROOTS, Resource, ResourceKey};
 
 /// Where a server keeps what custom resources are.
 const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
@@ -16,21 +16,21 @@ const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 /// Objects that are meant by their kinds: `KIND`, `KIND/NAME`, or several kinds with commas. Only
 /// those of a namespace, if one is given, and those in none.
 #[derive(Debug)]
-pub struct Asked<'a> {
+pub struct ResourceSelector<'a> {
     /// Where such objects are, with a slash at the end.
     directories: Vec<String>,
     name: Option<&'a str>,
     namespace: Option<&'a str>,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> ResourceSelector<'a> {
     /// What `asked` means; `None` if there is no such kind.
     pub fn read(
         snapshot: &Snapshot,
         index: &Index,
         asked: &'a [u8],
         namespace: Option<&'a str>,
-    ) -> Option<Asked<'a>> {
+    ) -> Option<ResourceSelector<'a>> {
         let asked = std::str::from_utf8(asked).ok()?;
         let (kinds, name) = match asked.split_once('/') {
             Some((kinds, name)) => (kinds, Some(name)),
@@ -59,7 +59,7 @@ impl<'a> Asked<'a> {
             };
             directories.extend(ROOTS.iter().flat_map(of));
         }
-        Some(Asked {
+        Some(ResourceSelector {
             directories,
             name,
             namespace,
@@ -83,7 +83,7 @@ impl<'a> Asked<'a> {
     /// Whether it is the key of such an object.
     pub fn means(&self, key: &[u8]) -> bool {
         let mut directories = self.directories.iter();
-        let names = Place::of(key).map(|place| place.names());
+        let names = ResourceKey::of(key).map(|place| place.names());
         names.is_some_and(|(lies_in, is_called)| {
             let is_of = |wanted| lies_in.is_none_or(|lies_in| lies_in == wanted);
             self.namespace.is_none_or(is_of) && self.name.is_none_or(|name| name == is_called)
@@ -98,7 +98,8 @@ pub fn joined<'w>(
     words: &'w [OsString],
 ) -> Vec<Cow<'w, OsStr>> {
     let is_name = |word: &OsString| !word.as_bytes().contains(&b'/');
-    let is_kind = |word: &OsString| Asked::read(snapshot, index, word.as_bytes(), None).is_some();
+    let is_kind =
+        |word: &OsString| ResourceSelector::read(snapshot, index, word.as_bytes(), None).is_some();
     match words {
         [kind, names @ ..]
             if words.iter().all(is_name) && is_kind(kind) && !names.iter().any(is_kind) =>

@@ -7,25 +7,25 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::ops::Range;
 
-use super::discovery::Api;
+use super::discovery::Discovery;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::etcd::mvcc::append::Change;
+use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Record;
 use crate::k8s::convert::{join, split};
-use crate::k8s::encryption::{Closed, ENCRYPTED};
+use crate::k8s::encryption::{DecryptError, ENCRYPTED};
 use crate::k8s::format::cbor;
 use crate::k8s::node::Node;
 use crate::k8s::object::{self, MAGIC};
-use crate::k8s::object_key::Place;
-use crate::k8s::schema::Table;
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
 use crate::k8s::{custom_resources, display, text_encoding};
 
 /// Something about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remark {
+pub struct ObjectWarning {
     /// etcd's key.
     pub key: Vec<u8>,
     /// What.
@@ -40,7 +40,7 @@ pub enum Concern {
     /// The value is plain, and all others of its kind are encrypted.
     NotEncrypted,
     /// The value cannot be encrypted, or not be read again.
-    Closed(Closed),
+    Closed(DecryptError),
     /// The value is no object that a server could read, where one must be; why.
     Unreadable(String),
     /// The object is of another kind than those beside it.
@@ -145,8 +145,8 @@ impl fmt::Display for Concern {
 pub fn review(
     snapshot: &Snapshot,
     index: &Index,
-    changes: &BTreeMap<Vec<u8>, Change<'_>>,
-) -> Vec<Remark> {
+    changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
+) -> Vec<ObjectWarning> {
     let mut look = Look {
         siblings: Siblings {
             snapshot,
@@ -159,7 +159,7 @@ pub fn review(
     };
     let mut remarks = Vec::new();
     for (key, change) in changes {
-        let Change::Put(value) = *change else {
+        let KeyChange::Put(value) = *change else {
             continue;
         };
         let position = index.find(snapshot, key).ok();
@@ -170,7 +170,7 @@ pub fn review(
             let is_sealed = match look.seals(key, value, stored.map(|kv| kv.value)) {
                 Ok(is_sealed) => is_sealed,
                 Err(concern) => {
-                    remarks.extend(concern.map(|concern| Remark {
+                    remarks.extend(concern.map(|concern| ObjectWarning {
                         key: key.clone(),
                         concern,
                     }));
@@ -178,7 +178,7 @@ pub fn review(
                 }
             };
             let concerns = look.at(key, value, before, is_sealed).into_iter();
-            remarks.extend(concerns.map(|concern| Remark {
+            remarks.extend(concerns.map(|concern| ObjectWarning {
                 key: key.clone(),
                 concern,
             }));
@@ -191,9 +191,9 @@ pub fn review(
 struct Look<'a> {
     siblings: Siblings<'a>,
     own: HashMap<&'a [u8], &'a [u8]>,
-    changes: &'a BTreeMap<Vec<u8>, Change<'a>>,
+    changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
     /// What the cluster serves, once it was asked for.
-    api: Option<Api>,
+    api: Option<Discovery>,
 }
 
 impl Look<'_> {
@@ -268,7 +268,7 @@ impl Look<'_> {
         kind: &str,
         before: Option<&[u8]>,
     ) -> Option<Concern> {
-        let place = Place::of(key)?;
+        let place = ObjectKey::of(key)?;
         if before
             .and_then(object::kind_of)
             .is_some_and(|(before, _)| before == api_version)
@@ -287,9 +287,9 @@ impl Look<'_> {
             return None;
         }
         let api = self.api.get_or_insert_with(|| {
-            let mut api = Api::read(snapshot, index, place.root);
+            let mut api = Discovery::read(snapshot, index, place.root);
             for (key, change) in self.changes {
-                if let Change::Put(value) = *change {
+                if let KeyChange::Put(value) = *change {
                     api.add(key, value);
                 }
             }
@@ -315,7 +315,7 @@ impl Look<'_> {
 /// Why a server could not read `value`, over `before`. `must_be`: it must be an object there.
 fn unreadable(value: &[u8], before: Option<&[u8]>, must_be: bool) -> Option<String> {
     if value.starts_with(MAGIC) || value.starts_with(cbor::MAGIC) {
-        let unreadable = verify(Table::get(), value).err()?;
+        let unreadable = verify(Schema::get(), value).err()?;
         return Some(format!(
             "kube-apiserver could not decode it: {unreadable}. Its lengths are part of it, and no \
              editor of texts corrects them"
@@ -342,10 +342,10 @@ fn unreadable(value: &[u8], before: Option<&[u8]>, must_be: bool) -> Option<Stri
 /// The changed keys whose encrypted value is one that they had before, at whatever revision.
 fn own_values<'a>(
     snapshot: &Snapshot,
-    changes: &'a BTreeMap<Vec<u8>, Change<'a>>,
+    changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
 ) -> HashMap<&'a [u8], &'a [u8]> {
     let encrypted = changes.iter().filter_map(|(key, change)| match change {
-        Change::Put(value) if value.starts_with(ENCRYPTED) => Some((&key[..], *value)),
+        KeyChange::Put(value) if value.starts_with(ENCRYPTED) => Some((&key[..], *value)),
         _ => None,
     });
     let wanted: HashMap<&[u8], &[u8]> = encrypted.collect();
@@ -398,7 +398,7 @@ impl Siblings<'_> {
     fn beside<'k>(&self, key: &'k [u8]) -> Option<(&'k [u8], Range<usize>)> {
         let mut directory = key;
         // What lies above a resource are other kinds.
-        let resource = Place::of(key).map_or(0, |place| place.resource.len());
+        let resource = ObjectKey::of(key).map_or(0, |place| place.resource.len());
         while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
             let prefix = key.get(..=slash).unwrap_or_default();
             directory = key.get(..slash).unwrap_or_default();

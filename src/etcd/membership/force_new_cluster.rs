@@ -59,7 +59,7 @@ impl ForceNewCluster {
         &self,
         base: &'a Snapshot,
         edits: Edits<'a>,
-    ) -> Result<(Edits<'a>, NewCluster, Uncounted), Error> {
+    ) -> Result<(Edits<'a>, NewCluster, StatsCorrection), Error> {
         // There are few buckets. What is in the others is made while the commit runs.
         let mut all: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
@@ -72,7 +72,7 @@ impl ForceNewCluster {
         let alone = cluster.members_in_database().collect();
         let mut new_meta = meta.2.clone();
         new_meta.extend(cluster.meta());
-        let mut uncounted = Uncounted::default();
+        let mut uncounted = StatsCorrection::default();
         for ((name, before, edited), now) in [
             (members, alone),
             (removed, Content::new()),
@@ -116,14 +116,14 @@ impl ForceNewCluster {
 
 /// What a commit counts beside what was edited.
 #[derive(Debug, Default)]
-pub struct Uncounted {
+pub struct StatsCorrection {
     /// Keys that are added, changed and deleted by the commit.
     made: [u64; 3],
     /// The same of what was edited.
     edited: [u64; 3],
 }
 
-impl Uncounted {
+impl StatsCorrection {
     fn note(&mut self, before: &Content, edited: &Content, now: &Content) {
         for (sum, count) in self.made.iter_mut().zip(counts(before, now)) {
             *sum += count;

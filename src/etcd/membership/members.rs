@@ -85,7 +85,7 @@ pub(in crate::etcd) fn added_member(change: &[u8]) -> Option<u64> {
 
 /// The outcome of a ConfChange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::etcd) enum Change {
+pub(in crate::etcd) enum ConfChangeResult {
     Applied,
     Refused,
     /// Refused with etcd's default of one learner, which is configurable since 3.6.
@@ -163,25 +163,25 @@ impl Membership {
     }
 
     /// Applies a ConfChange, if it passes the validation of etcd 3.`minor`.
-    pub(in crate::etcd) fn change(&mut self, data: &[u8], minor: Option<u32>) -> Change {
+    pub(in crate::etcd) fn change(&mut self, data: &[u8], minor: Option<u32>) -> ConfChangeResult {
         let change = Message(data);
         let (kind, id, context) = (change.number(2), change.number(3), change.bytes(4));
         if kind > ADD_LEARNER || id == 0 {
-            return Change::Unreadable;
+            return ConfChangeResult::Unreadable;
         }
         self.confirm_learner(id);
         if self.removed.contains(&id) {
-            return Change::Refused;
+            return ConfChangeResult::Refused;
         }
         if kind == REMOVE {
             if self.members.remove(&id).is_none() {
-                return Change::Refused;
+                return ConfChangeResult::Refused;
             }
             self.removed.insert(id);
-            return Change::Applied;
+            return ConfChangeResult::Applied;
         }
         let Some(given) = Member::from_json(id, context) else {
-            return Change::Unreadable;
+            return ConfChangeResult::Unreadable;
         };
         let is_promotion =
             serde_json::from_slice(context).is_ok_and(|c: Value| c["isPromote"] == true);
@@ -195,21 +195,21 @@ impl Membership {
                 member.peer_urls = given.peer_urls;
                 member.is_learner = given.is_learner;
             }
-            (UPDATE, _) => return Change::Refused,
+            (UPDATE, _) => return ConfChangeResult::Refused,
             (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
             (_, None) if !is_promotion && !has_conflict => {
                 if given.is_learner && has_learner {
                     if minor.is_some_and(|minor| minor < 6) {
-                        return Change::Refused;
+                        return ConfChangeResult::Refused;
                     }
                     self.extra_learners.insert(id, given);
-                    return Change::RefusedByDefault;
+                    return ConfChangeResult::RefusedByDefault;
                 }
                 self.members.insert(id, given);
             }
-            _ => return Change::Refused,
+            _ => return ConfChangeResult::Refused,
         }
-        Change::Applied
+        ConfChangeResult::Applied
     }
 
     /// Accepts an extra learner that a later entry refers to.

@@ -16,7 +16,7 @@ use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::frame::{Kind, Writer};
+use crate::etcd::wal::frame::{RecordType, WalWriter};
 
 /// Length of the log's first file as etcd makes it, in bytes.
 pub const SEGMENT: u64 = 64_000_000;
@@ -136,22 +136,25 @@ impl NewCluster {
 
     /// The records of the log's first file. The file is [`SEGMENT`] bytes long, the rest zeros.
     pub fn log(&self) -> Vec<u8> {
-        let mut writer = Writer::after(0);
-        writer.record(Kind::Metadata, &numbers([self.own, self.id()]));
-        writer.record(Kind::Snapshot, &numbers([0, 0]));
+        let mut writer = WalWriter::after(0);
+        writer.record(RecordType::Metadata, &numbers([self.own, self.id()]));
+        writer.record(RecordType::Snapshot, &numbers([0, 0]));
         for (index, member) in (1..).zip(&self.members) {
             let mut change = numbers([0, 0, member.id]);
             put_bytes(&mut change, 4, member_json(member).as_bytes());
             const CHANGE_OF_MEMBERS: u64 = 1;
             let mut entry = numbers([CHANGE_OF_MEMBERS, FIRST_TERM, index]);
             put_bytes(&mut entry, 4, &change);
-            writer.record(Kind::Entry, &entry);
+            writer.record(RecordType::Entry, &entry);
         }
         let vote = self.members.first().map_or(0, |member| member.id);
-        writer.record(Kind::State, &numbers([FIRST_TERM, vote, self.last_entry()]));
+        writer.record(
+            RecordType::State,
+            &numbers([FIRST_TERM, vote, self.last_entry()]),
+        );
         let mut snapshot = numbers([self.last_entry(), FIRST_TERM]);
         put_bytes(&mut snapshot, 3, &self.voters());
-        writer.record(Kind::Snapshot, &snapshot);
+        writer.record(RecordType::Snapshot, &snapshot);
         writer.into_bytes()
     }
 
@@ -203,7 +206,7 @@ impl NewCluster {
     }
 
     /// What the database has to say.
-    pub fn in_database(&self, base: &Snapshot) -> InDatabase {
+    pub fn in_database(&self, base: &Snapshot) -> MembershipEdits {
         let mut buckets = Buckets::default();
         buckets.clear(base, MEMBERS);
         buckets.clear(base, REMOVED);
@@ -213,14 +216,14 @@ impl NewCluster {
         for (key, value) in self.meta() {
             buckets.set(META_BUCKET, &key, Some(value));
         }
-        InDatabase(buckets)
+        MembershipEdits(buckets)
     }
 }
 
 /// What changes in the database of a new cluster.
-pub struct InDatabase(Buckets);
+pub struct MembershipEdits(Buckets);
 
-impl InDatabase {
+impl MembershipEdits {
     /// As edits of the root.
     pub fn edits<'e>(&'e self, base: &'e Snapshot) -> Edits<'e> {
         self.0.edits(base, Box::new(std::iter::empty()))

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::etcd::wal::entry::Content;
+use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::{RaftSnapshot, field};
 
@@ -48,7 +48,7 @@ pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
     }
     let mut now = 0;
     for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
-        if let Content::Request(data) = entry.content
+        if let EntryData::Request(data) = entry.content
             && let Some(request) = v2_request(data)
         {
             now = now.max(number(request, TIME));

@@ -24,7 +24,7 @@ use crate::etcd::meta::{Compaction, SCHEDULED};
 
 /// What becomes of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change<'a> {
+pub enum KeyChange<'a> {
     /// It has this value from now on.
     Put(&'a [u8]),
     /// As `Put`; a new key is attached to this lease.
@@ -99,7 +99,7 @@ impl std::error::Error for EditError {}
 
 /// How to append.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Options {
+pub struct AppendOptions {
     /// Leave so many revisions out before the first new one, and let etcd compact at the last:
     /// clients that saw later revisions than the database holds notice that theirs are gone. What
     /// `etcdutl snapshot restore --bump-revision N --mark-compacted` does.
@@ -114,8 +114,8 @@ pub struct Options {
 pub fn append(
     snapshot: &Snapshot,
     index: &Index,
-    changes: &BTreeMap<Vec<u8>, Change<'_>>,
-    options: Options,
+    changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
+    options: AppendOptions,
     earlier: &Appended,
 ) -> Result<Appended, EditError> {
     if changes.contains_key(&[][..]) {
@@ -183,13 +183,13 @@ fn states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
 fn all_changes<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
-    changes: &'a BTreeMap<Vec<u8>, Change<'a>>,
+    changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
     states: &BTreeMap<&'a [u8], Option<KeyValue<'a>>>,
-) -> BTreeMap<&'a [u8], Change<'a>> {
+) -> BTreeMap<&'a [u8], KeyChange<'a>> {
     let undone = states.keys().map(|&key| {
         let base = live(snapshot, index, key);
-        let put = |kv: KeyValue<'a>| Change::PutWithLease(kv.value, kv.lease);
-        (key, base.map_or(Change::Delete, put))
+        let put = |kv: KeyValue<'a>| KeyChange::PutWithLease(kv.value, kv.lease);
+        (key, base.map_or(KeyChange::Delete, put))
     });
     let mut all: BTreeMap<_, _> = undone.collect();
     all.extend(changes.iter().map(|(key, &change)| (&key[..], change)));
@@ -200,24 +200,24 @@ fn live<'a>(snapshot: &'a Snapshot, index: &Index, key: &[u8]) -> Option<KeyValu
     index.get(snapshot, index.find(snapshot, key).ok()?)
 }
 
-fn is_same(before: Option<KeyValue<'_>>, change: Change<'_>) -> bool {
+fn is_same(before: Option<KeyValue<'_>>, change: KeyChange<'_>) -> bool {
     match (before, change) {
-        (Some(kv), Change::Put(value) | Change::PutWithLease(value, _)) => kv.value == value,
-        (None, Change::Delete) => true,
+        (Some(kv), KeyChange::Put(value) | KeyChange::PutWithLease(value, _)) => kv.value == value,
+        (None, KeyChange::Delete) => true,
         _ => false,
     }
 }
 
 fn record(
     key: &[u8],
-    change: Change<'_>,
+    change: KeyChange<'_>,
     before: Option<KeyValue<'_>>,
     main: i64,
 ) -> Result<NewRecord, EditError> {
     let put = match change {
-        Change::Delete => None,
-        Change::Put(value) => Some((value, 0)),
-        Change::PutWithLease(value, lease) => Some((value, lease)),
+        KeyChange::Delete => None,
+        KeyChange::Put(value) => Some((value, 0)),
+        KeyChange::PutWithLease(value, lease) => Some((value, lease)),
     };
     let kv = match put {
         None => KeyValue::tombstone(key),
@@ -236,7 +236,7 @@ fn record(
     Ok(NewRecord {
         record: RecordKey {
             revision: Revision::first_of(main),
-            is_tombstone: change == Change::Delete,
+            is_tombstone: change == KeyChange::Delete,
         },
         key: key.to_vec(),
         bytes: kv.to_bytes(),

@@ -19,7 +19,7 @@ use crate::etcd::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
 
 /// What a compaction does.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct CompactionPlan {
     /// The revision that it is made at.
     pub revision: i64,
     /// Records that are dropped.
@@ -76,7 +76,7 @@ impl std::error::Error for CompactError {}
 ///
 /// # Errors
 /// Why it cannot be made.
-pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<Plan, CompactError> {
+pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
     let last = last_revision(snapshot).map_err(CompactError::Edit)?;
     let revision = revision.unwrap_or(last);
     if let Some(compacted) = Compaction::read(snapshot).lowest_shown()
@@ -95,7 +95,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<Plan, CompactE
     } else {
         Index::at(snapshot, revision).map_err(CompactError::Index)?
     };
-    let mut plan = Plan {
+    let mut plan = CompactionPlan {
         revision,
         dropped: 0,
         dropped_bytes: 0,
@@ -113,7 +113,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<Plan, CompactE
     Ok(plan)
 }
 
-impl Plan {
+impl CompactionPlan {
     /// Whether there is nothing to do: the database was compacted at this revision.
     pub fn is_empty(&self, snapshot: &Snapshot) -> bool {
         let was = Compaction::read(snapshot);

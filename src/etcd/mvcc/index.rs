@@ -12,12 +12,12 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 use super::key_sort;
-use super::plaintext_cache::Texts;
+use super::plaintext_cache::PlaintextCache;
 use super::record::{KeyValue, Record};
 use crate::bolt::{Element, Error, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Compaction;
-use crate::k8s::encryption::Keys;
+use crate::k8s::encryption::EncryptionKeys;
 
 /// The live keys at one revision.
 #[derive(Debug, Clone)]
@@ -31,7 +31,7 @@ pub struct Index {
     /// Elements that are no records, and pages that cannot be read.
     damaged: u64,
     /// What encrypted values hold, as far as there are keys.
-    texts: Texts,
+    texts: PlaintextCache,
 }
 
 /// Why there is no index.
@@ -160,20 +160,20 @@ impl Index {
             entries: latest.in_order(snapshot),
             records,
             damaged,
-            texts: Texts::default(),
+            texts: PlaintextCache::default(),
         })
     }
 
     /// The same with these keys: where one opens a value, its text stands for it.
-    pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<Keys>) -> Index {
+    pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
         let all = self.entries.iter();
         let all = all.filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
-        self.texts = Texts::of(Arc::clone(keys), all);
+        self.texts = PlaintextCache::of(Arc::clone(keys), all);
         self
     }
 
     /// The keys that encrypted values are read with.
-    pub fn keys(&self) -> &Arc<Keys> {
+    pub fn keys(&self) -> &Arc<EncryptionKeys> {
         self.texts.keys()
     }
 

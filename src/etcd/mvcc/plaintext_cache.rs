@@ -5,28 +5,31 @@ use std::sync::{Arc, OnceLock};
 
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::encryption::ENCRYPTED;
-use crate::k8s::encryption::keyring::Keys;
+use crate::k8s::encryption::keyring::EncryptionKeys;
 
 /// The texts of encrypted records. Each is decrypted when it is first asked for, and kept: whoever
 /// looks at it holds a reference, as to a value in the file. It is in memory alone.
 #[derive(Debug, Clone, Default)]
-pub struct Texts {
-    keys: Arc<Keys>,
+pub struct PlaintextCache {
+    keys: Arc<EncryptionKeys>,
     by_offset: Arc<HashMap<u64, Text>>,
 }
 
 /// `None` for a value that no key opens.
 type Text = OnceLock<Option<Box<[u8]>>>;
 
-impl Texts {
+impl PlaintextCache {
     /// The texts of those of `records` that are encrypted: where each lies, and what it says.
-    pub fn of<'a>(keys: Arc<Keys>, records: impl Iterator<Item = (u64, KeyValue<'a>)>) -> Texts {
+    pub fn of<'a>(
+        keys: Arc<EncryptionKeys>,
+        records: impl Iterator<Item = (u64, KeyValue<'a>)>,
+    ) -> PlaintextCache {
         if keys.is_empty() {
-            return Texts::default();
+            return PlaintextCache::default();
         }
         let sealed = records.filter(|(_, kv)| kv.value.starts_with(ENCRYPTED));
         let by_offset = sealed.map(|(offset, _)| (offset, OnceLock::new()));
-        Texts {
+        PlaintextCache {
             by_offset: Arc::new(by_offset.collect()),
             keys,
         }
@@ -50,7 +53,7 @@ impl Texts {
     }
 
     /// The keys that open them.
-    pub fn keys(&self) -> &Arc<Keys> {
+    pub fn keys(&self) -> &Arc<EncryptionKeys> {
         &self.keys
     }
 }

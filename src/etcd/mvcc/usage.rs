@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use super::record::{KeyValue, Record};
 use crate::bolt::{Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::k8s::resources::Place;
+use crate::k8s::resources::ResourceKey;
 
 /// How much there is of something.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Group {
 
 /// One key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct One {
+pub struct KeyUsage {
     /// The key.
     pub key: Vec<u8>,
     /// How much its records take.
@@ -71,9 +71,9 @@ pub struct Usage {
     /// Resources with their namespaces, the largest first.
     pub groups: Vec<Group>,
     /// The live keys with the longest records, the longest first.
-    pub largest: Vec<One>,
+    pub largest: Vec<KeyUsage>,
     /// The keys with the most records, the first of them with the most.
-    pub most_written: Vec<One>,
+    pub most_written: Vec<KeyUsage>,
     /// Places that cannot be read, and are not counted.
     pub damaged: u64,
 }
@@ -139,7 +139,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
         .sort_by_key(|group| std::cmp::Reverse(group.amount.bytes()));
     let name = |records: &Records| {
         let kv = read(snapshot, records.last)?;
-        Some(One {
+        Some(KeyUsage {
             key: kv.key.to_vec(),
             amount: records.amount(),
             version: kv.version,
@@ -174,7 +174,7 @@ fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
 /// The directory and the namespace that `key` counts to. Of keys that are none of Kubernetes it is
 /// the directory they lie in, two levels deep at most.
 fn group_of(key: &[u8]) -> (String, Option<String>) {
-    if let Some(place) = Place::of(key)
+    if let Some(place) = ResourceKey::of(key)
         && place.is_kubernetes()
     {
         let directory = format!("{}{}", place.root, place.directory);

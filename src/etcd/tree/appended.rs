@@ -10,7 +10,7 @@ use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::append::{self, EditError, NewRecord};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::k8s::encryption::{Closed, Keys};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::keyspace;
 use crate::keyspace::tree::{Earlier, KeyStats, NewValues};
 
@@ -37,7 +37,7 @@ impl Appended {
         &self.records.records
     }
 
-    fn new(records: append::Appended, keys: &Keys, has_mark: bool) -> Appended {
+    fn new(records: append::Appended, keys: &EncryptionKeys, has_mark: bool) -> Appended {
         let numbered = records.records.iter().enumerate();
         let last = numbered.map(|(index, record)| (record.key.clone(), index));
         let mut appended = Appended {
@@ -128,16 +128,16 @@ pub fn append<'a>(
         let seal = |(text, lease)| Ok((sealed(snapshot, index, key, text, earlier)?, lease));
         Ok((key, value.map(seal).transpose()?))
     });
-    let sealed = sealed.collect::<Result<Vec<_>, Closed>>();
+    let sealed = sealed.collect::<Result<Vec<_>, DecryptError>>();
     let sealed = sealed.map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
     let changes = sealed.iter().map(|(key, value)| {
         let change = match value {
-            Some((value, lease)) => append::Change::PutWithLease(value, *lease),
-            None => append::Change::Delete,
+            Some((value, lease)) => append::KeyChange::PutWithLease(value, *lease),
+            None => append::KeyChange::Delete,
         };
         (key.to_vec(), change)
     });
-    let (changes, options) = (changes.collect(), append::Options { bump });
+    let (changes, options) = (changes.collect(), append::AppendOptions { bump });
     let has_mark = Compaction::read(snapshot).scheduled.is_some();
     let none = append::Appended::default();
     let earlier = earlier.map_or(&none, |earlier| &earlier.records);
@@ -159,7 +159,7 @@ fn sealed<'a>(
     key: &[u8],
     text: &'a [u8],
     earlier: Option<&'a Appended>,
-) -> Result<Cow<'a, [u8]>, Closed> {
+) -> Result<Cow<'a, [u8]>, DecryptError> {
     let base = || index.get(snapshot, index.find(snapshot, key).ok()?);
     let before = earlier.and_then(|earlier| earlier.stored(key));
     let before = before.unwrap_or_else(|| base().map(|kv| kv.value));

@@ -12,7 +12,7 @@ use crate::view::name::Style;
 
 /// What an entry of a directory is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum NodeKind {
     /// A key, by its position in the index.
     File(usize),
     /// A directory.
@@ -21,11 +21,11 @@ pub enum Kind {
 
 /// An entry of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct TreeEntry {
     /// Its name in the directory.
     pub name: Vec<u8>,
     /// What it is.
-    pub kind: Kind,
+    pub kind: NodeKind,
 }
 
 /// The keys below a directory start with these bytes; `None` where the index does not have it.
@@ -58,9 +58,9 @@ pub fn children<'a>(
     match directory {
         Directory::Root => {
             let with_slash = range.len();
-            waiting = (with_slash < index.len()).then(|| Entry {
+            waiting = (with_slash < index.len()).then(|| TreeEntry {
                 name: names::NO_SLASH.to_vec(),
-                kind: Kind::Directory(Directory::NoSlash),
+                kind: NodeKind::Directory(Directory::NoSlash),
             });
         }
         Directory::NoSlash => {}
@@ -111,11 +111,16 @@ pub fn first_without_slash(index: &Index, snapshot: &Snapshot) -> Option<usize> 
     (first < index.len()).then_some(first)
 }
 
-fn entry_inside(index: &Index, snapshot: &Snapshot, prefix: &[u8], style: Style) -> Option<Entry> {
+fn entry_inside(
+    index: &Index,
+    snapshot: &Snapshot,
+    prefix: &[u8],
+    style: Style,
+) -> Option<TreeEntry> {
     let position = key_inside(index, snapshot, prefix, style)?;
-    Some(Entry {
+    Some(TreeEntry {
         name: names::INSIDE.to_vec(),
-        kind: Kind::File(position),
+        kind: NodeKind::File(position),
     })
 }
 
@@ -149,12 +154,12 @@ pub struct Children<'a> {
     next: usize,
     end: usize,
     /// An entry that comes first and stands for no position.
-    waiting: Option<Entry>,
+    waiting: Option<TreeEntry>,
 }
 
 impl Children<'_> {
     /// The entry of the key at `position`, and the position after the last key that it covers.
-    fn entry(&self, position: usize, key: &[u8]) -> Option<(Entry, usize)> {
+    fn entry(&self, position: usize, key: &[u8]) -> Option<(TreeEntry, usize)> {
         let rest = key.get(self.prefix.len()..)?;
         let is_first = matches!(self.prefix, b"" | b"/");
         if let Some(slash) = rest.iter().position(|&byte| byte == b'/') {
@@ -163,9 +168,9 @@ impl Children<'_> {
                 first: position,
                 prefix,
             };
-            let entry = Entry {
+            let entry = TreeEntry {
                 name: names::segment(rest.get(..slash)?, is_first, self.style),
-                kind: Kind::Directory(below),
+                kind: NodeKind::Directory(below),
             };
             let end = self
                 .index
@@ -179,15 +184,15 @@ impl Children<'_> {
                 Beside::Inside => name.clear(), // listed in the directory
             }
         }
-        let kind = Kind::File(position);
-        Some((Entry { name, kind }, position + 1))
+        let kind = NodeKind::File(position);
+        Some((TreeEntry { name, kind }, position + 1))
     }
 }
 
 impl Iterator for Children<'_> {
-    type Item = Entry;
+    type Item = TreeEntry;
 
-    fn next(&mut self) -> Option<Entry> {
+    fn next(&mut self) -> Option<TreeEntry> {
         if let Some(entry) = self.waiting.take() {
             return Some(entry);
         }
@@ -234,7 +239,7 @@ pub fn find(
     directory: Directory,
     name: &[u8],
     style: Style,
-) -> Option<Kind> {
+) -> Option<NodeKind> {
     let above = prefix(index, snapshot, directory)?;
     let is_first = matches!(directory, Directory::Root | Directory::NoSlash);
     let find = Find {
@@ -246,10 +251,10 @@ pub fn find(
     match names::decode(name, is_first, style).ok()? {
         Name::NoSlash if directory == Directory::Root => {
             let with_slash = index.range(snapshot, b"/").len();
-            (with_slash < index.len()).then_some(Kind::Directory(Directory::NoSlash))
+            (with_slash < index.len()).then_some(NodeKind::Directory(Directory::NoSlash))
         }
         Name::NoSlash => None,
-        Name::Inside => key_inside(index, snapshot, above, style).map(Kind::File),
+        Name::Inside => key_inside(index, snapshot, above, style).map(NodeKind::File),
         Name::Segment(Segment::Whole(segment)) => {
             find.directory(&segment).or_else(|| find.file(&segment))
         }
@@ -278,24 +283,24 @@ impl Find<'_> {
         is_there.then(|| [self.above, segment].concat())
     }
 
-    fn directory(&self, segment: &[u8]) -> Option<Kind> {
+    fn directory(&self, segment: &[u8]) -> Option<NodeKind> {
         let mut key = self.key(segment)?;
         key.push(b'/');
         let first = self.index.find(self.snapshot, &key).unwrap_or_else(|at| at);
         let found: KeyValue<'_> = self.index.get(self.snapshot, first)?;
         found.key.starts_with(&key).then_some({
             let prefix = key.len();
-            Kind::Directory(Directory::Inner { first, prefix })
+            NodeKind::Directory(Directory::Inner { first, prefix })
         })
     }
 
-    fn file(&self, segment: &[u8]) -> Option<Kind> {
+    fn file(&self, segment: &[u8]) -> Option<NodeKind> {
         let position = self.index.find(self.snapshot, &self.key(segment)?).ok()?;
-        Some(Kind::File(position))
+        Some(NodeKind::File(position))
     }
 
     /// The entry with a name that is cut: one of those that start with `prefix`.
-    fn cut(&self, directory: Directory, prefix: &[u8], name: &[u8]) -> Option<Kind> {
+    fn cut(&self, directory: Directory, prefix: &[u8], name: &[u8]) -> Option<NodeKind> {
         let key = self.key(prefix)?;
         let range = self.index.range(self.snapshot, &key);
         let mut entries = children(self.index, self.snapshot, directory, self.style);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::appended::{Appended, append};
-use super::directories::{self, Children, Directory, Kind};
+use super::directories::{self, Children, Directory, NodeKind};
 use super::originals;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Bucket, Element, Result, Snapshot};
@@ -12,7 +12,7 @@ use crate::etcd::cluster::validation;
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::k8s::object_key::Place;
+use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
 use crate::keyspace;
@@ -26,7 +26,7 @@ use crate::view::remark::Remark;
 const LEASES: &[u8] = b"lease";
 
 /// The keys at one revision, as directories and files. Takes 8 bytes of memory for each of them.
-pub struct Mounted {
+pub struct EtcdTree {
     index: Index,
     /// Steps to the keys that are directories too, by the places of their records.
     beside: HashMap<u64, Box<[u8]>>,
@@ -34,10 +34,10 @@ pub struct Mounted {
     style: Style,
 }
 
-impl Mounted {
+impl EtcdTree {
     /// The keys of `index`, with their segments named so.
-    pub fn new(index: Index, snapshot: &Snapshot, style: Style) -> Mounted {
-        Mounted {
+    pub fn new(index: Index, snapshot: &Snapshot, style: Style) -> EtcdTree {
+        EtcdTree {
             beside: keys_beside_directories(&index, snapshot, style),
             index,
             style,
@@ -45,11 +45,11 @@ impl Mounted {
     }
 
     /// Where the record of an entry lies, or its first one.
-    fn offset(&self, snapshot: &Snapshot, kind: Kind) -> Option<u64> {
+    fn offset(&self, snapshot: &Snapshot, kind: NodeKind) -> Option<u64> {
         let position = match kind {
-            Kind::File(position) => Some(position),
-            Kind::Directory(Directory::Inner { first, .. }) => Some(first),
-            Kind::Directory(_) => directories::first_without_slash(&self.index, snapshot),
+            NodeKind::File(position) => Some(position),
+            NodeKind::Directory(Directory::Inner { first, .. }) => Some(first),
+            NodeKind::Directory(_) => directories::first_without_slash(&self.index, snapshot),
         };
         self.index.offset(position?)
     }
@@ -64,7 +64,7 @@ impl Mounted {
     }
 }
 
-impl Tree for Mounted {
+impl Tree for EtcdTree {
     fn count(&self) -> usize {
         self.index.len()
     }
@@ -252,10 +252,10 @@ impl Tree for Mounted {
 
     fn closed(&self, snapshot: &Snapshot) -> Option<String> {
         let first = ROOTS.into_iter().find_map(|root| {
-            let secrets = self
+            let keyring = self
                 .index
                 .range(snapshot, format!("{root}secrets/").as_bytes());
-            self.index.get(snapshot, secrets.into_iter().next()?)
+            self.index.get(snapshot, keyring.into_iter().next()?)
         })?;
         let closed = self.index.keys().open(first.key, first.value).err()?;
         let advice = closed.advice().unwrap_or_default();
@@ -269,7 +269,7 @@ impl Tree for Mounted {
         snapshot: &Snapshot,
         values: &mut dyn Iterator<Item = (&[u8], &[u8])>,
     ) -> HashMap<Vec<u8>, Vec<Remark>> {
-        let changes = values.map(|(key, value)| (key.to_vec(), append::Change::Put(value)));
+        let changes = values.map(|(key, value)| (key.to_vec(), append::KeyChange::Put(value)));
         let mut remarks: HashMap<_, Vec<_>> = HashMap::new();
         for found in validation::review(snapshot, &self.index, &changes.collect()) {
             let why = found.concern.to_string();
@@ -314,7 +314,7 @@ impl Tree for Mounted {
         before: Option<&[u8]>,
     ) -> Finished {
         let beside = || {
-            let mut there = self.index.range(snapshot, Place::of(key)?.resource);
+            let mut there = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, there.next()?)?.value)
         };
         let beside = before.is_none().then(beside).flatten();
@@ -388,7 +388,7 @@ fn step_beside(key: &[u8], style: Style) -> Vec<u8> {
 
 /// A walk over the entries of a directory, in the order of keys.
 struct Walk<'a> {
-    tree: &'a Mounted,
+    tree: &'a EtcdTree,
     snapshot: &'a Snapshot,
     directory: Directory,
     children: Children<'a>,

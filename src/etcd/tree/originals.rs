@@ -11,7 +11,7 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::NewRecord;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::k8s::display::{Form, Shown};
-use crate::keyspace::tree::{Original, Place};
+use crate::keyspace::tree::{Original, RecordLocation};
 use crate::view::text;
 
 /// What was saved for new keys, as it is shown; a Kubernetes object as it would be stored.
@@ -24,8 +24,8 @@ pub fn read<'a>(
     earlier: &'a [NewRecord],
 ) -> Option<KeyValue<'a>> {
     let bytes = match original.place {
-        Place::Base(offset) => snapshot.element_at(offset).ok()?.value,
-        Place::Appended(index) => &earlier.get(index)?.bytes,
+        RecordLocation::Base(offset) => snapshot.element_at(offset).ok()?.value,
+        RecordLocation::Appended(index) => &earlier.get(index)?.bytes,
     };
     KeyValue::from_bytes(bytes).ok()
 }
@@ -47,14 +47,14 @@ pub fn originals(
         if let Ok(record) = Record::read(&element)
             && !record.key.is_tombstone
         {
-            search.look_at(&record.kv, Place::Base(element.offset));
+            search.look_at(&record.kv, RecordLocation::Base(element.offset));
         }
     }
     for (index, record) in earlier.iter().enumerate() {
         if let Ok(kv) = KeyValue::from_bytes(&record.bytes)
             && !record.record.is_tombstone
         {
-            search.look_at(&kv, Place::Appended(index));
+            search.look_at(&kv, RecordLocation::Appended(index));
         }
     }
     let found = search.found.into_iter();
@@ -85,7 +85,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn look_at(&mut self, kv: &KeyValue<'_>, place: Place) {
+    fn look_at(&mut self, kv: &KeyValue<'_>, place: RecordLocation) {
         if let Some((&key, text)) = self.new.get_key_value(kv.key) {
             let likeness = match () {
                 () if kv.value == *text || is_shown_as(kv.value, text) => usize::MAX,
@@ -106,7 +106,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn note(&mut self, key: &[u8], place: Place, likeness: usize, is_own: bool) {
+    fn note(&mut self, key: &[u8], place: RecordLocation, likeness: usize, is_own: bool) {
         let known = self.found.get(key).map_or(1, |(likeness, _)| *likeness);
         if likeness >= known {
             let original = Original { place, is_own };

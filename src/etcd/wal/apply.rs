@@ -25,10 +25,10 @@ use self::leases::LEASE;
 use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
 use super::buckets::Buckets;
-use super::keys::Keys;
+use super::keys::LiveKeys;
 use super::read::Wal;
-use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
-use super::touched_keys::Touched;
+use super::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use super::touched_keys::TouchedKeys;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::membership::members::Membership;
@@ -40,9 +40,9 @@ use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
 
 /// The state while entries are applied.
-pub(super) struct State<'a> {
+pub(super) struct Applier<'a> {
     pub base: &'a Snapshot,
-    pub keys: Keys<'a>,
+    pub keys: LiveKeys<'a>,
     pub buckets: Buckets,
     pub alarms: Alarms,
     pub members: Membership,
@@ -62,12 +62,12 @@ pub(super) struct State<'a> {
     pub refused: u64,
 }
 
-impl<'a> State<'a> {
+impl<'a> Applier<'a> {
     /// That of `base`, which `index`, the latest one, is of.
-    pub fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster) -> State<'a> {
-        State {
+    pub fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster) -> Applier<'a> {
+        Applier {
             base,
-            keys: Keys::new(base, index),
+            keys: LiveKeys::new(base, index),
             buckets: Buckets::default(),
             alarms: Alarms::new(&cluster.alarms),
             members: Membership::of_database(cluster),
@@ -85,7 +85,7 @@ impl<'a> State<'a> {
 
     /// Collects the keys of the leases that matter to the entries after the entry `applied`.
     pub fn find_attached(&mut self, log: &Wal<'a>, applied: u64) {
-        let leases = Touched::by(log, applied).leases.into_iter();
+        let leases = TouchedKeys::by(log, applied).leases.into_iter();
         self.attached = leases.map(|lease| (lease, BTreeSet::new())).collect();
         if !self.attached.is_empty() {
             for kv in self.keys.stored().filter(|kv| kv.lease != 0) {
@@ -169,7 +169,7 @@ impl<'a> State<'a> {
     }
 
     /// Returns the operations that the comparisons choose, with nested transactions flattened.
-    pub fn chosen(&self, transaction: &Transaction<'a>) -> Vec<Operation<'a>> {
+    pub fn chosen(&self, transaction: &Txn<'a>) -> Vec<Operation<'a>> {
         let mut chosen = Vec::new();
         let holds = transaction.comparisons.iter().all(|one| self.holds(one));
         let operations = match holds {
@@ -185,10 +185,10 @@ impl<'a> State<'a> {
         chosen
     }
 
-    fn holds(&self, comparison: &Comparison<'_>) -> bool {
+    fn holds(&self, comparison: &Compare<'_>) -> bool {
         let mut found = self.keys.range(comparison.keys).peekable();
         if found.peek().is_none() {
-            let is_value = matches!(comparison.with, Side::Value(_));
+            let is_value = matches!(comparison.with, CompareTarget::Value(_));
             return !is_value && compares(&KeyValue::default(), comparison);
         }
         found.all(|kv| compares(&kv, comparison))
@@ -225,7 +225,7 @@ impl<'a> State<'a> {
     fn allows(&self, operations: &[Operation<'a>], number: usize) -> bool {
         match operations.get(number) {
             Some(Operation::Put(put)) => {
-                let keeps = put.keeps_value || put.keeps_lease;
+                let keeps = put.ignore_value || put.ignore_lease;
                 (put.lease == 0 || self.has_lease(put.lease))
                     && (!keeps || self.is_live_before(put.key, operations, number))
             }
@@ -254,12 +254,12 @@ impl<'a> State<'a> {
             create_revision: before.map_or(main, |kv| kv.create_revision),
             mod_revision: main,
             version: version.checked_add(1).ok_or(ReplayError::Exhausted)?,
-            value: if put.keeps_value {
+            value: if put.ignore_value {
                 kept.value
             } else {
                 put.value
             },
-            lease: if put.keeps_lease {
+            lease: if put.ignore_lease {
                 kept.lease
             } else {
                 put.lease
@@ -273,7 +273,7 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    fn delete(&mut self, span: Span<'a>, main: i64, sub: &mut i64) {
+    fn delete(&mut self, span: KeyRange<'a>, main: i64, sub: &mut i64) {
         let found: Vec<_> = self.keys.range(span).map(|kv| kv.key).collect();
         for key in found {
             self.append(true, KeyValue::tombstone(key), main, sub);
@@ -307,10 +307,10 @@ impl<'a> State<'a> {
     }
 
     /// Iterates over the keys that are attached to a lease, in their order.
-    pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = Span<'a>> + '_ {
+    pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = KeyRange<'a>> + '_ {
         let keys = self.attached.get(&lease).into_iter().flatten();
         let keys = keys.filter(move |key| self.keys.get(key).is_some_and(|kv| kv.lease == lease));
-        keys.map(|key| Span { key, end: &[] })
+        keys.map(|key| KeyRange { key, end: &[] })
     }
 
     fn revoke(&mut self, lease: i64) -> Result<bool, ReplayError> {
@@ -326,13 +326,13 @@ impl<'a> State<'a> {
     }
 }
 
-pub(super) fn compares(kv: &KeyValue<'_>, comparison: &Comparison<'_>) -> bool {
+pub(super) fn compares(kv: &KeyValue<'_>, comparison: &Compare<'_>) -> bool {
     let order = match comparison.with {
-        Side::Version(version) => kv.version.cmp(&version),
-        Side::Created(revision) => kv.create_revision.cmp(&revision),
-        Side::Modified(revision) => kv.mod_revision.cmp(&revision),
-        Side::Value(value) => kv.value.cmp(value),
-        Side::Lease(lease) => kv.lease.cmp(&lease),
+        CompareTarget::Version(version) => kv.version.cmp(&version),
+        CompareTarget::Created(revision) => kv.create_revision.cmp(&revision),
+        CompareTarget::Modified(revision) => kv.mod_revision.cmp(&revision),
+        CompareTarget::Value(value) => kv.value.cmp(value),
+        CompareTarget::Lease(lease) => kv.lease.cmp(&lease),
     };
     match comparison.result {
         0 => order.is_eq(),

@@ -17,9 +17,9 @@ use super::apply::auth::Auth;
 use super::apply::compares;
 use super::apply::permissions::{Caller, Scope, required};
 use super::apply::rules::minor_version_of;
-use super::entry::Content;
+use super::entry::EntryData;
 use super::read::Wal;
-use super::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use super::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::added_member;
 use crate::etcd::membership::members::raft;
@@ -128,7 +128,7 @@ fn has_same_members(cluster: &Cluster, log: &Wal<'_>, applied: u64) -> bool {
         Some(members) => members.iter().any(|member| is_known(member.id)),
         // The member has joined after the snapshot.
         None => log.after(applied).any(|entry| {
-            matches!(entry.content, Content::Members(data)
+            matches!(entry.content, EntryData::Members(data)
                 if added_member(data) == Some(log.metadata.member))
         }),
     }
@@ -149,7 +149,7 @@ struct Walk<'a> {
     /// The keys and ranges that the entries seen so far may have changed.
     put: HashSet<&'a [u8]>,
     deleted: HashSet<&'a [u8]>,
-    ranges: Vec<Span<'a>>,
+    ranges: Vec<KeyRange<'a>>,
     /// The revision before the entries seen so far is at most this.
     revision: i64,
     /// The most recently modified live keys, the newest last.
@@ -169,7 +169,7 @@ impl<'a> Walk<'a> {
         // etcd 3.4 disarms an alarm without advancing `consistent_index`.
         let mut later = log.after(cluster.consistent_index.unwrap_or(0));
         let is_disarmed = later.any(|entry| {
-            matches!(entry.content, Content::Request(data)
+            matches!(entry.content, EntryData::Request(data)
                 if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
         });
         let is_old = minor_version_of(cluster).is_none_or(|minor| minor < 5);
@@ -191,7 +191,7 @@ impl<'a> Walk<'a> {
         let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
         let (mut has_newest, mut update) = (false, None);
         for entry in (first..=applied).rev().filter_map(|index| log.entry(index)) {
-            let Content::Request(data) = entry.content else {
+            let EntryData::Request(data) = entry.content else {
                 continue;
             };
             let Some(transaction) = self.transaction(data) else {
@@ -231,10 +231,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns a request that can change keys, in the form of a transaction.
-    fn transaction(&mut self, data: &'a [u8]) -> Option<Transaction<'a>> {
-        let only = |operation| Transaction {
+    fn transaction(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
+        let only = |operation| Txn {
             success: vec![operation],
-            ..Transaction::default()
+            ..Txn::default()
         };
         match Request::read(data) {
             Ok(Request::Put(put)) => Some(only(Operation::Put(put))),
@@ -265,9 +265,9 @@ impl<'a> Walk<'a> {
 
     /// Returns true if an entry certainly created a revision. Had it written nothing, its
     /// comparisons would have seen the live keys; so it wrote if those select an unconditional put.
-    fn has_written(&self, data: &[u8], transaction: &Transaction<'a>) -> bool {
-        let holds = |comparison: &Comparison<'_>| {
-            let Span { key, end } = comparison.keys;
+    fn has_written(&self, data: &[u8], transaction: &Txn<'a>) -> bool {
+        let holds = |comparison: &Compare<'_>| {
+            let KeyRange { key, end } = comparison.keys;
             if !end.is_empty() || self.is_touched(key) {
                 return None;
             }
@@ -275,7 +275,7 @@ impl<'a> Walk<'a> {
                 (Some(kv), _) => Some(compares(&kv, comparison)),
                 // A revoked lease can have deleted the key since.
                 (None, _) if self.has_revocation => None,
-                (None, Side::Value(_)) => Some(false),
+                (None, CompareTarget::Value(_)) => Some(false),
                 (None, _) => Some(compares(&KeyValue::default(), comparison)),
             }
         };
@@ -286,7 +286,7 @@ impl<'a> Walk<'a> {
             None => return false,
         };
         let cannot_fail = |operation: &Operation<'_>| match operation {
-            Operation::Put(put) => put.lease == 0 && !put.keeps_value && !put.keeps_lease,
+            Operation::Put(put) => put.lease == 0 && !put.ignore_value && !put.ignore_lease,
             Operation::Read(revision) => *revision == 0,
             Operation::Delete(_) => true,
             Operation::Transaction(_) => false,
@@ -308,24 +308,24 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.
-    fn is_update(&self, transaction: &Transaction<'a>) -> bool {
-        matches!(transaction.comparisons[..], [Comparison { keys, result: 0, with }]
-            if matches!(with, Side::Modified(1..)) && self.live(keys.key).is_some())
+    fn is_update(&self, transaction: &Txn<'a>) -> bool {
+        matches!(transaction.comparisons[..], [Compare { keys, result: 0, with }]
+            if matches!(with, CompareTarget::Modified(1..)) && self.live(keys.key).is_some())
     }
 
     /// Returns true if the snapshot is compatible with the success of one of these puts.
     fn has_left_a_value(&self, puts: &[Put<'a>]) -> bool {
         puts.iter().any(|put| {
-            let may_have_expired = put.lease != 0 || put.keeps_lease;
+            let may_have_expired = put.lease != 0 || put.ignore_lease;
             let is_live = self.live(put.key).is_some_and(|kv| leaves(put, &kv));
             may_have_expired || is_live || self.is_touched(put.key)
         })
     }
 
-    fn note_changes(&mut self, transaction: &Transaction<'a>) {
+    fn note_changes(&mut self, transaction: &Txn<'a>) {
         transaction.visit(&mut |operation| match operation {
             Operation::Put(put) => drop(self.put.insert(put.key)),
-            Operation::Delete(Span { key, end: [] }) => drop(self.deleted.insert(key)),
+            Operation::Delete(KeyRange { key, end: [] }) => drop(self.deleted.insert(key)),
             Operation::Delete(span) if !self.ranges.contains(span) => self.ranges.push(*span),
             _ => {}
         });
@@ -349,5 +349,5 @@ impl<'a> Walk<'a> {
 
 /// Returns true if `put` can have produced `kv`.
 fn leaves(put: &Put<'_>, kv: &KeyValue<'_>) -> bool {
-    put.key == kv.key && (put.keeps_value || put.value == kv.value)
+    put.key == kv.key && (put.ignore_value || put.value == kv.value)
 }

@@ -24,18 +24,18 @@ pub struct HardState {
 
 /// An entry of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Entry<'a> {
+pub struct RaftEntry<'a> {
     /// Its number, without gaps.
     pub index: u64,
     /// The term that it was written in.
     pub term: u64,
     /// What it holds.
-    pub content: Content<'a>,
+    pub content: EntryData<'a>,
 }
 
 /// What an entry holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Content<'a> {
+pub enum EntryData<'a> {
     /// A request of a client; empty after an election.
     Request(&'a [u8]),
     /// A change of the members.
@@ -56,8 +56,8 @@ impl HardState {
     }
 }
 
-impl<'a> Entry<'a> {
-    pub(super) fn read(data: &'a [u8]) -> Result<Entry<'a>, WireError> {
+impl<'a> RaftEntry<'a> {
+    pub(super) fn read(data: &'a [u8]) -> Result<RaftEntry<'a>, WireError> {
         let (mut kind, mut term, mut index, mut content) = (0, 0, 0, &[][..]);
         for field in Fields::new(data) {
             let field = field?;
@@ -69,12 +69,12 @@ impl<'a> Entry<'a> {
                 _ => {}
             }
         }
-        Ok(Entry {
+        Ok(RaftEntry {
             index,
             term,
             content: match kind {
-                0 => Content::Request(content),
-                _ => Content::Members(content),
+                0 => EntryData::Request(content),
+                _ => EntryData::Members(content),
             },
         })
     }

@@ -20,7 +20,7 @@ const LEN_BITS: u32 = 56;
 
 /// What a record tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum RecordType {
     /// Which member of which cluster this is.
     Metadata = 1,
     /// A part of the log.
@@ -33,25 +33,27 @@ pub enum Kind {
     Snapshot,
 }
 
-impl Kind {
-    const ALL: [Kind; 5] = [
-        Kind::Metadata,
-        Kind::Entry,
-        Kind::State,
-        Kind::Checksum,
-        Kind::Snapshot,
+impl RecordType {
+    const ALL: [RecordType; 5] = [
+        RecordType::Metadata,
+        RecordType::Entry,
+        RecordType::State,
+        RecordType::Checksum,
+        RecordType::Snapshot,
     ];
 
-    fn of(number: u64) -> Result<Kind, Flaw> {
-        let found = Kind::ALL.into_iter().find(|&kind| kind as u64 == number);
-        found.ok_or(Flaw::Kind(number))
+    fn of(number: u64) -> Result<RecordType, FrameError> {
+        let found = RecordType::ALL
+            .into_iter()
+            .find(|&kind| kind as u64 == number);
+        found.ok_or(FrameError::Kind(number))
     }
 }
 
 /// A record of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Record<'a> {
-    pub kind: Kind,
+pub(super) struct WalRecord<'a> {
+    pub kind: RecordType,
     pub checksum: u32,
     pub data: &'a [u8],
     /// Where the next one starts.
@@ -60,7 +62,7 @@ pub(super) struct Record<'a> {
 
 /// Why there is no record at a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flaw {
+pub enum FrameError {
     /// The file ends before the record does.
     CutOff,
     /// Its bytes are no record.
@@ -73,32 +75,35 @@ pub enum Flaw {
     Missing,
 }
 
-impl fmt::Display for Flaw {
+impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Flaw::CutOff => f.write_str("a record is cut off"),
-            Flaw::Unreadable(e) => write!(f, "a record cannot be read: {e}"),
-            Flaw::Kind(kind) => write!(f, "a record is of kind {kind}, which is not known"),
-            Flaw::Checksum => f.write_str("a checksum is wrong"),
-            Flaw::Missing => f.write_str("what comes before this file is missing"),
+            FrameError::CutOff => f.write_str("a record is cut off"),
+            FrameError::Unreadable(e) => write!(f, "a record cannot be read: {e}"),
+            FrameError::Kind(kind) => write!(f, "a record is of kind {kind}, which is not known"),
+            FrameError::Checksum => f.write_str("a checksum is wrong"),
+            FrameError::Missing => f.write_str("what comes before this file is missing"),
         }
     }
 }
 
-impl std::error::Error for Flaw {}
+impl std::error::Error for FrameError {}
 
-impl From<WireError> for Flaw {
-    fn from(e: WireError) -> Flaw {
-        Flaw::Unreadable(e)
+impl From<WireError> for FrameError {
+    fn from(e: WireError) -> FrameError {
+        FrameError::Unreadable(e)
     }
 }
 
 /// Reads the record that starts at byte `at` of a file; `None` where the file has no more. The
 /// checksum is not verified.
-pub(super) fn read(file: &[u8], at: usize) -> Option<Result<Record<'_>, Flaw>> {
+pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, FrameError>> {
     let rest = file.get(at..).filter(|rest| !rest.is_empty())?;
     let Some((head, rest)) = rest.split_first_chunk::<UNIT>() else {
-        return rest.iter().any(|&b| b != 0).then_some(Err(Flaw::CutOff));
+        return rest
+            .iter()
+            .any(|&b| b != 0)
+            .then_some(Err(FrameError::CutOff));
     };
     let head = u64::from_le_bytes(*head);
     if head == 0 {
@@ -112,14 +117,14 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<Record<'_>, Flaw>> {
     let len = head & ((1 << LEN_BITS) - 1);
     let used = usize::try_from(len + padding).unwrap_or(usize::MAX);
     if rest.len() < used {
-        return Some(Err(Flaw::CutOff));
+        return Some(Err(FrameError::CutOff));
     }
     // It is at most `used`.
     let message = rest.get(..len as usize).unwrap_or_default();
     Some(parse(message, at + UNIT + used))
 }
 
-fn parse(message: &[u8], next: usize) -> Result<Record<'_>, Flaw> {
+fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
     let (mut kind, mut checksum, mut data) = (0, 0, &[][..]);
     for field in Fields::new(message) {
         let field = field?;
@@ -130,8 +135,8 @@ fn parse(message: &[u8], next: usize) -> Result<Record<'_>, Flaw> {
             _ => {}
         }
     }
-    Ok(Record {
-        kind: Kind::of(kind)?,
+    Ok(WalRecord {
+        kind: RecordType::of(kind)?,
         checksum,
         data,
         next,
@@ -139,19 +144,19 @@ fn parse(message: &[u8], next: usize) -> Result<Record<'_>, Flaw> {
 }
 
 /// Writes the records of one file.
-pub struct Writer {
+pub struct WalWriter {
     checksum: u32,
     bytes: Vec<u8>,
 }
 
-impl Writer {
+impl WalWriter {
     /// Starts a file. `checksum` is that of all records before; 0 for the first file.
-    pub fn after(checksum: u32) -> Writer {
-        let mut writer = Writer {
+    pub fn after(checksum: u32) -> WalWriter {
+        let mut writer = WalWriter {
             checksum,
             bytes: Vec::new(),
         };
-        writer.put(Kind::Checksum, None);
+        writer.put(RecordType::Checksum, None);
         writer
     }
 
@@ -161,12 +166,12 @@ impl Writer {
     }
 
     /// Appends a record.
-    pub fn record(&mut self, kind: Kind, data: &[u8]) {
+    pub fn record(&mut self, kind: RecordType, data: &[u8]) {
         self.checksum = crc32c::crc32c_append(self.checksum, data);
         self.put(kind, Some(data));
     }
 
-    fn put(&mut self, kind: Kind, data: Option<&[u8]>) {
+    fn put(&mut self, kind: RecordType, data: Option<&[u8]>) {
         let mut record = Vec::new();
         put_number(&mut record, 1, kind as u64);
         put_number(&mut record, 2, self.checksum.into());

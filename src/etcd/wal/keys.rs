@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::request::Span;
+use super::request::KeyRange;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 
 /// The live keys. Takes memory for those alone that the log changes.
-pub(super) struct Keys<'a> {
+pub(super) struct LiveKeys<'a> {
     base: &'a Snapshot,
     index: &'a Index,
     /// `None`: deleted.
     changed: BTreeMap<&'a [u8], Option<KeyValue<'a>>>,
 }
 
-impl<'a> Keys<'a> {
-    pub fn new(base: &'a Snapshot, index: &'a Index) -> Keys<'a> {
-        Keys {
+impl<'a> LiveKeys<'a> {
+    pub fn new(base: &'a Snapshot, index: &'a Index) -> LiveKeys<'a> {
+        LiveKeys {
             base,
             index,
             changed: BTreeMap::new(),
@@ -44,8 +44,8 @@ impl<'a> Keys<'a> {
     }
 
     /// The live keys in a range, in order.
-    pub fn range(&self, span: Span<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
-        let Span { key: start, end } = span;
+    pub fn range(&self, span: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
+        let KeyRange { key: start, end } = span;
         let one = end.is_empty().then(|| self.get(start)).flatten();
         // Nothing is before an empty key.
         let is_open = end == b"\0";

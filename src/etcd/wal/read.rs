@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::entry::{Entry, HardState, Metadata};
-use super::frame::{self, Flaw, Kind, Record, UNIT};
+use super::entry::{HardState, Metadata, RaftEntry};
+use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
 use crate::codec::protobuf::WireError;
 
 /// A file of the log. Files are in the order of their names.
@@ -27,7 +27,7 @@ pub struct Wal<'a> {
     pub snapshot: u64,
     /// Places that cannot be read, in the order of the files. What follows one in the same file is
     /// not read.
-    pub damage: Vec<Damage>,
+    pub damage: Vec<WalDamage>,
     /// The content of the member's newest `.snap` file, if the caller has set it.
     pub snap_file: Option<&'a [u8]>,
     /// The snapshot records, in the order of the files.
@@ -58,7 +58,7 @@ struct Place {
 
 /// A place of the log that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Damage {
+pub struct WalDamage {
     /// The name of the file.
     pub file: String,
     /// Where in the file, in bytes.
@@ -66,14 +66,14 @@ pub struct Damage {
     /// Bytes from there on that are not zero: what is not read.
     pub lost: u64,
     /// What is wrong.
-    pub flaw: Flaw,
+    pub flaw: FrameError,
     /// No file comes after it: a crash can have cut off the last write.
     pub is_last: bool,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for WalDamage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Damage { file, at, flaw, .. } = self;
+        let WalDamage { file, at, flaw, .. } = self;
         write!(f, "{file} is damaged at byte {at}: {flaw}")
     }
 }
@@ -96,17 +96,17 @@ impl<'a> Wal<'a> {
         log
     }
 
-    fn note(&mut self, number: usize, at: usize, flaw: Flaw) {
+    fn note(&mut self, number: usize, at: usize, flaw: FrameError) {
         let Some(segment) = self.segments.get(number) else {
             return;
         };
         let rest = segment.bytes.get(at..).unwrap_or_default();
         let lost = rest.iter().rposition(|&byte| byte != 0);
-        self.damage.push(Damage {
+        self.damage.push(WalDamage {
             file: segment.name.to_owned(),
             at: at as u64,
             lost: match flaw {
-                Flaw::Missing => 0,
+                FrameError::Missing => 0,
                 _ => lost.map_or(0, |last| last as u64 + 1),
             },
             flaw,
@@ -118,33 +118,33 @@ impl<'a> Wal<'a> {
         &mut self,
         number: usize,
         checksum: &mut Option<u32>,
-    ) -> Result<(), (usize, Flaw)> {
+    ) -> Result<(), (usize, FrameError)> {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
         let mut at = 0;
         while let Some(record) = frame::read(file, at) {
             let record = record.map_err(|flaw| (at, flaw))?;
             if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
                 // Its own records can be verified all the same.
-                self.note(number, at, Flaw::Missing);
+                self.note(number, at, FrameError::Missing);
                 *checksum = None;
             }
             verify(&record, checksum).map_err(|flaw| (at, flaw))?;
             self.take(&record, number, at)
-                .map_err(|e| (at, Flaw::Unreadable(e)))?;
+                .map_err(|e| (at, FrameError::Unreadable(e)))?;
             at = record.next;
         }
         Ok(())
     }
 
-    fn take(&mut self, record: &Record<'a>, number: usize, at: usize) -> Result<(), WireError> {
+    fn take(&mut self, record: &WalRecord<'a>, number: usize, at: usize) -> Result<(), WireError> {
         match record.kind {
-            Kind::Metadata => self.metadata = Metadata::read(record.data)?,
-            Kind::State => {
+            RecordType::Metadata => self.metadata = Metadata::read(record.data)?,
+            RecordType::State => {
                 let state = HardState::read(record.data)?;
                 self.previous_commit = std::mem::replace(&mut self.state, state).commit;
             }
-            Kind::Snapshot => {
-                let [index, term] = Entry::read_snapshot(record.data)?;
+            RecordType::Snapshot => {
+                let [index, term] = RaftEntry::read_snapshot(record.data)?;
                 self.snapshot = self.snapshot.max(index);
                 // Releases differ in whether the HardState or the snapshot record comes first.
                 let commits = [self.state.commit, self.previous_commit];
@@ -155,14 +155,14 @@ impl<'a> Wal<'a> {
                     commit_before: commit_before.unwrap_or(index),
                 });
             }
-            Kind::Entry => {
+            RecordType::Entry => {
                 let place = Place {
                     segment: u32::try_from(number).unwrap_or(u32::MAX),
                     unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
                 };
-                self.put(Entry::read(record.data)?.index, place);
+                self.put(RaftEntry::read(record.data)?.index, place);
             }
-            Kind::Checksum => {}
+            RecordType::Checksum => {}
         }
         Ok(())
     }
@@ -188,12 +188,12 @@ impl<'a> Wal<'a> {
     }
 
     /// The entry with this index.
-    pub fn entry(&self, index: u64) -> Option<Entry<'a>> {
+    pub fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
         let number = usize::try_from(index.checked_sub(self.first)?).ok()?;
         let place = self.places.get(number)?;
         let file = self.segments.get(place.segment as usize)?.bytes;
         let record = frame::read(file, place.unit as usize * UNIT)?.ok()?;
-        Entry::read(record.data).ok()
+        RaftEntry::read(record.data).ok()
     }
 
     /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new
@@ -222,7 +222,7 @@ impl<'a> Wal<'a> {
     }
 
     /// The entries after the one with this index, in order.
-    pub fn after(&self, index: u64) -> impl Iterator<Item = Entry<'a>> + '_ {
+    pub fn after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
         let (first, last) = self.range().unwrap_or((1, 0));
         let from = first.max(index.saturating_add(1));
         (from..=last).filter_map(|index| self.entry(index))
@@ -242,14 +242,14 @@ impl<'a> Wal<'a> {
 
 /// Verifies the checksum, which goes on from record to record and from file to file. `None` takes
 /// any: the files before were removed, or are damaged.
-fn verify(record: &Record<'_>, checksum: &mut Option<u32>) -> Result<(), Flaw> {
+fn verify(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), FrameError> {
     let expected = match (record.kind, *checksum) {
-        (Kind::Checksum, None) => record.checksum,
-        (Kind::Checksum, Some(so_far)) => so_far,
+        (RecordType::Checksum, None) => record.checksum,
+        (RecordType::Checksum, Some(so_far)) => so_far,
         (_, so_far) => crc32c::crc32c_append(so_far.unwrap_or(0), record.data),
     };
     if record.checksum != expected {
-        return Err(Flaw::Checksum);
+        return Err(FrameError::Checksum);
     }
     *checksum = Some(expected);
     Ok(())

@@ -2,14 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::apply::State;
+use super::apply::Applier;
 pub use super::apply::error::ReplayError;
 pub use super::apply::rules::{Ambiguity, Assumptions, Cause, Patch};
 use super::buckets::Buckets;
-use super::entry::{Content, Entry};
+use super::entry::{EntryData, RaftEntry};
 use super::read::Wal;
 use super::request::Request;
-use super::touched_keys::Touched;
+use super::touched_keys::TouchedKeys;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::membership::members::Membership;
@@ -30,8 +30,8 @@ pub struct Replayed<'a> {
     pub entries: (u64, u64),
     /// Requests that etcd refuses, too.
     pub refused: u64,
-    /// Entries after [`Until::entry`], skipped because they are not known to be committed. Entries
-    /// that change nothing, such as the empty one of a new leader, are not counted.
+    /// Entries after [`ReplayLimit::entry`], skipped because they are not known to be committed.
+    /// Entries that change nothing, such as the empty one of a new leader, are not counted.
     pub uncommitted: u64,
     /// The entries that were left out although etcd may have applied them.
     pub ambiguities: Vec<Ambiguity>,
@@ -60,7 +60,7 @@ impl Replayed<'_> {
 
 /// Where to stop.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Until {
+pub struct ReplayLimit {
     /// No entry after this one.
     pub entry: Option<u64>,
     /// No entry after the one that makes this revision.
@@ -74,7 +74,7 @@ pub struct Until {
 /// As those of [`Index::latest`].
 pub fn index(base: &Snapshot, log: &Wal<'_>) -> Result<Index, IndexError> {
     let applied = Cluster::read(base).consistent_index.unwrap_or(0);
-    let mut touched = Touched::by(log, applied);
+    let mut touched = TouchedKeys::by(log, applied);
     Index::latest_of(base, &mut |kv| touched.has(kv))
 }
 
@@ -87,7 +87,7 @@ pub fn replay<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     log: &Wal<'a>,
-    until: Until,
+    until: ReplayLimit,
 ) -> Result<Replayed<'a>, ReplayError> {
     replay_assuming(base, index, log, until, Assumptions::default())
 }
@@ -100,12 +100,12 @@ pub fn replay_assuming<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     log: &Wal<'a>,
-    until: Until,
+    until: ReplayLimit,
     assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
     let cluster = Cluster::read(base);
     let ends = cluster.consistent_index.unwrap_or(0);
-    let mut state = State::new(base, index, &cluster);
+    let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
     state.members = raft::membership(&cluster, log, ends);
     let mut last = (ends, cluster.term.unwrap_or(0));
@@ -153,15 +153,15 @@ pub fn replay_assuming<'a>(
     })
 }
 
-fn carries_request(entry: &Entry<'_>) -> bool {
+fn carries_request(entry: &RaftEntry<'_>) -> bool {
     match entry.content {
-        Content::Request(data) => Request::read(data) != Ok(Request::Nothing),
-        Content::Members(_) => true,
+        EntryData::Request(data) => Request::read(data) != Ok(Request::Nothing),
+        EntryData::Members(_) => true,
     }
 }
 
 /// Notes the last entry, and its term.
-fn note_applied(state: &mut State<'_>, ends: u64, (index, term): (u64, u64)) {
+fn note_applied(state: &mut Applier<'_>, ends: u64, (index, term): (u64, u64)) {
     if index == ends {
         return;
     }

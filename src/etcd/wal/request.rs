@@ -23,9 +23,9 @@ pub enum Request<'a> {
     /// It sets a key.
     Put(Put<'a>),
     /// It deletes keys.
-    Delete(Span<'a>),
+    Delete(KeyRange<'a>),
     /// It does one thing or another.
-    Transaction(Transaction<'a>),
+    Transaction(Txn<'a>),
     /// It drops the revisions below this one.
     Compact(i64),
     /// It makes a lease.
@@ -90,9 +90,9 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the key range in these two fields.
-    pub fn span(self, key: u32, end: u32) -> Span<'a> {
+    pub fn span(self, key: u32, end: u32) -> KeyRange<'a> {
         let (key, end) = (self.bytes(key), self.bytes(end));
-        Span { key, end }
+        KeyRange { key, end }
     }
 
     /// Returns the message, or the reason why a field cannot be parsed.
@@ -112,21 +112,21 @@ pub struct Put<'a> {
     /// The lease that it is attached to; 0 for none.
     pub lease: i64,
     /// The value stays as it is.
-    pub keeps_value: bool,
+    pub ignore_value: bool,
     /// The lease stays as it is.
-    pub keeps_lease: bool,
+    pub ignore_lease: bool,
 }
 
 /// One key, or all keys in a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Span<'a> {
+pub struct KeyRange<'a> {
     /// The key, or the first one.
     pub key: &'a [u8],
     /// Empty for one key, a zero byte for all from `key` on; else the first key after the range.
     pub end: &'a [u8],
 }
 
-impl Span<'_> {
+impl KeyRange<'_> {
     /// Whether the key is meant.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
@@ -139,16 +139,16 @@ impl Span<'_> {
 
 /// Does one thing if all comparisons hold, and another if not.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Transaction<'a> {
+pub struct Txn<'a> {
     /// What must hold.
-    pub comparisons: Vec<Comparison<'a>>,
+    pub comparisons: Vec<Compare<'a>>,
     /// What is done then.
     pub success: Vec<Operation<'a>>,
     /// What is done else.
     pub failure: Vec<Operation<'a>>,
 }
 
-impl<'a> Transaction<'a> {
+impl<'a> Txn<'a> {
     /// Calls `visitor` for each read, put and delete of both branches, including nested ones.
     pub(in crate::etcd) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
         for operation in self.success.iter().chain(&self.failure) {
@@ -168,14 +168,14 @@ pub enum Operation<'a> {
     /// Sets a key.
     Put(Put<'a>),
     /// Deletes keys.
-    Delete(Span<'a>),
+    Delete(KeyRange<'a>),
     /// A transaction within.
-    Transaction(Transaction<'a>),
+    Transaction(Txn<'a>),
 }
 
 /// What is compared of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side<'a> {
+pub enum CompareTarget<'a> {
     /// Its version.
     Version(i64),
     /// The revision at which it was made.
@@ -190,13 +190,13 @@ pub enum Side<'a> {
 
 /// A comparison of keys with a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Comparison<'a> {
+pub struct Compare<'a> {
     /// The keys. All of them must compare so.
-    pub keys: Span<'a>,
+    pub keys: KeyRange<'a>,
     /// 0 equal, 1 greater, 2 less, 3 not equal; any other number always holds.
     pub result: u64,
     /// What it is compared with.
-    pub with: Side<'a>,
+    pub with: CompareTarget<'a>,
 }
 
 /// Why a request cannot be read.
@@ -338,8 +338,8 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
             1 => put.key = field.bytes()?,
             2 => put.value = field.bytes()?,
             3 => put.lease = field.signed()?,
-            5 => put.keeps_value = field.number()? != 0,
-            6 => put.keeps_lease = field.number()? != 0,
+            5 => put.ignore_value = field.number()? != 0,
+            6 => put.ignore_lease = field.number()? != 0,
             _ => {}
         }
     }
@@ -347,8 +347,8 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
 }
 
 /// Reads the keys that a message is about. `end` is the field of the range's end.
-fn span(data: &[u8], end: u32) -> Result<Span<'_>, WireError> {
-    let mut span = Span::default();
+fn span(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
+    let mut span = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
@@ -360,9 +360,9 @@ fn span(data: &[u8], end: u32) -> Result<Span<'_>, WireError> {
     Ok(span)
 }
 
-fn transaction(data: &[u8], depth: usize) -> Result<Transaction<'_>, RequestError> {
+fn transaction(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
     let depth = depth.checked_sub(1).ok_or(RequestError::TooDeep)?;
-    let mut transaction = Transaction::default();
+    let mut transaction = Txn::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
@@ -405,9 +405,9 @@ fn revision_read(data: &[u8]) -> Result<i64, WireError> {
     Ok(revision)
 }
 
-fn comparison(data: &[u8]) -> Result<Comparison<'_>, WireError> {
+fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
     let (mut result, mut target, mut operand) = (0, 0, None);
-    let mut keys = Span::default();
+    let mut keys = KeyRange::default();
     for field in Fields::new(data) {
         let field = field?;
         match field.number {
@@ -426,11 +426,11 @@ fn comparison(data: &[u8]) -> Result<Comparison<'_>, WireError> {
         _ => 0,
     };
     let with = match target {
-        0 => Side::Version(number(4)),
-        1 => Side::Created(number(5)),
-        2 => Side::Modified(number(6)),
-        3 => Side::Value(is_of(7).map_or(Ok(&[][..]), Field::bytes)?),
-        _ => Side::Lease(number(8)),
+        0 => CompareTarget::Version(number(4)),
+        1 => CompareTarget::Created(number(5)),
+        2 => CompareTarget::Modified(number(6)),
+        3 => CompareTarget::Value(is_of(7).map_or(Ok(&[][..]), Field::bytes)?),
+        _ => CompareTarget::Lease(number(8)),
     };
-    Ok(Comparison { keys, result, with })
+    Ok(Compare { keys, result, with })
 }

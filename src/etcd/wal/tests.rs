@@ -1,5 +1,5 @@
-use super::entry::{Content, Entry};
-use super::frame::{Flaw, Kind, Writer};
+use super::entry::{EntryData, RaftEntry};
+use super::frame::{FrameError, RecordType, WalWriter};
 use super::read::{Segment, Wal};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::membership::members::{cluster_id, go_json, member_id};
@@ -11,15 +11,15 @@ fn log(files: &[&[u64]]) -> Vec<Vec<u8>> {
     let mut written = 0u64;
     let mut checksum = 0;
     let files = files.iter().map(|indexes| {
-        let mut writer = Writer::after(checksum);
-        writer.record(Kind::Metadata, &[8, 7, 16, 9]);
+        let mut writer = WalWriter::after(checksum);
+        writer.record(RecordType::Metadata, &[8, 7, 16, 9]);
         for &index in *indexes {
             written += 1;
             let mut entry = Vec::new();
             put_number(&mut entry, 2, 1);
             put_number(&mut entry, 3, index);
             put_bytes(&mut entry, 4, &written.to_le_bytes());
-            writer.record(Kind::Entry, &entry);
+            writer.record(RecordType::Entry, &entry);
         }
         checksum = writer.checksum();
         let mut file = writer.into_bytes();
@@ -36,9 +36,9 @@ fn read(files: &[Vec<u8>]) -> Wal<'_> {
 
 /// Index and number of the entries.
 fn entries(log: &Wal<'_>) -> Vec<(u64, u64)> {
-    let number = |entry: Entry<'_>| match entry.content {
-        Content::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
-        Content::Members(_) => panic!("no members were written"),
+    let number = |entry: RaftEntry<'_>| match entry.content {
+        EntryData::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
+        EntryData::Members(_) => panic!("no members were written"),
     };
     log.after(0)
         .map(|entry| (entry.index, number(entry)))
@@ -63,13 +63,13 @@ fn an_entry_replaces_those_from_its_index_on() {
 fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
     // Entries 1 to 6 of term 1, of which 4 are committed; then a snapshot at this index and term.
     let superseded = |index, term, applied| {
-        let mut writer = Writer::after(0);
+        let mut writer = WalWriter::after(0);
         for index in 1..=6 {
-            writer.record(Kind::Entry, &[16, 1, 24, index]);
+            writer.record(RecordType::Entry, &[16, 1, 24, index]);
         }
-        writer.record(Kind::State, &[8, 1, 24, 4]);
-        writer.record(Kind::Snapshot, &[8, index, 16, term]);
-        writer.record(Kind::State, &[8, term, 24, index]);
+        writer.record(RecordType::State, &[8, 1, 24, 4]);
+        writer.record(RecordType::Snapshot, &[8, index, 16, term]);
+        writer.record(RecordType::State, &[8, term, 24, index]);
         read(&[writer.into_bytes()]).superseded_after(applied)
     };
     assert_eq!(superseded(90, 2, 3), Some(4));
@@ -105,14 +105,14 @@ fn damage_costs_what_is_behind_it_in_the_same_file() {
     let log = read(&damaged);
     assert_eq!(
         (log.damage[0].flaw, log.damage[0].is_last),
-        (Flaw::Checksum, false)
+        (FrameError::Checksum, false)
     );
     // A file that is missing is found by the checksum.
     let files = self::log(&[&[1], &[2], &[3]]);
     let rest = [files[0].clone(), files[2].clone()];
     let log = read(&rest);
     assert_eq!(entries(&log), [(3, 3)]);
-    assert_eq!(log.damage[0].flaw, Flaw::Missing);
+    assert_eq!(log.damage[0].flaw, FrameError::Missing);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_new_cluster_has_a_log_that_can_be_read() {
     assert!(log.damage.is_empty());
     assert!(
         log.after(0)
-            .all(|entry| matches!(entry.content, Content::Members(_)))
+            .all(|entry| matches!(entry.content, EntryData::Members(_)))
     );
     let (name, _) = cluster.snapshot();
     assert_eq!(name, "0000000000000001-0000000000000003.snap");

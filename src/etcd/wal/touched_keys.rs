@@ -3,14 +3,14 @@
 use std::collections::HashSet;
 
 use super::apply::permissions::Caller;
-use super::entry::Content;
+use super::entry::EntryData;
 use super::read::Wal;
-use super::request::{Operation, Request, Span, Transaction};
+use super::request::{KeyRange, Operation, Request, Txn};
 use crate::etcd::mvcc::record::KeyValue;
 
 /// The keys that entries of a log change or compare.
 #[derive(Default)]
-pub(super) struct Touched<'a> {
+pub(super) struct TouchedKeys<'a> {
     keys: HashSet<&'a [u8]>,
     /// First keys, and those after the last ones: `None` is the end of all. Once all are known they
     /// are in order, and none overlaps another.
@@ -22,13 +22,13 @@ pub(super) struct Touched<'a> {
     leased: HashSet<Vec<u8>>,
 }
 
-impl<'a> Touched<'a> {
+impl<'a> TouchedKeys<'a> {
     /// Those of the entries after the one with the index `applied`.
-    pub fn by(log: &Wal<'a>, applied: u64) -> Touched<'a> {
-        let mut touched = Touched::default();
+    pub fn by(log: &Wal<'a>, applied: u64) -> TouchedKeys<'a> {
+        let mut touched = TouchedKeys::default();
         for entry in log.after(applied) {
             // What cannot be read is refused when it is applied.
-            if let Content::Request(data) = entry.content
+            if let EntryData::Request(data) = entry.content
                 && let Ok(request) = Request::read(data)
             {
                 touched.add(&request);
@@ -63,8 +63,8 @@ impl<'a> Touched<'a> {
         }
     }
 
-    fn add_transaction(&mut self, transaction: &Transaction<'a>) {
-        let Transaction {
+    fn add_transaction(&mut self, transaction: &Txn<'a>) {
+        let Txn {
             comparisons,
             success,
             failure,
@@ -80,7 +80,7 @@ impl<'a> Touched<'a> {
         }
     }
 
-    fn add_span(&mut self, Span { key, end }: Span<'a>) {
+    fn add_span(&mut self, KeyRange { key, end }: KeyRange<'a>) {
         match end {
             [] => drop(self.keys.insert(key)),
             [0] => self.spans.push((key, None)),
@@ -135,8 +135,8 @@ mod tests {
 
     #[test]
     fn a_key_is_asked_for_by_itself_in_a_range_or_by_its_lease() {
-        let mut touched = Touched::default();
-        let span = |key, end| Request::Delete(Span { key, end });
+        let mut touched = TouchedKeys::default();
+        let span = |key, end| Request::Delete(KeyRange { key, end });
         for request in [
             span(b"a", b""),
             span(b"f", b"h"),

@@ -25,7 +25,7 @@ pub struct NewFile {
 
 /// What a new file may take the place of.
 #[derive(Clone, Copy)]
-pub enum Over<'a> {
+pub enum Replace<'a> {
     /// Of nothing: the place must be free.
     Nothing,
     /// Of whatever is there.
@@ -144,29 +144,29 @@ impl NewFile {
         let changed = source.metadata().and_then(|metadata| metadata.modified());
         let changed = changed.and_then(|time| self.file.set_modified(time));
         changed.map_err(PutError::Not)?;
-        self.put(Over::Nothing)
+        self.put(Replace::Nothing)
     }
 
     /// Puts it in its place, durably.
     ///
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
-    pub fn put(mut self, over: Over<'_>) -> Result<(), PutError> {
+    pub fn put(mut self, over: Replace<'_>) -> Result<(), PutError> {
         self.file.sync_all().map_err(PutError::Not)?;
         self.link(over).map_err(PutError::Not)?;
         // What took the hidden name in exchange is removed; if that fails, once more by `drop`.
         let hidden = self.hidden.take();
         self.hidden = hidden.filter(|hidden| {
-            matches!(over, Over::This(_)) && fs::remove_file(hidden).is_err_and(is_there)
+            matches!(over, Replace::This(_)) && fs::remove_file(hidden).is_err_and(is_there)
         });
         File::open(directory(&self.place))
             .and_then(|directory| directory.sync_all())
             .map_err(PutError::Unknown)
     }
 
-    fn link(&mut self, over: Over<'_>) -> io::Result<()> {
+    fn link(&mut self, over: Replace<'_>) -> io::Result<()> {
         if self.hidden.is_none() {
-            if let Over::Nothing = over {
+            if let Replace::Nothing = over {
                 return self.name(&self.place);
             }
             let hidden = hidden_name(&self.place)?;
@@ -178,9 +178,9 @@ impl NewFile {
             return Err(io::ErrorKind::NotFound.into());
         };
         match over {
-            Over::Anything => fs::rename(hidden, &self.place),
-            Over::This(old) => replace(old, &self.place, hidden),
-            Over::Nothing => match rename(hidden, &self.place, RenameFlags::NOREPLACE)? {
+            Replace::Anything => fs::rename(hidden, &self.place),
+            Replace::This(old) => replace(old, &self.place, hidden),
+            Replace::Nothing => match rename(hidden, &self.place, RenameFlags::NOREPLACE)? {
                 true => Ok(()),
                 // A link refuses an existing name as well.
                 false => {
@@ -479,7 +479,7 @@ mod tests {
         let put = |content: &str| {
             let new = NewFile::start(&place).unwrap();
             fs::write(path_of_descriptor(new.file()), content).unwrap();
-            new.put(Over::This(&old))
+            new.put(Replace::This(&old))
         };
         put("new").unwrap();
         assert_eq!(fs::read(&place).unwrap(), b"new");

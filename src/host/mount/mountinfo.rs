@@ -203,7 +203,7 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
 
 /// Where a path leads, as the table of mounts tells it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum PathLocation {
     /// Into this mount of ours, or to its root.
     Ours(Box<Mount>),
     /// To this absolute path without links, which is in no mount of ours.
@@ -215,7 +215,7 @@ pub enum Place {
 ///
 /// # Errors
 /// When the way to it cannot be followed.
-pub fn locate(given: &Path, table: &[Mount]) -> io::Result<Place> {
+pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     let start = if given.is_absolute() {
         PathBuf::from("/")
     } else {
@@ -255,8 +255,8 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<Place> {
     }
     Ok(
         match innermost(&at, table).filter(|mount| mount.is_ours()) {
-            Some(mount) => Place::Ours(Box::new(mount.clone())),
-            None => Place::Elsewhere(at),
+            Some(mount) => PathLocation::Ours(Box::new(mount.clone())),
+            None => PathLocation::Elsewhere(at),
         },
     )
 }
@@ -327,8 +327,8 @@ mod tests {
             mount("/proc/sys/kernel", "tmpfs"),
         ];
         let ours = |given: &str| match locate(Path::new(given), &table) {
-            Ok(Place::Ours(mount)) => Some(mount.point.clone()),
-            Ok(Place::Elsewhere(_)) | Err(_) => None,
+            Ok(PathLocation::Ours(mount)) => Some(mount.point.clone()),
+            Ok(PathLocation::Elsewhere(_)) | Err(_) => None,
         };
         let found = Some(PathBuf::from("/proc/sys"));
         for given in [
@@ -344,7 +344,7 @@ mod tests {
         }
         let place = locate(Path::new("/proc/thread-self/../no-such"), &table).unwrap();
         let wanted = format!("/proc/{}/task/no-such", std::process::id());
-        assert_eq!(place, Place::Elsewhere(wanted.into()));
+        assert_eq!(place, PathLocation::Elsewhere(wanted.into()));
     }
 
     #[test]

@@ -23,10 +23,10 @@ use crate::host::process::procfs::path_of_descriptor;
 /// # Errors
 /// When `given` does not exist, is no directory, has something mounted on it already, or holds
 /// the database.
-pub fn check(given: &Path, database: &Path) -> Result<Point> {
+pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
     let shown = given.maybe_quote();
     let point = mountinfo::resolve(given).map_err(|e| unusable(given, &e))?;
-    let held = Point::hold(&point).map_err(|e| unusable(given, &e))?;
+    let held = MountPoint::hold(&point).map_err(|e| unusable(given, &e))?;
     verify_free(given, &point)?;
     // Not by its name, which may lead elsewhere by now.
     let kind = rustix::fs::fstat(&held.directory).map_err(|e| unusable(given, &e.into()))?;
@@ -79,17 +79,17 @@ const MOUNTING: Duration = Duration::from_secs(5);
 
 /// A directory to mount on. It is held open: whatever its name leads to later, it stays this one.
 #[derive(Debug)]
-pub struct Point {
+pub struct MountPoint {
     path: PathBuf,
     directory: OwnedFd,
 }
 
-impl Point {
+impl MountPoint {
     /// Takes hold of what lies at `path`, which has no links.
-    fn hold(path: &Path) -> io::Result<Point> {
+    fn hold(path: &Path) -> io::Result<MountPoint> {
         let directory = open_place(path)?;
         let path = path.to_owned();
-        Ok(Point { path, directory })
+        Ok(MountPoint { path, directory })
     }
 
     /// Its absolute path without links, as it was when it was checked.
@@ -153,25 +153,27 @@ pub fn open_place(path: &Path) -> io::Result<OwnedFd> {
 
 /// A mount point of our own, removed on drop.
 #[derive(Debug)]
-pub struct Private(PathBuf);
+pub struct TempMountPoint(PathBuf);
 
-impl Private {
+impl TempMountPoint {
     /// Makes an empty directory that only this user can enter.
     ///
     /// # Errors
     /// When none can be made.
-    pub fn new() -> Result<Private> {
+    pub fn new() -> Result<TempMountPoint> {
         let template = std::env::temp_dir().join("boltfs-XXXXXX");
-        nix::unistd::mkdtemp(&template).map(Private).map_err(|e| {
-            Failure::new(
-                format!(
-                    "cannot make a mount point {}: {}",
-                    template.maybe_quote(),
-                    e.desc()
-                ),
-                "Give a directory to mount on: boltfs DB MOUNTPOINT -- COMMAND",
-            )
-        })
+        nix::unistd::mkdtemp(&template)
+            .map(TempMountPoint)
+            .map_err(|e| {
+                Failure::new(
+                    format!(
+                        "cannot make a mount point {}: {}",
+                        template.maybe_quote(),
+                        e.desc()
+                    ),
+                    "Give a directory to mount on: boltfs DB MOUNTPOINT -- COMMAND",
+                )
+            })
     }
 
     /// Where it is.
@@ -180,7 +182,7 @@ impl Private {
     }
 }
 
-impl Drop for Private {
+impl Drop for TempMountPoint {
     fn drop(&mut self) {
         // Never recursive: should it still be mounted, nothing in it is ours to remove.
         if let Err(e) = fs::remove_dir(&self.0) {
@@ -189,7 +191,7 @@ impl Drop for Private {
     }
 }
 
-fn warn_if_not_empty(point: &Point) {
+fn warn_if_not_empty(point: &MountPoint) {
     if let Ok(mut entries) = fs::read_dir(point.handle())
         && entries.next().is_some()
     {

@@ -19,11 +19,11 @@ use rustix::fs::{AtFlags, Mode, OFlags, StatxFlags};
 use crate::host::mount::busy;
 use crate::host::mount::mountinfo::{self, Device, Mount};
 use crate::host::mount::mountpoint;
-use crate::host::mount::syscall::{self, Manner, Refused};
+use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::procfs;
 
 /// The mount that this process serves.
-pub struct Ours {
+pub struct OwnMount {
     /// `None` once this process has let go of it.
     connection: Mutex<Option<Arc<OwnedFd>>>,
     device: Device,
@@ -40,10 +40,10 @@ pub enum Hidden {
     Other(String),
 }
 
-impl Ours {
+impl OwnMount {
     /// The mount with this device number, served over `connection`.
-    pub fn new(connection: Arc<OwnedFd>, mount: &Mount) -> Ours {
-        Ours {
+    pub fn new(connection: Arc<OwnedFd>, mount: &Mount) -> OwnMount {
+        OwnMount {
             connection: Mutex::new(Some(connection)),
             device: mount.device,
         }
@@ -107,7 +107,7 @@ impl Ours {
     pub fn unmount(&self, place: &Mount) -> Result<(), Refused> {
         // Closed before the unmount, which it would keep from succeeding.
         drop(self.hold(place).map_err(|hidden| self.refused(&hidden))?);
-        match syscall::unmount(&place.point, Manner::Plain) {
+        match syscall::unmount(&place.point, UnmountMode::Plain) {
             // Something came in between.
             Err(Refused::NotMounted) if self.is_alive() => {
                 let hidden = self.hold(place).err();

@@ -21,7 +21,7 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Device, Mount};
-use crate::host::mount::mountpoint::{Point, no_table};
+use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
 
 /// Who may use the mount besides the user who made it.
@@ -38,11 +38,11 @@ pub enum Allow {
 
 /// What is to be mounted where.
 #[derive(Debug)]
-pub struct Plan {
+pub struct MountPlan {
     /// The database, absolute: the source shown in the table of mounts.
     pub source: PathBuf,
     /// The mount point.
-    pub point: Point,
+    pub point: MountPoint,
     /// The kernel refuses every change.
     pub read_only: bool,
     /// The kernel refuses to execute files.
@@ -60,7 +60,7 @@ const FUSERMOUNT: &str = "fusermount3";
 ///
 /// # Errors
 /// Why it cannot be mounted; nothing is left mounted then.
-pub fn mount(plan: &Plan) -> Result<(OwnedFd, Mount)> {
+pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     let before = mountinfo::table().map_err(|e| no_table(&e))?;
     let device = if nix::unistd::geteuid().is_root() {
         match direct(plan) {
@@ -82,7 +82,7 @@ pub fn mount(plan: &Plan) -> Result<(OwnedFd, Mount)> {
 
 /// The mount that was just made, which must be on the directory that was checked: `fusermount3`
 /// asks for the name of that again, and what is held may have been moved. Elsewhere it is not left.
-fn made(plan: &Plan, before: &[Mount]) -> Result<Mount> {
+fn made(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
     let ours =
         |mount: &&Mount| mount.is_ours() && mount.source == plan.source && !before.contains(mount);
@@ -97,7 +97,7 @@ fn made(plan: &Plan, before: &[Mount]) -> Result<Mount> {
     let shown = plan.point.path().maybe_quote();
     let mut left = Vec::new();
     for mount in table.iter().filter(ours) {
-        let refused = unmount(&mount.point, Manner::Lazy).is_err();
+        let refused = unmount(&mount.point, UnmountMode::Lazy).is_err();
         if refused || mountinfo::is_there(mount) {
             left.push(mount.point.maybe_quote().to_string());
         }
@@ -127,7 +127,7 @@ pub fn read_ahead(device: Device, most: u32) {
 }
 
 /// Mounts with mount(2).
-fn direct(plan: &Plan) -> Result<OwnedFd, Errno> {
+fn direct(plan: &MountPlan) -> Result<OwnedFd, Errno> {
     let device = open_device()?;
     let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     flags.set(MsFlags::MS_RDONLY, plan.read_only);
@@ -176,7 +176,7 @@ fn without_mount(what: String, next: &str) -> Failure {
     Failure::new(what, next).for_want_of_fuse()
 }
 
-fn no_fuse(plan: &Plan, e: Errno) -> Failure {
+fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
     let what = format!(
         "cannot mount on {}: {}",
         plan.point.path().maybe_quote(),
@@ -198,7 +198,7 @@ fn no_fuse(plan: &Plan, e: Errno) -> Failure {
 }
 
 /// Mounts through `fusermount3`, which sends the connection to the kernel over a socket.
-fn through_fusermount(plan: &Plan) -> Result<OwnedFd> {
+fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     let mut options = OsString::from("nosuid,nodev,default_permissions,subtype=boltfs");
     if plan.read_only {
         options.push(",ro");
@@ -245,7 +245,7 @@ fn escape(value: &OsStr) -> OsString {
 
 /// Runs `fusermount3`. To mount it needs a socket for the connection, and is started in the mount
 /// point.
-fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &Point)>) -> Result<Output> {
+fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -> Result<Output> {
     let run = |program: &str| {
         let mut command = Command::new(program);
         command.args(args).env("LC_ALL", "C").stdin(Stdio::null());
@@ -278,7 +278,7 @@ fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &Point)>) -> Res
         })
 }
 
-fn fusermount_failed(plan: &Plan, output: &Output) -> Failure {
+fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
     let message = fusermount_message(output);
     if message.contains("could not determine username") {
         let me = nix::unistd::getuid();
@@ -345,7 +345,7 @@ fn receive_device(socket: &UnixStream) -> io::Result<OwnedFd> {
 
 /// How to unmount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum UnmountMode {
     /// Only if nothing uses it.
     Plain,
     /// Take it out of the directory tree now; processes that use it keep what they have.
@@ -385,10 +385,10 @@ impl std::fmt::Display for Refused {
 ///
 /// # Errors
 /// Why it stays mounted.
-pub fn unmount(point: &Path, manner: Manner) -> Result<(), Refused> {
+pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
     let mut flags = MntFlags::UMOUNT_NOFOLLOW;
-    flags.set(MntFlags::MNT_DETACH, manner == Manner::Lazy);
-    flags.set(MntFlags::MNT_FORCE, manner == Manner::Force);
+    flags.set(MntFlags::MNT_DETACH, manner == UnmountMode::Lazy);
+    flags.set(MntFlags::MNT_FORCE, manner == UnmountMode::Force);
     match nix::mount::umount2(point, flags) {
         Ok(()) => return Ok(()),
         Err(Errno::EPERM) => {}
@@ -397,7 +397,7 @@ pub fn unmount(point: &Path, manner: Manner) -> Result<(), Refused> {
         Err(e) => return Err(Refused::Other(e.desc().to_owned())),
     }
     let mut args = vec![OsString::from("-u")];
-    if manner == Manner::Lazy {
+    if manner == UnmountMode::Lazy {
         args.push(OsString::from("-z"));
     }
     args.push(OsString::from("--"));
@@ -428,7 +428,7 @@ pub fn detach(root: BorrowedFd<'_>, point: &Path) -> Result<(), Refused> {
     let root = procfs::path_of_descriptor(&root);
     match nix::mount::umount2(&root, MntFlags::MNT_DETACH) {
         Ok(()) => Ok(()),
-        Err(Errno::EPERM) => unmount(point, Manner::Lazy),
+        Err(Errno::EPERM) => unmount(point, UnmountMode::Lazy),
         Err(Errno::EINVAL | Errno::ENOENT) => Err(Refused::NotMounted),
         Err(e) => Err(Refused::Other(e.desc().to_owned())),
     }
@@ -445,7 +445,7 @@ mod tests {
 
     #[test]
     fn what_is_not_mounted_is_told_as_such() {
-        let refused = unmount(Path::new("/proc/self"), Manner::Plain).unwrap_err();
+        let refused = unmount(Path::new("/proc/self"), UnmountMode::Plain).unwrap_err();
         assert_eq!(refused, Refused::NotMounted);
     }
 }

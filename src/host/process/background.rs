@@ -16,7 +16,7 @@ use os_display::Quotable;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::mount::mountpoint;
-use crate::host::mount::syscall::{self, Manner};
+use crate::host::mount::syscall::{self, UnmountMode};
 use crate::host::process::root_fs;
 use crate::host::terminal::logging::say;
 
@@ -81,7 +81,7 @@ fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<()
     if !mountpoint::is_dead(&mount.point) {
         return Ok(());
     }
-    let _ = syscall::unmount(&mount.point, Manner::Lazy);
+    let _ = syscall::unmount(&mount.point, UnmountMode::Lazy);
     if !mountinfo::is_there(&mount) {
         return Ok(());
     }

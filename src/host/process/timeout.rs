@@ -12,7 +12,7 @@ use os_display::Quotable;
 use crate::host::mount::mountinfo::Mount;
 use crate::host::process::procfs;
 use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::{Doing, Listener, ProgressLine};
+use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
 
 /// How long somebody may be left without a word.
 pub const A_WHILE: Duration = Duration::from_secs(2);
@@ -36,23 +36,23 @@ enum News {
     /// This is waited for from now on.
     Waiting(Message),
     /// Work on the database at this path has come so far, in percent.
-    Progress(Arc<Path>, Doing, u8),
+    Progress(Arc<Path>, Phase, u8),
 }
 
 /// Says what is waited for where that takes longer than people wait without wondering. Dropped
 /// when the wait is over; nothing is said after that.
-pub struct Patience {
+pub struct SlowNotice {
     /// `None` when it is dropped.
     news: Option<Sender<News>>,
     teller: Option<JoinHandle<()>>,
 }
 
-impl Patience {
+impl SlowNotice {
     /// Nothing is waited for yet.
-    pub fn new() -> Patience {
+    pub fn new() -> SlowNotice {
         let (news, next) = mpsc::channel();
         // Without a thread nothing is said, and nothing else is different.
-        Patience {
+        SlowNotice {
             news: Some(news),
             teller: thread::Builder::new().spawn(move || tell(&next)).ok(),
         }
@@ -98,7 +98,7 @@ fn tell(next: &Receiver<News>) {
     }
 }
 
-impl Drop for Patience {
+impl Drop for SlowNotice {
     fn drop(&mut self) {
         self.news = None;
         if let Some(teller) = self.teller.take() {

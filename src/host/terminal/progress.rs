@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 /// What can take long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doing {
+pub enum Phase {
     /// To read all of a database.
     Checking,
     /// To write it without free pages.
@@ -36,36 +36,36 @@ pub enum Doing {
     Writing,
 }
 
-impl Doing {
-    const WORDS: [(Doing, &str); 11] = [
-        (Doing::Checking, "checking"),
-        (Doing::Compacting, "compacting"),
-        (Doing::Comparing, "comparing"),
-        (Doing::Copying, "copying"),
-        (Doing::Exporting, "exporting"),
-        (Doing::Hashing, "hashing"),
-        (Doing::Reading, "reading"),
-        (Doing::Salvaging, "salvaging"),
-        (Doing::Searching, "searching"),
-        (Doing::Wiping, "wiping"),
-        (Doing::Writing, "writing"),
+impl Phase {
+    const WORDS: [(Phase, &str); 11] = [
+        (Phase::Checking, "checking"),
+        (Phase::Compacting, "compacting"),
+        (Phase::Comparing, "comparing"),
+        (Phase::Copying, "copying"),
+        (Phase::Exporting, "exporting"),
+        (Phase::Hashing, "hashing"),
+        (Phase::Reading, "reading"),
+        (Phase::Salvaging, "salvaging"),
+        (Phase::Searching, "searching"),
+        (Phase::Wiping, "wiping"),
+        (Phase::Writing, "writing"),
     ];
 
     /// The word for it.
     pub fn word(self) -> &'static str {
-        let found = Doing::WORDS.iter().find(|(doing, _)| *doing == self);
+        let found = Phase::WORDS.iter().find(|(doing, _)| *doing == self);
         found.map_or("working on", |(_, word)| word)
     }
 
     /// What this word stands for.
-    pub fn of(word: &str) -> Option<Doing> {
-        let found = Doing::WORDS.iter().find(|(_, its)| *its == word);
+    pub fn of(word: &str) -> Option<Phase> {
+        let found = Phase::WORDS.iter().find(|(_, its)| *its == word);
         found.map(|(doing, _)| *doing)
     }
 }
 
 /// Gets what is done, and how much of that is done, in percent.
-pub type Listener = Arc<dyn Fn(Doing, u8) + Send + Sync>;
+pub type Listener = Arc<dyn Fn(Phase, u8) + Send + Sync>;
 
 /// Tells whoever listens how far work has come. Nobody does at first.
 #[derive(Default)]
@@ -97,7 +97,7 @@ impl Progress {
 
     /// Returns what is to be called with the parts that are done, and all parts. Each percentage is
     /// told once.
-    pub fn of(&self, doing: Doing) -> impl FnMut(u64, u64) + '_ {
+    pub fn of(&self, doing: Phase) -> impl FnMut(u64, u64) + '_ {
         let mut told = None;
         move |done, all| {
             let percent = percent(done, all);
@@ -112,7 +112,7 @@ impl Progress {
     }
 
     /// Returns what is to be called for each of `all` parts when it is done.
-    pub fn each(&self, doing: Doing, all: u64) -> impl Fn() + '_ {
+    pub fn each(&self, doing: Phase, all: u64) -> impl Fn() + '_ {
         let (done, tell) = (Cell::new(0), RefCell::new(self.of(doing)));
         move || {
             done.set(done.get() + 1);
@@ -181,7 +181,7 @@ impl<W: Write> ProgressLine<W> {
     }
 
     /// Says that so much is done.
-    pub(in crate::host) fn show(&mut self, doing: Doing, percent: u8) {
+    pub(in crate::host) fn show(&mut self, doing: Phase, percent: u8) {
         let now = Instant::now();
         if self.next.is_some_and(|next| next <= now) {
             self.next = Some(now + REFRESH);
@@ -209,20 +209,20 @@ mod tests {
     #[test]
     fn each_percentage_is_told_once_and_only_while_somebody_listens() {
         let progress = Progress::default();
-        progress.of(Doing::Copying)(1, 2);
+        progress.of(Phase::Copying)(1, 2);
         let told = Arc::new(Mutex::new(Vec::new()));
         let listener = Arc::clone(&told);
         let listener: Listener = Arc::new(move |doing, percent| {
             listener.lock().push((doing, percent));
         });
         progress.during(listener, || {
-            let mut tell = progress.of(Doing::Checking);
+            let mut tell = progress.of(Phase::Checking);
             for done in [0, 1, 1000, 1001, 2000, 2001] {
                 tell(done, 2000);
             }
         });
-        progress.of(Doing::Hashing)(1, 2);
-        let wanted = [0, 50, 100].map(|percent| (Doing::Checking, percent));
+        progress.of(Phase::Hashing)(1, 2);
+        let wanted = [0, 50, 100].map(|percent| (Phase::Checking, percent));
         assert_eq!(*told.lock(), wanted);
         assert_eq!(Arc::strong_count(&told), 1);
     }
@@ -233,15 +233,15 @@ mod tests {
         let mut out = Vec::new();
         static SHOWN: Shown = Mutex::new(false);
         let mut line = ProgressLine::on(path, &mut out, Some(Instant::now()), &SHOWN);
-        line.show(Doing::Checking, 42);
-        line.show(Doing::Checking, 43); // too soon to be seen
+        line.show(Phase::Checking, 42);
+        line.show(Phase::Checking, 43); // too soon to be seen
         drop(line);
         assert_eq!(out, b"\r\x1b[Kchecking a[2Jb: 42 %\r\x1b[K");
 
         // A message makes room for itself.
         let mut out = Vec::new();
         let mut line = ProgressLine::on(path, &mut out, Some(Instant::now()), &SHOWN);
-        line.show(Doing::Checking, 42);
+        line.show(Phase::Checking, 42);
         let mut message = Vec::new();
         erase_from(&mut message, &mut SHOWN.lock());
         drop(line);
@@ -250,7 +250,7 @@ mod tests {
 
         for next in [None, Some(Instant::now() + REFRESH * 100)] {
             let mut out = Vec::new();
-            ProgressLine::on(path, &mut out, next, &SHOWN).show(Doing::Checking, 42);
+            ProgressLine::on(path, &mut out, next, &SHOWN).show(Phase::Checking, 42);
             assert!(out.is_empty());
         }
     }

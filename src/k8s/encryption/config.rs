@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | kube-apiserver | `EncryptionConfiguration`, once `EncryptionConfig`, as YAML or JSON |
 //! | Talos | the machine configuration: a secret for each provider, or `KubeEtcdEncryptionConfig` |
-//! | talosctl | `secrets.yaml`, which machine configurations are made from |
+//! | talosctl | `keyring.yaml`, which machine configurations are made from |
 
 use std::fmt;
 
@@ -13,11 +13,11 @@ use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
 use super::cipher::Provider;
-use super::keyring::Keys;
-use super::provider_config::{Entry, Key, Way};
+use super::keyring::EncryptionKeys;
+use super::provider_config::{EncryptionKey, ProviderConfig, ResourceConfig};
 use crate::k8s::display::read as read_object;
 use crate::k8s::node::{Node, Value};
-use crate::k8s::validation_error::Refusal;
+use crate::k8s::validation_error::ValidationError;
 
 /// The flag of kube-apiserver that names its key file.
 const FLAG: &str = "--encryption-provider-config=";
@@ -33,7 +33,7 @@ pub enum KeyFileError {
     /// It is not text.
     NotText,
     /// It is neither YAML nor JSON.
-    Syntax(Refusal),
+    Syntax(ValidationError),
     /// It is another file.
     Other,
     /// It is the manifest of kube-apiserver, and names the key file.
@@ -74,19 +74,19 @@ fn wrong<T>(node: &Node, what: impl Into<String>) -> Result<T> {
     Err(KeyFileError::Wrong { line, what })
 }
 
-impl Keys {
+impl EncryptionKeys {
     /// The keys in a file.
     ///
     /// # Errors
     /// Why it gives none.
-    pub fn read(file: &[u8]) -> Result<Keys> {
+    pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
         let text = text(file).ok_or(KeyFileError::NotText)?;
         if let Some((_, path)) = text.split_once(FLAG) {
             let path = path.lines().next().unwrap_or_default();
             let path = path.trim_end_matches(['"', '\'', ',', ' ']);
             return Err(KeyFileError::Manifest(path.to_owned()));
         }
-        let (mut keys, mut broken) = (Keys::default(), None);
+        let (mut keys, mut broken) = (EncryptionKeys::default(), None);
         let mut is_found = false;
         for (line, document) in documents(&text) {
             let node = match read_object(document) {
@@ -99,7 +99,7 @@ impl Keys {
             };
             let found = entries(&node).map_err(|e| moved(e, line))?;
             is_found |= found.is_some();
-            keys.add(Keys::new(found.unwrap_or_default()));
+            keys.add(EncryptionKeys::new(found.unwrap_or_default()));
         }
         match (is_found, broken) {
             (true, _) => Ok(keys),
@@ -160,7 +160,7 @@ fn documents(text: &str) -> Vec<(usize, &str)> {
 }
 
 /// What a document says of keys; `None` if it is about something else.
-fn entries(document: &Node) -> Result<Option<Vec<Entry>>> {
+fn entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
     let kind = document.get("kind").and_then(Node::as_text);
     match (kind, document.get("config")) {
         (Some("EncryptionConfiguration" | "EncryptionConfig"), _) => {
@@ -175,23 +175,23 @@ fn entries(document: &Node) -> Result<Option<Vec<Entry>>> {
     let ways = ways.map(of_talos).collect::<Result<Vec<_>>>()?.concat();
     Ok((!ways.is_empty()).then(|| {
         let resources = vec!["secrets".to_owned()];
-        vec![Entry { resources, ways }]
+        vec![ResourceConfig { resources, ways }]
     }))
 }
 
 /// The ways of Talos, from its secrets. They have these names and this order there.
-fn of_talos(secrets: &Node) -> Result<Vec<Way>> {
+fn of_talos(keyring: &Node) -> Result<Vec<ProviderConfig>> {
     let mut ways = Vec::new();
     for (provider, secret, name) in [
         (Provider::SecretBox, "secretboxEncryptionSecret", "key2"),
         (Provider::AesCbc, "aescbcEncryptionSecret", "key1"),
     ] {
-        let members = secrets.members().unwrap_or_default().iter();
+        let members = keyring.members().unwrap_or_default().iter();
         let found = members.filter(|member| member.name.eq_ignore_ascii_case(secret));
         for member in found.filter(|member| member.node.as_text() != Some("")) {
             let name = name.to_owned();
             let secret = read_secret(provider, &member.node)?;
-            ways.push(Way::Key(Key {
+            ways.push(ProviderConfig::Key(EncryptionKey {
                 provider,
                 name,
                 secret,
@@ -199,7 +199,7 @@ fn of_talos(secrets: &Node) -> Result<Vec<Way>> {
         }
     }
     if !ways.is_empty() {
-        ways.push(Way::Identity);
+        ways.push(ProviderConfig::Identity);
     }
     Ok(ways)
 }
@@ -213,7 +213,7 @@ fn items<'n>(node: &'n Node, name: &str) -> Result<&'n [Node]> {
     }
 }
 
-fn configuration(node: &Node) -> Result<Vec<Entry>> {
+fn configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
     let mut entries = Vec::new();
     for entry in items(node, "resources")? {
         let resources = items(entry, "resources")?.iter();
@@ -227,7 +227,7 @@ fn configuration(node: &Node) -> Result<Vec<Entry>> {
                 way(&member.name, &member.node, &mut ways)?;
             }
         }
-        entries.push(Entry { resources, ways });
+        entries.push(ResourceConfig { resources, ways });
     }
     if entries.is_empty() {
         return wrong(node, "it lists no resources");
@@ -236,13 +236,13 @@ fn configuration(node: &Node) -> Result<Vec<Entry>> {
 }
 
 /// Adds the ways of the provider called `name`.
-fn way(name: &str, node: &Node, ways: &mut Vec<Way>) -> Result<()> {
+fn way(name: &str, node: &Node, ways: &mut Vec<ProviderConfig>) -> Result<()> {
     let provider = Provider::ALL.into_iter().find(|known| known.name() == name);
     let Some(provider) = provider else {
         let plugin = node.get("name").and_then(Node::as_text).unwrap_or_default();
         ways.push(match name {
-            "identity" => Way::Identity,
-            "kms" => Way::Plugin(plugin.to_owned()),
+            "identity" => ProviderConfig::Identity,
+            "kms" => ProviderConfig::Plugin(plugin.to_owned()),
             _ => return wrong(node, format!("there is no provider {name:?}")),
         });
         return Ok(());
@@ -255,7 +255,7 @@ fn way(name: &str, node: &Node, ways: &mut Vec<Way>) -> Result<()> {
         let Some(name) = name.as_text().map(str::to_owned) else {
             return wrong(name, "the name of a key must be text");
         };
-        ways.push(Way::Key(Key {
+        ways.push(ProviderConfig::Key(EncryptionKey {
             provider,
             name,
             secret,

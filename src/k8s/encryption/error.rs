@@ -6,7 +6,7 @@ use super::cipher::Provider;
 
 /// Why an encrypted value cannot be read, or one cannot be encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Closed {
+pub enum DecryptError {
     /// It ends before its text begins.
     Cut,
     /// No key of this provider and name was given.
@@ -53,17 +53,18 @@ fn where_it_is(provider: Provider, name: &str) -> &'static str {
     }
 }
 
-impl Closed {
+impl DecryptError {
     /// What to do about it, in whole sentences; `None` if it is not known.
     pub fn advice(&self) -> Option<String> {
         match self {
-            Closed::NoKey { provider, name, .. } | Closed::OtherSecret { provider, name } => {
+            DecryptError::NoKey { provider, name, .. }
+            | DecryptError::OtherSecret { provider, name } => {
                 let place = where_it_is(*provider, name);
                 Some(format!(
                     "Give the cluster's key file: --encryption-config FILE. {place}."
                 ))
             }
-            Closed::Plugin(_) => Some(
+            DecryptError::Plugin(_) => Some(
                 "Read it with kube-apiserver. Or replace it by an object that is not encrypted, \
                  which is served where the key file lists identity."
                     .to_owned(),
@@ -73,11 +74,11 @@ impl Closed {
     }
 }
 
-impl fmt::Display for Closed {
+impl fmt::Display for DecryptError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Closed::Cut => f.write_str("encrypted, and cut off before its text begins"),
-            Closed::NoKey {
+            DecryptError::Cut => f.write_str("encrypted, and cut off before its text begins"),
+            DecryptError::NoKey {
                 provider,
                 name,
                 given,
@@ -89,24 +90,24 @@ impl fmt::Display for Closed {
                     false => write!(f, ", and the key file has only {}", given.join(", ")),
                 }
             }
-            Closed::OtherSecret { provider, name } => write!(
+            DecryptError::OtherSecret { provider, name } => write!(
                 f,
                 "encrypted with another secret than that of the {} key {name:?} in the key file",
                 provider.name()
             ),
-            Closed::Damaged => {
+            DecryptError::Damaged => {
                 f.write_str("encrypted, and damaged or cut off: the key is the right one")
             }
-            Closed::Elsewhere(key) => {
+            DecryptError::Elsewhere(key) => {
                 write!(f, "encrypted for the key {key}, from which it was copied")
             }
-            Closed::Plugin(name) => write!(
+            DecryptError::Plugin(name) => write!(
                 f,
                 "encrypted by the KMS plugin {name:?}, which alone has the key"
             ),
-            Closed::Provider(name) => write!(f, "encrypted in an unknown way, {name:?}"),
+            DecryptError::Provider(name) => write!(f, "encrypted in an unknown way, {name:?}"),
         }
     }
 }
 
-impl std::error::Error for Closed {}
+impl std::error::Error for DecryptError {}

@@ -5,24 +5,24 @@ use std::any::Any;
 use std::sync::Arc;
 
 use super::cipher::{self, Provider};
-use super::keyring::Keys;
-use crate::keyspace::keyring::{Closed, Secrets};
+use super::keyring::EncryptionKeys;
+use crate::keyspace::keyring::{Keyring, Undecryptable};
 
 /// What encrypted content in a journal starts with.
 pub const MARK: &[u8] = b"boltfs:enc:v1:";
 /// What its key is made for.
 const PURPOSE: &[u8] = b"boltfs journal";
 
-impl Keys {
-    /// What `secrets` are here.
-    pub fn of(secrets: Option<Arc<dyn Secrets>>) -> Arc<Keys> {
-        let any: Option<Arc<dyn Any + Send + Sync>> = secrets.map(|secrets| secrets as _);
+impl EncryptionKeys {
+    /// What `keyring` are here.
+    pub fn of(keyring: Option<Arc<dyn Keyring>>) -> Arc<EncryptionKeys> {
+        let any: Option<Arc<dyn Any + Send + Sync>> = keyring.map(|keyring| keyring as _);
         let keys = any.and_then(|any| any.downcast().ok());
         keys.unwrap_or_default()
     }
 }
 
-impl Secrets for Keys {
+impl Keyring for EncryptionKeys {
     fn is_empty(&self) -> bool {
         self.is_empty()
     }
@@ -31,9 +31,9 @@ impl Secrets for Keys {
         !self.all().is_empty()
     }
 
-    fn closed(&self, stored: &[u8]) -> Option<Closed> {
+    fn closed(&self, stored: &[u8]) -> Option<Undecryptable> {
         let closed = self.open_anywhere(stored).err()?;
-        Some(Closed {
+        Some(Undecryptable {
             why: closed.to_string(),
             advice: closed.advice(),
         })
@@ -47,8 +47,8 @@ impl Secrets for Keys {
 
     fn open_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let sealed = bytes.strip_prefix(MARK)?;
-        let mut secrets = self.all().iter();
-        secrets.find_map(|key| {
+        let mut keyring = self.all().iter();
+        keyring.find_map(|key| {
             let secret = cipher::derived(&key.secret, PURPOSE)?;
             cipher::open(Provider::SecretBox, &secret, PURPOSE, sealed)
         })

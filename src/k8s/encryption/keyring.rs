@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::cipher::{self, Provider};
-use super::error::Closed;
-use super::provider_config::{Entry, Key, Way};
+use super::error::DecryptError;
+use super::provider_config::{EncryptionKey, ProviderConfig, ResourceConfig};
 use super::{ENCRYPTED, resource};
 use crate::k8s::format::cbor;
 use crate::k8s::object::MAGIC;
@@ -16,10 +16,10 @@ const LONGEST_NAME: usize = 100;
 
 /// The keys of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keys {
-    keys: Vec<Key>,
+pub struct EncryptionKeys {
+    keys: Vec<EncryptionKey>,
     /// What the first key file says of new objects.
-    entries: Vec<Entry>,
+    entries: Vec<ResourceConfig>,
 }
 
 /// A stored value that is encrypted, in its parts.
@@ -29,24 +29,24 @@ struct Sealed<'a> {
     rest: &'a [u8],
 }
 
-impl Keys {
+impl EncryptionKeys {
     /// The keys of one key file.
-    pub fn new(entries: Vec<Entry>) -> Keys {
+    pub fn new(entries: Vec<ResourceConfig>) -> EncryptionKeys {
         let ways = entries.iter().flat_map(|entry| &entry.ways);
-        let mut keys: Vec<Key> = Vec::new();
+        let mut keys: Vec<EncryptionKey> = Vec::new();
         for way in ways {
-            if let Way::Key(key) = way
+            if let ProviderConfig::Key(key) = way
                 && !keys.contains(key)
             {
                 keys.push(key.clone());
             }
         }
-        Keys { keys, entries }
+        EncryptionKeys { keys, entries }
     }
 
     /// Adds the keys of another file: a cluster can have one for each of its servers. The first one
     /// decides how new objects are stored.
-    pub fn add(&mut self, other: Keys) {
+    pub fn add(&mut self, other: EncryptionKeys) {
         if self.entries.is_empty() {
             self.entries = other.entries;
         }
@@ -63,7 +63,7 @@ impl Keys {
     }
 
     /// The keys, in the order of the files.
-    pub fn all(&self) -> &[Key] {
+    pub fn all(&self) -> &[EncryptionKey] {
         &self.keys
     }
 
@@ -71,7 +71,11 @@ impl Keys {
     ///
     /// # Errors
     /// Why it cannot be read.
-    pub fn open<'a>(&self, etcd_key: &[u8], stored: &'a [u8]) -> Result<Cow<'a, [u8]>, Closed> {
+    pub fn open<'a>(
+        &self,
+        etcd_key: &[u8],
+        stored: &'a [u8],
+    ) -> Result<Cow<'a, [u8]>, DecryptError> {
         if !stored.starts_with(ENCRYPTED) {
             return Ok(Cow::Borrowed(stored));
         }
@@ -83,16 +87,20 @@ impl Keys {
     ///
     /// # Errors
     /// As [`open`](Self::open).
-    pub fn open_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, Closed> {
+    pub fn open_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, DecryptError> {
         match self.open(b"/registry/-/-", stored) {
-            Err(Closed::Elsewhere(key)) => self.open(key.as_bytes(), stored),
+            Err(DecryptError::Elsewhere(key)) => self.open(key.as_bytes(), stored),
             opened => opened,
         }
     }
 
-    fn opened(&self, etcd_key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, &Key), Closed> {
+    fn opened(
+        &self,
+        etcd_key: &[u8],
+        stored: &[u8],
+    ) -> Result<(Vec<u8>, &EncryptionKey), DecryptError> {
         let sealed = Sealed::read(stored)?;
-        let fits = |key: &&Key| key.provider == sealed.provider;
+        let fits = |key: &&EncryptionKey| key.provider == sealed.provider;
         let mut named = None;
         for key in self.keys.iter().filter(fits) {
             let Some(data) = sealed.data(key) else {
@@ -111,14 +119,14 @@ impl Keys {
         }
         Err(match named {
             None => sealed.no_key(&self.keys),
-            Some((_, data, _)) if data.len() < sealed.provider.least() => Closed::Cut,
-            Some((key, _, false)) => Closed::OtherSecret {
+            Some((_, data, _)) if data.len() < sealed.provider.least() => DecryptError::Cut,
+            Some((key, _, false)) => DecryptError::OtherSecret {
                 provider: key.provider,
                 name: key.name.clone(),
             },
             Some((key, data, true)) => match resource::of_copy(etcd_key, key, data) {
-                Some(other) => Closed::Elsewhere(other),
-                None => Closed::Damaged,
+                Some(other) => DecryptError::Elsewhere(other),
+                None => DecryptError::Damaged,
             },
         })
     }
@@ -133,7 +141,7 @@ impl Keys {
         etcd_key: &[u8],
         text: &'a [u8],
         before: Option<&'a [u8]>,
-    ) -> Result<Cow<'a, [u8]>, Closed> {
+    ) -> Result<Cow<'a, [u8]>, DecryptError> {
         let key = match before {
             Some(before) if before.starts_with(ENCRYPTED) => match self.opened(etcd_key, before) {
                 Ok((known, _)) if known == text => return Ok(Cow::Borrowed(before)),
@@ -155,7 +163,11 @@ impl Keys {
     }
 
     /// The key that a new object gets; `None` for one that is stored in the clear.
-    fn for_new(&self, etcd_key: &[u8], text: &[u8]) -> Result<Option<&Key>, Closed> {
+    fn for_new(
+        &self,
+        etcd_key: &[u8],
+        text: &[u8],
+    ) -> Result<Option<&EncryptionKey>, DecryptError> {
         let Some(entry) = resource::entry(&self.entries, etcd_key, text) else {
             return Ok(None);
         };
@@ -163,18 +175,18 @@ impl Keys {
         let mut plugin = None;
         for way in &entry.ways {
             match way {
-                Way::Identity => return Ok(None),
-                Way::Key(key) => return Ok(Some(key)),
-                Way::Plugin(name) => plugin = plugin.or(Some(name)),
+                ProviderConfig::Identity => return Ok(None),
+                ProviderConfig::Key(key) => return Ok(Some(key)),
+                ProviderConfig::Plugin(name) => plugin = plugin.or(Some(name)),
             }
         }
-        plugin.map_or(Ok(None), |name| Err(Closed::Plugin(name.clone())))
+        plugin.map_or(Ok(None), |name| Err(DecryptError::Plugin(name.clone())))
     }
 }
 
 impl<'a> Sealed<'a> {
-    fn read(stored: &'a [u8]) -> Result<Sealed<'a>, Closed> {
-        let rest = stored.strip_prefix(ENCRYPTED).ok_or(Closed::Cut)?;
+    fn read(stored: &'a [u8]) -> Result<Sealed<'a>, DecryptError> {
+        let rest = stored.strip_prefix(ENCRYPTED).ok_or(DecryptError::Cut)?;
         let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
         let after = rest.get(name.len()..).unwrap_or_default();
         let shown = |bytes: &[u8]| {
@@ -182,35 +194,35 @@ impl<'a> Sealed<'a> {
             String::from_utf8_lossy(bytes).into_owned()
         };
         if after.is_empty() {
-            return Err(Closed::Cut);
+            return Err(DecryptError::Cut);
         }
         if name == b"kms" {
             // ":v1:PLUGIN:" or ":v2:PLUGIN:"
             let plugin = after.split(|&byte| byte == b':').nth(2);
-            return Err(Closed::Plugin(shown(plugin.unwrap_or_default())));
+            return Err(DecryptError::Plugin(shown(plugin.unwrap_or_default())));
         }
         let mut all = Provider::ALL.into_iter();
         let provider = all.find(|provider| provider.name().as_bytes() == name);
         match (provider, after.strip_prefix(VERSION)) {
             (Some(provider), Some(rest)) => Ok(Sealed { provider, rest }),
-            (Some(_), None) if VERSION.starts_with(after) => Err(Closed::Cut),
+            (Some(_), None) if VERSION.starts_with(after) => Err(DecryptError::Cut),
             (Some(_), None) => {
                 let end = after.iter().skip(1).position(|&byte| byte == b':');
                 let version = end.and_then(|end| after.get(..end + 1)).unwrap_or(after);
-                Err(Closed::Provider(shown(&[name, version].concat())))
+                Err(DecryptError::Provider(shown(&[name, version].concat())))
             }
-            (None, _) => Err(Closed::Provider(shown(name))),
+            (None, _) => Err(DecryptError::Provider(shown(name))),
         }
     }
 
     /// What follows the name of `key`, if the value has it.
-    fn data(&self, key: &Key) -> Option<&'a [u8]> {
+    fn data(&self, key: &EncryptionKey) -> Option<&'a [u8]> {
         let rest = self.rest.strip_prefix(key.name.as_bytes())?;
         rest.strip_prefix(b":")
     }
 
     /// That none of `keys` has the name in the value. Where this ends is a guess: data follows it.
-    fn no_key(&self, keys: &[Key]) -> Closed {
+    fn no_key(&self, keys: &[EncryptionKey]) -> DecryptError {
         let is_name = |&byte: &u8| byte.is_ascii_graphic();
         let text = self
             .rest
@@ -219,9 +231,9 @@ impl<'a> Sealed<'a> {
             .take_while(|b| is_name(b));
         let text: Vec<u8> = text.copied().collect();
         let Some(end) = text.iter().rposition(|&byte| byte == b':') else {
-            return Closed::Cut;
+            return DecryptError::Cut;
         };
-        Closed::NoKey {
+        DecryptError::NoKey {
             provider: self.provider,
             name: String::from_utf8_lossy(text.get(..end).unwrap_or_default()).into_owned(),
             given: keys.iter().map(|key| format!("{key:?}")).collect(),
@@ -235,7 +247,7 @@ fn is_object(text: &[u8]) -> bool {
 }
 
 /// Whether the secret of `key` gives the start of an object, whatever follows.
-fn is_started(key: &Key, data: &[u8]) -> bool {
+fn is_started(key: &EncryptionKey, data: &[u8]) -> bool {
     // Of the text, 16 bytes or a few more.
     let first = data.get(..key.provider.least() + 15).unwrap_or(data);
     let start = cipher::unproven(key.provider, &key.secret, first);

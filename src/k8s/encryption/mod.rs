@@ -15,8 +15,8 @@
 //! | [`error`] | why a value stays closed, and where its key is |
 //!
 //! The text is what would be stored otherwise. A value that was not changed is never sealed anew,
-//! for it would be another one: [`Keys::seal`] gives back the bytes that are stored. It takes no
-//! random numbers, so whoever asks twice gets the same answer.
+//! for it would be another one: [`EncryptionKeys::seal`] gives back the bytes that are stored. It
+//! takes no random numbers, so whoever asks twice gets the same answer.
 
 pub mod cipher;
 pub mod config;
@@ -28,5 +28,5 @@ mod resource;
 
 pub use super::object::ENCRYPTED;
 pub use config::KeyFileError;
-pub use error::Closed;
-pub use keyring::Keys;
+pub use error::DecryptError;
+pub use keyring::EncryptionKeys;

@@ -6,7 +6,7 @@ use super::cipher::Provider;
 
 /// A key of the cluster.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Key {
+pub struct EncryptionKey {
     /// What it is for.
     pub provider: Provider,
     /// Its name, which stands in each value.
@@ -15,7 +15,7 @@ pub struct Key {
     pub secret: Vec<u8>,
 }
 
-impl fmt::Debug for Key {
+impl fmt::Debug for EncryptionKey {
     /// The secret is not printed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:?}", self.provider.name(), self.name)
@@ -24,20 +24,20 @@ impl fmt::Debug for Key {
 
 /// A way to store objects that a key file lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Way {
+pub enum ProviderConfig {
     /// In the clear.
     Identity,
     /// With this key.
-    Key(Key),
+    Key(EncryptionKey),
     /// By this plugin.
     Plugin(String),
 }
 
 /// The ways for some resources, the first of which is for new objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
-    /// `secrets`, `*.apps`, `*.`, `*.*` …
+pub struct ResourceConfig {
+    /// `keyring`, `*.apps`, `*.`, `*.*` …
     pub resources: Vec<String>,
     /// In the order of the key file.
-    pub ways: Vec<Way>,
+    pub ways: Vec<ProviderConfig>,
 }

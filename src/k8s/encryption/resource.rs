@@ -1,14 +1,18 @@
 //! Which resource a key of etcd holds: a key file speaks of resources.
 
 use super::cipher;
-use super::provider_config::{Entry, Key};
+use super::provider_config::{EncryptionKey, ResourceConfig};
 use crate::k8s::apply_form;
 use crate::k8s::node::Node;
-use crate::k8s::resources::{Place, directory_of, full_name, group_of};
+use crate::k8s::resources::{ResourceKey, directory_of, full_name, group_of};
 
 /// The entry of a key file that counts for the object `text` at `etcd_key`, if any does.
-pub(super) fn entry<'a>(entries: &'a [Entry], etcd_key: &[u8], text: &[u8]) -> Option<&'a Entry> {
-    let (name, group) = Place::of(etcd_key)?.resource();
+pub(super) fn entry<'a>(
+    entries: &'a [ResourceConfig],
+    etcd_key: &[u8],
+    text: &[u8],
+) -> Option<&'a ResourceConfig> {
+    let (name, group) = ResourceKey::of(etcd_key)?.resource();
     let group = match group {
         Some(group) => group.to_owned(),
         None => group_of(&member(&apply_form::read(text)?, "apiVersion")?).to_owned(),
@@ -20,7 +24,7 @@ pub(super) fn entry<'a>(entries: &'a [Entry], etcd_key: &[u8], text: &[u8]) -> O
         "*.*".to_owned(),
     ];
     wanted.iter().find_map(|wanted| {
-        let lists = |entry: &&Entry| entry.resources.contains(wanted);
+        let lists = |entry: &&ResourceConfig| entry.resources.contains(wanted);
         entries.iter().find(lists)
     })
 }
@@ -31,7 +35,7 @@ fn member(node: &Node, name: &str) -> Option<String> {
 
 /// The key of etcd that `data`, which is stored at `etcd_key`, was encrypted for: the text says
 /// whose it is, and the tag proves it.
-pub(super) fn of_copy(etcd_key: &[u8], key: &Key, data: &[u8]) -> Option<String> {
+pub(super) fn of_copy(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
     let object = apply_form::read(&cipher::unproven(key.provider, &key.secret, data)?)?;
     let metadata = object.get("metadata")?;
     let name = member(metadata, "name")?;
@@ -39,7 +43,7 @@ pub(super) fn of_copy(etcd_key: &[u8], key: &Key, data: &[u8]) -> Option<String>
         Some(namespace) => format!("{namespace}/{name}"),
         None => name,
     };
-    let place = Place::of(etcd_key)?;
+    let place = ResourceKey::of(etcd_key)?;
     let api_version = member(&object, "apiVersion").unwrap_or_default();
     let kind = member(&object, "kind").unwrap_or_default();
     let mut keys = [

@@ -9,14 +9,14 @@ use super::json;
 use super::json::MAX_DEPTH;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::scalar;
-use crate::k8s::validation_error::{Place, Reason, Refusal};
+use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
 /// What every value starts with that is an object in CBOR.
 pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";
 
 /// Why there is no object to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum CborError {
     /// A server cannot decode it.
     Broken,
     /// It has what no server writes, or is nested too deep for a text.
@@ -27,16 +27,16 @@ pub enum Fault {
 ///
 /// # Errors
 /// It is none that kube-apiserver has written.
-pub fn read(stored: &[u8]) -> Result<Node, Fault> {
-    let rest = stored.strip_prefix(MAGIC).ok_or(Fault::Broken)?;
+pub fn read(stored: &[u8]) -> Result<Node, CborError> {
+    let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
     let mut reader = Reader {
         rest,
         is_known: true,
     };
     match reader.value(0) {
         Some(value) if reader.rest.is_empty() && reader.is_known => Ok(Node::new(value)),
-        Some(_) if reader.rest.is_empty() => Err(Fault::Foreign),
-        _ => Err(Fault::Broken),
+        Some(_) if reader.rest.is_empty() => Err(CborError::Foreign),
+        _ => Err(CborError::Broken),
     }
 }
 
@@ -155,13 +155,13 @@ fn write_float(number: f64) -> String {
 ///
 /// # Errors
 /// It has a number that no server can store.
-pub fn write(node: &Node) -> Result<Vec<u8>, Refusal> {
+pub fn write(node: &Node) -> Result<Vec<u8>, ValidationError> {
     let mut out = MAGIC.to_vec();
-    put(&mut out, node, &Place::Object)?;
+    put(&mut out, node, &FieldPath::Object)?;
     Ok(out)
 }
 
-fn put(out: &mut Vec<u8>, node: &Node, place: &Place<'_>) -> Result<(), Refusal> {
+fn put(out: &mut Vec<u8>, node: &Node, place: &FieldPath<'_>) -> Result<(), ValidationError> {
     match &node.value {
         Value::Null => put_head(out, Header::Simple(simple::NULL)),
         Value::Bool(true) => put_head(out, Header::Simple(simple::TRUE)),
@@ -177,7 +177,7 @@ fn put(out: &mut Vec<u8>, node: &Node, place: &Place<'_>) -> Result<(), Refusal>
         Value::List(items) => {
             put_head(out, Header::Array(Some(items.len())));
             for (index, item) in items.iter().enumerate() {
-                put(out, item, &Place::Item(place, index))?;
+                put(out, item, &FieldPath::Item(place, index))?;
             }
         }
         Value::Map(members) => {
@@ -186,7 +186,7 @@ fn put(out: &mut Vec<u8>, node: &Node, place: &Place<'_>) -> Result<(), Refusal>
             members.sort_by_key(|member| (member.name.len(), &member.name));
             for member in members {
                 put_text(out, &member.name);
-                put(out, &member.node, &Place::Field(place, &member.name))?;
+                put(out, &member.node, &FieldPath::Field(place, &member.name))?;
             }
         }
     }

@@ -1,7 +1,7 @@
 //! JSON, read with its lines and its numbers as they stand, and written as Go writes it.
 
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::validation_error::{Place, Reason, Refusal};
+use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
 /// Deepest nesting that is read, of JSON and YAML alike.
 pub const MAX_DEPTH: usize = 100;
@@ -10,17 +10,17 @@ pub const MAX_DEPTH: usize = 100;
 ///
 /// # Errors
 /// Where it is none, or a name stands twice in one map.
-pub fn read(text: &str) -> Result<Node, Refusal> {
+pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = Reader {
         text,
         at: 0,
         line: 1,
     };
-    let node = reader.value(&Place::Object)?;
+    let node = reader.value(&FieldPath::Object)?;
     reader.skip_space();
     match reader.peek() {
         None => Ok(node),
-        Some(_) => Err(reader.fail(&Place::Object, "more follows after its end")),
+        Some(_) => Err(reader.fail(&FieldPath::Object, "more follows after its end")),
     }
 }
 
@@ -31,7 +31,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn fail(&self, place: &Place<'_>, what: &str) -> Refusal {
+    fn fail(&self, place: &FieldPath<'_>, what: &str) -> ValidationError {
         place.refuse(self.line, Reason::Syntax(what.to_owned()))
     }
 
@@ -54,7 +54,7 @@ impl<'a> Reader<'a> {
         is_it
     }
 
-    fn value(&mut self, place: &Place<'_>) -> Result<Node, Refusal> {
+    fn value(&mut self, place: &FieldPath<'_>) -> Result<Node, ValidationError> {
         self.skip_space();
         let line = self.line;
         if place.depth() > MAX_DEPTH {
@@ -70,7 +70,7 @@ impl<'a> Reader<'a> {
         Ok(Node { line, value })
     }
 
-    fn map(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+    fn map(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut members: Vec<Member> = Vec::new();
         let mut names = std::collections::HashMap::new();
@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
                 return Err(self.fail(place, "a name in quotes must stand here"));
             }
             let name = self.string(place)?;
-            let below = Place::Field(place, &name);
+            let below = FieldPath::Field(place, &name);
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::Doubled { first }));
             }
@@ -97,20 +97,20 @@ impl<'a> Reader<'a> {
         Ok(Value::Map(members))
     }
 
-    fn list(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+    fn list(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut items = Vec::new();
         while !self.takes(b']') {
             if !items.is_empty() && !self.takes(b',') {
                 return Err(self.fail(place, "a comma is missing in a list"));
             }
-            let below = Place::Item(place, items.len());
+            let below = FieldPath::Item(place, items.len());
             items.push(self.value(&below)?);
         }
         Ok(Value::List(items))
     }
 
-    fn string(&mut self, place: &Place<'_>) -> Result<String, Refusal> {
+    fn string(&mut self, place: &FieldPath<'_>) -> Result<String, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let mut escaped = true; // passes over the opening quote
         let end = rest.bytes().position(|byte| {
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A number, or one of the three words.
-    fn word(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+    fn word(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
         let end = rest.bytes().position(|byte| !is_part(byte));

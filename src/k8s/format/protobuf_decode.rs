@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::json::{self, MAX_DEPTH};
 use crate::codec::protobuf::{self, Fields, Payload, WireError};
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::schema::{Field, Kind, Message, MessageId, Shape, Special, Table};
+use crate::k8s::schema::{Field, FieldType, Message, MessageId, Schema, Shape, WellKnownType};
 use crate::k8s::well_known_types::{write_duration, write_time};
 
 /// The member that carries what the table does not know: the fields as stored, in base64.
@@ -62,7 +62,7 @@ type Result<T> = std::result::Result<T, DecodeError>;
 #[derive(Debug, Clone, Copy)]
 pub struct Decoder<'t> {
     /// The types.
-    pub table: &'t Table,
+    pub table: &'t Schema,
 }
 
 impl Decoder<'_> {
@@ -141,7 +141,7 @@ impl Decoder<'_> {
         }
         let node = match values.first() {
             Some(payload) => self.one(field.kind, *payload, depth)?,
-            None if field.is_pointer || field.kind == Kind::Bytes => Node::new(Value::Null),
+            None if field.is_pointer || field.kind == FieldType::Bytes => Node::new(Value::Null),
             None => self.zero(field.kind, depth)?,
         };
         if field.is_inline {
@@ -194,7 +194,7 @@ impl Decoder<'_> {
             }
             let node = match node {
                 Some(node) => node,
-                None if field.kind == Kind::Bytes => Node::text(""),
+                None if field.kind == FieldType::Bytes => Node::text(""),
                 None => self.zero(field.kind, depth)?,
             };
             members.push(Member::new(name, node));
@@ -210,25 +210,25 @@ impl Decoder<'_> {
     }
 
     /// A value that is not stored because it is zero.
-    fn zero(&self, kind: Kind, depth: usize) -> Result<Node> {
+    fn zero(&self, kind: FieldType, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
-            Kind::Text => Value::Text(String::new()),
-            Kind::Bool => Value::Bool(false),
-            Kind::Int { .. } | Kind::Double | Kind::Special(Special::IntOrString) => {
-                Value::Number("0".to_owned())
-            }
-            Kind::Special(Special::Quantity) => Value::Text("0".to_owned()),
-            Kind::Special(Special::Duration) => Value::Text("0s".to_owned()),
-            Kind::Bytes | Kind::Special(_) => Value::Null,
-            Kind::Message(id) => return self.message(id, &[], depth + 1),
+            FieldType::Text => Value::Text(String::new()),
+            FieldType::Bool => Value::Bool(false),
+            FieldType::Int { .. }
+            | FieldType::Double
+            | FieldType::Special(WellKnownType::IntOrString) => Value::Number("0".to_owned()),
+            FieldType::Special(WellKnownType::Quantity) => Value::Text("0".to_owned()),
+            FieldType::Special(WellKnownType::Duration) => Value::Text("0s".to_owned()),
+            FieldType::Bytes | FieldType::Special(_) => Value::Null,
+            FieldType::Message(id) => return self.message(id, &[], depth + 1),
         }))
     }
 
-    fn one(&self, kind: Kind, payload: Payload<'_>, depth: usize) -> Result<Node> {
+    fn one(&self, kind: FieldType, payload: Payload<'_>, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
-            Kind::Text => Value::Text(text(payload)?),
-            Kind::Bytes => Value::Text(BASE64.encode(bytes_of(payload)?)),
-            Kind::Bool => match number(payload)? {
+            FieldType::Text => Value::Text(text(payload)?),
+            FieldType::Bytes => Value::Text(BASE64.encode(bytes_of(payload)?)),
+            FieldType::Bool => match number(payload)? {
                 0 => Value::Bool(false),
                 1 => Value::Bool(true),
                 _ => {
@@ -237,10 +237,10 @@ impl Decoder<'_> {
                     ));
                 }
             },
-            Kind::Int { bits, signed } => Value::Number(int(number(payload)?, bits, signed)?),
-            Kind::Double => Value::Number(double(payload)?),
-            Kind::Special(special) => special_value(special, bytes_of(payload)?)?,
-            Kind::Message(id) => return self.message(id, bytes_of(payload)?, depth + 1),
+            FieldType::Int { bits, signed } => Value::Number(int(number(payload)?, bits, signed)?),
+            FieldType::Double => Value::Number(double(payload)?),
+            FieldType::Special(special) => special_value(special, bytes_of(payload)?)?,
+            FieldType::Message(id) => return self.message(id, bytes_of(payload)?, depth + 1),
         }))
     }
 }
@@ -255,8 +255,8 @@ fn is_left_out(field: &Field, node: &Node) -> bool {
         _ => false,
     };
     let is_structure = match field.kind {
-        Kind::Special(_) => true,
-        Kind::Message(_) => node.value != Value::Null,
+        FieldType::Special(_) => true,
+        FieldType::Message(_) => node.value != Value::Null,
         _ => false,
     };
     if field.is_pointer {
@@ -324,7 +324,7 @@ fn double(payload: Payload<'_>) -> Result<String> {
     })
 }
 
-fn special_value(special: Special, bytes: &[u8]) -> Result<Value> {
+fn special_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     let uncertain = |what| Err(DecodeError::Uncertain(what));
     let (mut numbers, mut texts) = ([0_u64; 4], [None; 4]);
     for field in Fields::new(bytes) {
@@ -347,19 +347,19 @@ fn special_value(special: Special, bytes: &[u8]) -> Result<Value> {
     // What is stored must be all that would be stored again.
     let written = special_bytes(special, first, second, content, last);
     let value = match special {
-        Special::Time | Special::MicroTime if bytes.is_empty() => Value::Null,
-        Special::Time | Special::MicroTime => {
-            let micros = special == Special::MicroTime;
+        WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
+        WellKnownType::Time | WellKnownType::MicroTime => {
+            let micros = special == WellKnownType::MicroTime;
             match write_time(first.cast_signed(), second.cast_signed(), micros) {
                 Some(time) => Value::Text(time),
                 None => return uncertain("a time cannot be written"),
             }
         }
-        Special::Duration => Value::Text(write_duration(first.cast_signed())),
-        Special::Quantity => Value::Text(text(Payload::Bytes(content.unwrap_or(b"0")))?),
-        Special::IntOrString if first == 0 => Value::Number(int(second, 32, true)?),
-        Special::IntOrString => Value::Text(text(Payload::Bytes(last.unwrap_or_default()))?),
-        Special::Json => match content {
+        WellKnownType::Duration => Value::Text(write_duration(first.cast_signed())),
+        WellKnownType::Quantity => Value::Text(text(Payload::Bytes(content.unwrap_or(b"0")))?),
+        WellKnownType::IntOrString if first == 0 => Value::Number(int(second, 32, true)?),
+        WellKnownType::IntOrString => Value::Text(text(Payload::Bytes(last.unwrap_or_default()))?),
+        WellKnownType::Json => match content {
             None => Value::Null,
             Some(content) => {
                 let json = std::str::from_utf8(content).ok();
@@ -375,7 +375,7 @@ fn special_value(special: Special, bytes: &[u8]) -> Result<Value> {
         },
     };
     match special {
-        Special::IntOrString if first > 1 => uncertain("a value is neither number nor text"),
+        WellKnownType::IntOrString if first > 1 => uncertain("a value is neither number nor text"),
         // Fields may be left out if zero, and be in any order; but no other may be there.
         _ if written < used(bytes) => uncertain("a special type holds more than it shows"),
         _ => Ok(value),
@@ -384,7 +384,7 @@ fn special_value(special: Special, bytes: &[u8]) -> Result<Value> {
 
 /// How many of a special type's fields that are not zero are shown.
 fn special_bytes(
-    special: Special,
+    special: WellKnownType,
     first: u64,
     second: u64,
     content: Option<&[u8]>,
@@ -392,11 +392,13 @@ fn special_bytes(
 ) -> usize {
     let full = |bytes: Option<&[u8]>| usize::from(bytes.is_some_and(|bytes| !bytes.is_empty()));
     match special {
-        Special::Time | Special::MicroTime => usize::from(first != 0) + usize::from(second != 0),
-        Special::Duration => usize::from(first != 0),
-        Special::Quantity | Special::Json => full(content),
-        Special::IntOrString if first == 0 => usize::from(second != 0),
-        Special::IntOrString => 1 + full(last),
+        WellKnownType::Time | WellKnownType::MicroTime => {
+            usize::from(first != 0) + usize::from(second != 0)
+        }
+        WellKnownType::Duration => usize::from(first != 0),
+        WellKnownType::Quantity | WellKnownType::Json => full(content),
+        WellKnownType::IntOrString if first == 0 => usize::from(second != 0),
+        WellKnownType::IntOrString => 1 + full(last),
     }
 }
 

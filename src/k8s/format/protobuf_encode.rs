@@ -11,17 +11,17 @@ use super::protobuf_decode::UNKNOWN;
 use crate::codec::protobuf::{Fields, put_bytes, put_double, put_number};
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::scalar;
-use crate::k8s::schema::{Field, Kind, Message, MessageId, Shape, Special, Table};
-use crate::k8s::validation_error::{Place, Reason, Refusal};
+use crate::k8s::schema::{Field, FieldType, Message, MessageId, Schema, Shape, WellKnownType};
+use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
 
-type Result<T> = std::result::Result<T, Refusal>;
+type Result<T> = std::result::Result<T, ValidationError>;
 
 /// Writes messages by a table.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder<'t> {
     /// The types.
-    pub table: &'t Table,
+    pub table: &'t Schema,
 }
 
 impl Encoder<'_> {
@@ -33,7 +33,7 @@ impl Encoder<'_> {
         &self,
         id: MessageId,
         node: &Node,
-        place: &Place<'_>,
+        place: &FieldPath<'_>,
         passed: &[&str],
     ) -> Result<Vec<u8>> {
         let mut out = Vec::new();
@@ -55,13 +55,13 @@ impl Encoder<'_> {
                 || member.name == UNKNOWN
                 || self.knows(message, &member.name);
             if !is_known {
-                let below = Place::Field(place, &member.name);
+                let below = FieldPath::Field(place, &member.name);
                 return Err(below.refuse(member.line, Reason::UnknownField));
             }
         }
         self.fields(&mut out, message, members, place)?;
         if let Some(unknown) = node.get(UNKNOWN) {
-            let below = Place::Field(place, UNKNOWN);
+            let below = FieldPath::Field(place, UNKNOWN);
             let bytes = base64(unknown, &below)?;
             let is_message = |field: std::result::Result<_, _>| field.is_ok();
             if !Fields::new(&bytes).all(is_message) {
@@ -75,7 +75,7 @@ impl Encoder<'_> {
     /// Whether JSON has a member of this name for the message.
     fn knows(&self, message: &Message, name: &str) -> bool {
         message.fields.iter().any(|field| match field.kind {
-            Kind::Message(id) if field.is_inline => {
+            FieldType::Message(id) if field.is_inline => {
                 let inner = self.table.message(id);
                 inner.is_some_and(|inner| self.knows(inner, name))
             }
@@ -88,7 +88,7 @@ impl Encoder<'_> {
         out: &mut Vec<u8>,
         message: &Message,
         members: &[Member],
-        place: &Place<'_>,
+        place: &FieldPath<'_>,
     ) -> Result<()> {
         let fields = message.by_number.iter();
         for field in fields.filter_map(|&index| message.fields.get(index)) {
@@ -100,7 +100,7 @@ impl Encoder<'_> {
             let node = member
                 .map(|member| &member.node)
                 .filter(|node| !scalar::is_null(node));
-            let below = Place::Field(place, &field.name);
+            let below = FieldPath::Field(place, &field.name);
             match node {
                 Some(node) if field.shape == Shape::One => {
                     let mut bytes = Vec::new();
@@ -123,9 +123,9 @@ impl Encoder<'_> {
         out: &mut Vec<u8>,
         field: &Field,
         members: &[Member],
-        place: &Place<'_>,
+        place: &FieldPath<'_>,
     ) -> Result<()> {
-        let Kind::Message(id) = field.kind else {
+        let FieldType::Message(id) = field.kind else {
             return Ok(());
         };
         let Some(message) = self.table.message(id) else {
@@ -143,25 +143,25 @@ impl Encoder<'_> {
     }
 
     /// A field that is not written and that Kubernetes stores all the same.
-    fn zero(&self, out: &mut Vec<u8>, field: &Field, place: &Place<'_>) -> Result<()> {
+    fn zero(&self, out: &mut Vec<u8>, field: &Field, place: &FieldPath<'_>) -> Result<()> {
         let nothing = Node::new(Value::Map(Vec::new()));
         match field.kind {
-            Kind::Bytes => {}
-            Kind::Text => put_bytes(out, field.number, b""),
-            Kind::Bool | Kind::Int { .. } => put_number(out, field.number, 0),
-            Kind::Double => put_double(out, field.number, 0.0),
-            Kind::Special(Special::Quantity) => {
+            FieldType::Bytes => {}
+            FieldType::Text => put_bytes(out, field.number, b""),
+            FieldType::Bool | FieldType::Int { .. } => put_number(out, field.number, 0),
+            FieldType::Double => put_double(out, field.number, 0.0),
+            FieldType::Special(WellKnownType::Quantity) => {
                 self.one(out, field.number, field.kind, &Node::text("0"), place)?;
             }
-            Kind::Special(Special::Duration) => {
+            FieldType::Special(WellKnownType::Duration) => {
                 self.one(out, field.number, field.kind, &Node::text("0s"), place)?;
             }
-            Kind::Special(Special::IntOrString) => {
+            FieldType::Special(WellKnownType::IntOrString) => {
                 let zero = Node::new(Value::Number("0".to_owned()));
                 self.one(out, field.number, field.kind, &zero, place)?;
             }
-            Kind::Special(_) => put_bytes(out, field.number, b""),
-            Kind::Message(id) => {
+            FieldType::Special(_) => put_bytes(out, field.number, b""),
+            FieldType::Message(id) => {
                 let is_list = self
                     .table
                     .message(id)
@@ -176,12 +176,18 @@ impl Encoder<'_> {
     }
 
     /// A list or a map.
-    fn many(&self, out: &mut Vec<u8>, field: &Field, node: &Node, place: &Place<'_>) -> Result<()> {
+    fn many(
+        &self,
+        out: &mut Vec<u8>,
+        field: &Field,
+        node: &Node,
+        place: &FieldPath<'_>,
+    ) -> Result<()> {
         match (&node.value, field.shape) {
             _ if scalar::is_null(node) => Ok(()),
             (Value::List(items), Shape::List) => {
                 for (index, item) in items.iter().enumerate() {
-                    let below = Place::Item(place, index);
+                    let below = FieldPath::Item(place, index);
                     self.one(out, field.number, field.kind, item, &below)?;
                 }
                 Ok(())
@@ -190,7 +196,7 @@ impl Encoder<'_> {
                 let mut sorted: Vec<&Member> = members.iter().collect();
                 sorted.sort_by(|a, b| a.name.cmp(&b.name));
                 for member in sorted {
-                    let below = Place::Field(place, &member.name);
+                    let below = FieldPath::Field(place, &member.name);
                     let mut entry = Vec::new();
                     put_bytes(&mut entry, 1, member.name.as_bytes());
                     if !scalar::is_null(&member.node) {
@@ -210,24 +216,24 @@ impl Encoder<'_> {
         &self,
         out: &mut Vec<u8>,
         number: u32,
-        kind: Kind,
+        kind: FieldType,
         node: &Node,
-        place: &Place<'_>,
+        place: &FieldPath<'_>,
     ) -> Result<()> {
         match kind {
-            Kind::Text => put_bytes(out, number, scalar::text(node, place)?.as_bytes()),
-            Kind::Bytes => put_bytes(out, number, &base64(node, place)?),
-            Kind::Bool => put_number(out, number, u64::from(scalar::boolean(node, place)?)),
-            Kind::Int { bits, signed } => {
+            FieldType::Text => put_bytes(out, number, scalar::text(node, place)?.as_bytes()),
+            FieldType::Bytes => put_bytes(out, number, &base64(node, place)?),
+            FieldType::Bool => put_number(out, number, u64::from(scalar::boolean(node, place)?)),
+            FieldType::Int { bits, signed } => {
                 let value = scalar::int(node, place, bits, signed)?;
                 put_number(out, number, value);
             }
-            Kind::Double => put_double(out, number, scalar::double(node, place)?),
-            Kind::Special(special) => {
+            FieldType::Double => put_double(out, number, scalar::double(node, place)?),
+            FieldType::Special(special) => {
                 let bytes = special_bytes(special, node, place)?;
                 put_bytes(out, number, &bytes);
             }
-            Kind::Message(id) => {
+            FieldType::Message(id) => {
                 let bytes = self.message(id, node, place, &[])?;
                 put_bytes(out, number, &bytes);
             }
@@ -237,12 +243,12 @@ impl Encoder<'_> {
 }
 
 /// The refusal of a value of another type.
-fn wanted(wanted: &'static str, node: &Node, place: &Place<'_>) -> Refusal {
+fn wanted(wanted: &'static str, node: &Node, place: &FieldPath<'_>) -> ValidationError {
     let found = scalar::describe(node);
     place.refuse(node.line, Reason::Wanted { wanted, found })
 }
 
-fn base64(node: &Node, place: &Place<'_>) -> Result<Vec<u8>> {
+fn base64(node: &Node, place: &FieldPath<'_>) -> Result<Vec<u8>> {
     const WANTED: &str = "base64, as `base64 -w0` prints it,";
     let Some(text) = node.as_text() else {
         return Err(wanted(WANTED, node, place));
@@ -253,11 +259,11 @@ fn base64(node: &Node, place: &Place<'_>) -> Result<Vec<u8>> {
     bytes.map_err(|_| wanted(WANTED, node, place))
 }
 
-fn special_bytes(special: Special, node: &Node, place: &Place<'_>) -> Result<Vec<u8>> {
+fn special_bytes(special: WellKnownType, node: &Node, place: &FieldPath<'_>) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     match special {
-        Special::Time | Special::MicroTime => {
-            let micros = special == Special::MicroTime;
+        WellKnownType::Time | WellKnownType::MicroTime => {
+            let micros = special == WellKnownType::MicroTime;
             let time = node.as_text().and_then(|text| read_time(text, micros));
             let Some((seconds, nanos)) = time else {
                 let what = if micros {
@@ -270,19 +276,19 @@ fn special_bytes(special: Special, node: &Node, place: &Place<'_>) -> Result<Vec
             put_number(&mut out, 1, seconds.cast_unsigned());
             put_number(&mut out, 2, nanos.cast_unsigned());
         }
-        Special::Duration => {
+        WellKnownType::Duration => {
             let Some(nanos) = node.as_text().and_then(read_duration) else {
                 return Err(wanted("a duration such as 1h30m0s", node, place));
             };
             put_number(&mut out, 1, nanos.cast_unsigned());
         }
-        Special::Quantity => match &node.value {
+        WellKnownType::Quantity => match &node.value {
             Value::Text(text) | Value::Plain(text) | Value::Number(text) if is_quantity(text) => {
                 put_bytes(&mut out, 1, text.as_bytes());
             }
             _ => return Err(wanted("an amount such as 2, 100m or 1Gi", node, place)),
         },
-        Special::IntOrString => {
+        WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {
                 (0, scalar::int(node, place, 32, true)?, "")
             } else {
@@ -292,7 +298,7 @@ fn special_bytes(special: Special, node: &Node, place: &Place<'_>) -> Result<Vec
             put_number(&mut out, 2, number);
             put_bytes(&mut out, 3, text.as_bytes());
         }
-        Special::Json => {
+        WellKnownType::Json => {
             let mut node = scalar::resolve(node, place)?;
             json::sort(&mut node);
             let mut json = String::new();

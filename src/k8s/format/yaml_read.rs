@@ -9,13 +9,13 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
 use super::json::MAX_DEPTH;
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::validation_error::{Place, Reason, Refusal};
+use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
 /// Reads a text of one document.
 ///
 /// # Errors
 /// Where it is not YAML, or a form of it that objects do without.
-pub fn read(text: &str) -> Result<Node, Refusal> {
+pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut options = Options::default();
     options.emit_comments = false;
     let mut reader = Reader {
@@ -23,17 +23,17 @@ pub fn read(text: &str) -> Result<Node, Refusal> {
         line: 1,
     };
     loop {
-        match reader.next(&Place::Object)? {
+        match reader.next(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
             Event::StreamEnd { .. } => {
                 let reason = Reason::Wanted {
                     wanted: "an object",
                     found: "nothing".to_owned(),
                 };
-                return Err(Place::Object.refuse(0, reason));
+                return Err(FieldPath::Object.refuse(0, reason));
             }
             event => {
-                let node = reader.node(event, &Place::Object)?;
+                let node = reader.node(event, &FieldPath::Object)?;
                 reader.end()?;
                 return Ok(node);
             }
@@ -48,7 +48,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn next(&mut self, place: &Place<'_>) -> Result<Event<'a>, Refusal> {
+    fn next(&mut self, place: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
         match self.parser.next() {
             Some(Ok((event, span))) => {
                 self.line = line(&span);
@@ -66,9 +66,9 @@ impl<'a> Reader<'a> {
     }
 
     /// After the document: nothing but its end, and documents without content.
-    fn end(&mut self) -> Result<(), Refusal> {
+    fn end(&mut self) -> Result<(), ValidationError> {
         loop {
-            match self.next(&Place::Object)? {
+            match self.next(&FieldPath::Object)? {
                 Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
                 Event::Scalar {
                     value,
@@ -78,12 +78,12 @@ impl<'a> Reader<'a> {
                     ..
                 } if Plain::of(&value) == Plain::Null => {}
                 Event::StreamEnd { .. } => return Ok(()),
-                _ => return Err(Place::Object.refuse(self.line, Reason::SecondDocument)),
+                _ => return Err(FieldPath::Object.refuse(self.line, Reason::SecondDocument)),
             }
         }
     }
 
-    fn node(&mut self, event: Event<'a>, place: &Place<'_>) -> Result<Node, Refusal> {
+    fn node(&mut self, event: Event<'a>, place: &FieldPath<'_>) -> Result<Node, ValidationError> {
         let line = self.line;
         if place.depth() > MAX_DEPTH {
             return Err(place.refuse(line, Reason::TooDeep));
@@ -123,20 +123,20 @@ impl<'a> Reader<'a> {
         Ok(Node { line, value })
     }
 
-    fn list(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+    fn list(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut items = Vec::new();
         loop {
             match self.next(place)? {
                 Event::SequenceEnd { .. } => return Ok(Value::List(items)),
                 event => {
-                    let below = Place::Item(place, items.len());
+                    let below = FieldPath::Item(place, items.len());
                     items.push(self.node(event, &below)?);
                 }
             }
         }
     }
 
-    fn map(&mut self, place: &Place<'_>) -> Result<Value, Refusal> {
+    fn map(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let (mut members, mut names) = (Vec::new(), HashMap::new());
         loop {
             let event = self.next(place)?;
@@ -155,7 +155,7 @@ impl<'a> Reader<'a> {
                     return Err(place.refuse(line, Reason::Form(what)));
                 }
             };
-            let below = Place::Field(place, &name);
+            let below = FieldPath::Field(place, &name);
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::Doubled { first }));
             }

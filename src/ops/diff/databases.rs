@@ -9,15 +9,15 @@ use os_display::Quotable;
 
 use crate::commands::ls::content;
 use crate::control::change::ShownChange;
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress::{self, Doing, Progress};
+use crate::host::terminal::progress::{self, Phase, Progress};
 use crate::ops::diff::Printer;
 use crate::ops::direct::Source;
 use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
-use crate::ops::direct::path::{Entry, each_inside, lookup, root};
-use crate::overlay::Look;
+use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
+use crate::overlay::ViewOptions;
 use crate::store::database;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -32,20 +32,26 @@ const KEYS: [&str; 2] = [".etcd", "key"];
 ///
 /// # Errors
 /// One of them cannot be opened or read.
-pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Duration) -> Result<u8> {
+pub fn run_diff_of(
+    old: &Path,
+    new: &Path,
+    view: &ViewOptions,
+    stat: bool,
+    wait: Duration,
+) -> Result<u8> {
     let open = |database: PathBuf| {
         // `--wal-dir` is for the side that has no WAL of its own.
         let directory = DataDir::of_database(&database::find(&database, false)?);
-        let mut wal = look.wal.clone();
+        let mut wal = view.wal.clone();
         wal.dir = wal
             .dir
             .filter(|_| directory.is_some_and(|found| !found.has_wal()));
         let source = Source {
             database,
-            look: Look {
+            view: ViewOptions {
                 raw: true,
                 wal,
-                ..look.clone()
+                ..view.clone()
             },
             wait,
         };
@@ -60,10 +66,10 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
         )
     };
     let [old, new] = stores.each_ref().map(Store::vfs);
-    let mut printer = Printer::new(look.raw, stat);
+    let mut printer = Printer::new(view.raw, stat);
     let progress = Progress::shown(stores[1].path());
     let mut compared = counter(&progress, &new);
-    let trees = stores.each_ref().map(|store| as_objects(store, look));
+    let trees = stores.each_ref().map(|store| as_objects(store, view));
     let trees = trees.each_ref();
     let keys = trees.map(|vfs| lookup(vfs, KEYS[0].as_ref()));
     let [a, b] = keys;
@@ -72,7 +78,7 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
     if has_keys {
         print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
     }
-    let mut buckets: BTreeMap<Vec<u8>, [Option<Entry>; 2]> = BTreeMap::new();
+    let mut buckets: BTreeMap<Vec<u8>, [Option<PathEntry>; 2]> = BTreeMap::new();
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
         let root = root(&stores[side])?;
         let listed = each_inside(vfs, &root, &mut |entry| {
@@ -97,7 +103,7 @@ pub fn run_diff_of(old: &Path, new: &Path, look: &Look, stat: bool, wait: Durati
 /// total is an estimate: it includes free pages and the unused parts of pages.
 fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     let total = vfs.snapshot().meta().bytes_in_use().unwrap_or(u64::MAX);
-    let (mut done, mut report) = (0u64, progress.of(Doing::Comparing));
+    let (mut done, mut report) = (0u64, progress.of(Phase::Comparing));
     move |bytes| {
         done = done.saturating_add(bytes);
         report(done, total);
@@ -105,17 +111,17 @@ fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
 }
 
 /// The same state, with objects as a mount shows them.
-fn as_objects(store: &Store, look: &Look) -> Vfs {
+fn as_objects(store: &Store, view: &ViewOptions) -> Vfs {
     let vfs = store.vfs();
     let mut options = vfs.options().clone();
-    Arc::make_mut(&mut options.look).raw = look.raw;
+    Arc::make_mut(&mut options.view).raw = view.raw;
     Vfs::new(vfs.snapshot().clone(), options)
 }
 
 /// Prints which of etcd's keys differ. Their directories are no buckets: nothing is said of them.
 fn print_keys(
     trees: [&Vfs; 2],
-    pair: [Option<Entry>; 2],
+    pair: [Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
@@ -138,7 +144,7 @@ fn print_keys(
 /// Prints how a bucket of the root differs, and what is in it.
 fn print_bucket(
     trees: [&Vfs; 2],
-    pair: [Option<Entry>; 2],
+    pair: [Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
     printer: &mut Printer,
 ) -> vfs::Result<()> {
@@ -152,23 +158,27 @@ fn print_bucket(
 }
 
 /// Prints one difference. Returns whether more can be printed.
-fn show(trees: [&Vfs; 2], [a, b]: [Option<&Entry>; 2], printer: &mut Printer) -> vfs::Result<bool> {
+fn show(
+    trees: [&Vfs; 2],
+    [a, b]: [Option<&PathEntry>; 2],
+    printer: &mut Printer,
+) -> vfs::Result<bool> {
     let change = change(trees, [a, b])?;
     let values = [value(trees[0], a)?, value(trees[1], b)?];
     let sides = values
         .each_ref()
-        .map(|value| value.as_deref().map(Side::of));
+        .map(|value| value.as_deref().map(ChangeValue::of));
     let _no_progress_line = progress::erase();
     Ok(printer.show(&change, sides))
 }
 
-fn value(vfs: &Vfs, entry: Option<&Entry>) -> vfs::Result<Option<Vec<u8>>> {
+fn value(vfs: &Vfs, entry: Option<&PathEntry>) -> vfs::Result<Option<Vec<u8>>> {
     entry.map_or(Ok(None), |entry| content(vfs, entry))
 }
 
-fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&Entry>; 2]) -> vfs::Result<ShownChange> {
+fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&PathEntry>; 2]) -> vfs::Result<ShownChange> {
     let entry = b.or(a);
-    let number = |vfs, entry: Option<&Entry>| match entry {
+    let number = |vfs, entry: Option<&PathEntry>| match entry {
         Some(entry) if entry.is_bucket() => sequence(vfs, entry),
         _ => Ok(None),
     };
@@ -180,8 +190,8 @@ fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&Entry>; 2]) -> vfs::Result<Sho
     };
     Ok(ShownChange {
         kind: kind.to_owned(),
-        path: line(&entry.map(Entry::shown).unwrap_or_default()).into_owned(),
-        bucket: entry.is_some_and(Entry::is_bucket),
+        path: line(&entry.map(PathEntry::shown).unwrap_or_default()).into_owned(),
+        bucket: entry.is_some_and(PathEntry::is_bucket),
         from: None,
         old_len: None,
         new_len: None,

@@ -8,7 +8,7 @@ mod unified;
 use std::io::{self, BufWriter, StdoutLock, Write};
 
 use crate::control::change::{self, ShownChange};
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::overlay::Change;
@@ -52,13 +52,13 @@ impl Printer {
             let values = change.values();
             let [old, new] = values
                 .each_ref()
-                .map(|value| value.as_deref().map(Side::of));
+                .map(|value| value.as_deref().map(ChangeValue::of));
             self.show(&shown, [old, new]);
         }
     }
 
     /// Prints a change with its old and its new value. Returns whether more can be printed.
-    pub fn show(&mut self, change: &ShownChange, sides: [Option<Side<'_>>; 2]) -> bool {
+    pub fn show(&mut self, change: &ShownChange, sides: [Option<ChangeValue<'_>>; 2]) -> bool {
         self.is_different = true;
         if let Some(stat) = &mut self.stat {
             stat.add(change, &sides, self.diff.raw);

@@ -6,7 +6,7 @@ use similar::ChangeTag;
 
 use super::unified::{compare, lines, text_of};
 use crate::control::change::ShownChange;
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::view::plural::count;
 
 /// The column of paths is at most this wide, in characters.
@@ -23,7 +23,7 @@ pub struct Stat {
 
 impl Stat {
     /// Counts a change with its old and its new value.
-    pub fn add(&mut self, change: &ShownChange, sides: &[Option<Side<'_>>; 2], raw: bool) {
+    pub fn add(&mut self, change: &ShownChange, sides: &[Option<ChangeValue<'_>>; 2], raw: bool) {
         let words = match (&change.from, &change.sequence) {
             _ if !change.bucket => self.lines(sides, raw).unwrap_or_else(|| lengths(sides)),
             (Some(from), _) => format!("moved from {from}"),
@@ -36,7 +36,7 @@ impl Stat {
     }
 
     /// The lines that were added and removed, if both values are text.
-    fn lines(&mut self, sides: &[Option<Side<'_>>; 2], raw: bool) -> Option<String> {
+    fn lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], raw: bool) -> Option<String> {
         let [old, new] = sides.each_ref().map(|side| match side {
             Some(side) => text_of(side, raw),
             None => Some(String::new()),
@@ -53,8 +53,10 @@ impl Stat {
 }
 
 /// The lengths of values that are no text.
-fn lengths(sides: &[Option<Side<'_>>; 2]) -> String {
-    let [old, new] = sides.each_ref().map(|side| side.as_ref().map(Side::length));
+fn lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
+    let [old, new] = sides
+        .each_ref()
+        .map(|side| side.as_ref().map(ChangeValue::length));
     match (old, new) {
         (Some(old), Some(new)) => format!("{old} → {}", count(new, "byte")),
         (Some(old), None) => format!("{} deleted", count(old, "byte")),
@@ -101,7 +103,7 @@ mod tests {
         };
         let mut stat = Stat::default();
         assert_eq!(stat.to_string(), "");
-        let side = |bytes: &'static [u8]| Some(Side::of(bytes));
+        let side = |bytes: &'static [u8]| Some(ChangeValue::of(bytes));
         stat.add(
             &change("changed", "b/k"),
             &[side(b"a\nb\n"), side(b"a\nc\nd\n")],

@@ -10,7 +10,7 @@ use std::time::Duration;
 use similar::{ChangeTag, TextDiff};
 
 use crate::control::change::ShownChange;
-use crate::control::change_values::Side;
+use crate::control::change_values::ChangeValue;
 use crate::view::plural::count;
 use crate::view::text;
 use crate::view::visible::visible;
@@ -44,7 +44,11 @@ impl<W: Write> Diff<W> {
     ///
     /// # Errors
     /// Those of `out`.
-    pub fn show(&mut self, change: &ShownChange, sides: [Option<Side<'_>>; 2]) -> io::Result<()> {
+    pub fn show(
+        &mut self,
+        change: &ShownChange,
+        sides: [Option<ChangeValue<'_>>; 2],
+    ) -> io::Result<()> {
         for remark in &change.remarks {
             self.line(
                 Part::Header,
@@ -95,8 +99,8 @@ impl<W: Write> Diff<W> {
         &mut self,
         change: &ShownChange,
         how: &str,
-        old: &Option<Side<'_>>,
-        new: &Option<Side<'_>>,
+        old: &Option<ChangeValue<'_>>,
+        new: &Option<ChangeValue<'_>>,
     ) -> io::Result<()> {
         let path = &change.path;
         let text = match (old.as_ref().map(summary), new.as_ref().map(summary)) {
@@ -169,8 +173,8 @@ impl<W: Write> Diff<W> {
 }
 
 /// Returns what a mount shows of a value, if that is text; `raw`: as it is stored.
-pub fn text_of(side: &Side<'_>, raw: bool) -> Option<String> {
-    let Side::Whole(bytes) = side else {
+pub fn text_of(side: &ChangeValue<'_>, raw: bool) -> Option<String> {
+    let ChangeValue::Whole(bytes) = side else {
         return None;
     };
     let shown = match text::shown(bytes, raw) {
@@ -192,15 +196,15 @@ pub fn compare<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
 }
 
 /// Returns the bytes of a value that is short enough to be shown in hex.
-fn short<'a>(side: &'a Side<'_>) -> Option<&'a [u8]> {
+fn short<'a>(side: &'a ChangeValue<'_>) -> Option<&'a [u8]> {
     match side {
-        Side::Whole(bytes) if bytes.len() <= MAX_HEX => Some(bytes),
+        ChangeValue::Whole(bytes) if bytes.len() <= MAX_HEX => Some(bytes),
         _ => None,
     }
 }
 
 /// Returns the length of a value, and its hash if its bytes are not shown.
-fn summary(side: &Side<'_>) -> String {
+fn summary(side: &ChangeValue<'_>) -> String {
     let len = match side.length() {
         0 => return "empty".to_owned(),
         len => count(len, "byte"),
@@ -260,7 +264,7 @@ mod tests {
     ) -> String {
         let out = Vec::new();
         let mut diff = Diff { out, raw, colours };
-        diff.show(change, values.map(|value| value.map(Side::of)))
+        diff.show(change, values.map(|value| value.map(ChangeValue::of)))
             .unwrap();
         String::from_utf8(diff.out).unwrap()
     }

@@ -2,16 +2,16 @@
 
 use std::cmp::Ordering;
 
-use super::path::{Entry, each_inside};
+use super::path::{PathEntry, each_inside};
 use crate::commands::ls::{PIECE, each_piece};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::vfs::{self, Attr, Error, Vfs};
 
 /// Takes what a place has in the one tree and in the other, and returns whether to go on.
-pub type Each<'f> = dyn FnMut(Option<&Entry>, Option<&Entry>) -> vfs::Result<bool> + 'f;
+pub type Each<'f> = dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<bool> + 'f;
 
 /// A bucket's sequence number in decimal; `None` for what has none.
-pub fn sequence(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<u64>> {
+pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
     match vfs.getxattr(entry.attr.ino, SEQUENCE.as_bytes()) {
         Ok(digits) => Ok(String::from_utf8_lossy(&digits).parse().ok()),
         Err(Error::NoAttribute) => Ok(None),
@@ -26,7 +26,7 @@ pub fn sequence(vfs: &Vfs, entry: &Entry) -> vfs::Result<Option<u64>> {
 /// Damage, after all that can be compared before it; and those of `each`.
 pub fn differences(
     trees: [&Vfs; 2],
-    pair: [Option<Entry>; 2],
+    pair: [Option<PathEntry>; 2],
     each: &mut Each<'_>,
 ) -> vfs::Result<()> {
     differences_with_progress(trees, pair, &mut |_| {}, each)
@@ -38,7 +38,7 @@ pub fn differences(
 /// As there.
 pub fn differences_with_progress(
     [old, new]: [&Vfs; 2],
-    pair: [Option<Entry>; 2],
+    pair: [Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
     each: &mut Each<'_>,
 ) -> vfs::Result<()> {
@@ -66,7 +66,7 @@ pub fn differences_with_progress(
             if !is_same && !each(a.as_ref(), b.as_ref())? {
                 return Ok(());
             }
-            if b.as_ref().is_some_and(Entry::is_bucket) {
+            if b.as_ref().is_some_and(PathEntry::is_bucket) {
                 buckets.push([a, b]);
             }
         }
@@ -75,7 +75,7 @@ pub fn differences_with_progress(
 }
 
 /// Whether a place has the same in both trees. What is in a bucket is not compared.
-pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&Entry>; 2]) -> vfs::Result<bool> {
+pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vfs::Result<bool> {
     match pair {
         [None, None] => Ok(true),
         [Some(a), Some(b)] if a.is_bucket() != b.is_bucket() => Ok(false),
@@ -89,14 +89,14 @@ pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&Entry>; 2]) -> vfs::R
 /// compared first, so that equal keys get no name and take no memory.
 fn candidates(
     [old, new]: [&Vfs; 2],
-    pair: &[Option<Entry>; 2],
+    pair: &[Option<PathEntry>; 2],
     compared: &mut dyn FnMut(u64),
-) -> vfs::Result<[Vec<Entry>; 2]> {
+) -> vfs::Result<[Vec<PathEntry>; 2]> {
     if let [Some(a), Some(b)] = pair
         && let Some([in_a, in_b]) =
             Vfs::list_unequal([(old, a.attr.ino), (new, b.attr.ino)], compared)
     {
-        let entries = |bucket: &Entry, listed: Vec<(Vec<u8>, Attr)>| {
+        let entries = |bucket: &PathEntry, listed: Vec<(Vec<u8>, Attr)>| {
             let entry = |(name, attr): (Vec<u8>, Attr)| bucket.inside(&name, attr);
             listed.into_iter().map(entry).collect()
         };
@@ -109,9 +109,9 @@ fn candidates(
 /// Lists a bucket. Calls `listed` with the size in bytes of each entry.
 fn inside(
     vfs: &Vfs,
-    bucket: Option<&Entry>,
+    bucket: Option<&PathEntry>,
     listed: &mut dyn FnMut(u64),
-) -> vfs::Result<Vec<Entry>> {
+) -> vfs::Result<Vec<PathEntry>> {
     let mut entries = Vec::new();
     if let Some(bucket) = bucket {
         each_inside(vfs, bucket, &mut |entry| {
@@ -123,7 +123,7 @@ fn inside(
     Ok(entries)
 }
 
-fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&Entry; 2]) -> vfs::Result<bool> {
+fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&PathEntry; 2]) -> vfs::Result<bool> {
     if a.attr.size != b.attr.size {
         return Ok(false);
     }
@@ -142,9 +142,9 @@ fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&Entry; 2]) -> vfs::Result<bool
 ///
 /// # Errors
 /// As [`differences`].
-pub fn is_same(trees: [&Vfs; 2], pair: [Option<&Entry>; 2]) -> vfs::Result<bool> {
+pub fn is_same(trees: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vfs::Result<bool> {
     let mut is_same = is_same_entry(trees, pair)?;
-    if is_same && pair[0].is_some_and(Entry::is_bucket) {
+    if is_same && pair[0].is_some_and(PathEntry::is_bucket) {
         differences(trees, pair.map(|entry| entry.cloned()), &mut |_, _| {
             is_same = false;
             Ok(false)

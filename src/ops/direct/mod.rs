@@ -15,10 +15,10 @@ use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
-use crate::open::{self, Access, Wal};
-use crate::overlay::Look;
+use crate::open::{self, Access, WalMode};
+use crate::overlay::ViewOptions;
 use crate::programs;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::database;
 use crate::store::open_store::Store;
 use crate::store::recovery;
@@ -31,7 +31,7 @@ pub struct Source {
     /// The database, as given.
     pub database: PathBuf,
     /// How it is shown.
-    pub look: Look,
+    pub view: ViewOptions,
     /// How long to wait for the database's lock.
     pub wait: Duration,
 }
@@ -42,25 +42,29 @@ impl Source {
     /// # Errors
     /// It cannot be opened, locked or read.
     pub fn open_to_look(&self) -> Result<Store> {
-        let store = self.open(Goal::Nowhere, true, &|| None)?;
+        let store = self.open(Destination::DryRun, true, &|| None)?;
         // Says so if there are edits that are not shown.
         recovery::prepare(&store, None)?;
         Ok(store)
     }
 
-    /// Opens the database for edits that go to `goal`.
+    /// Opens the database for edits that go to `destination`.
     ///
     /// # Errors
     /// As above. Also if a killed mount has left edits: they would no longer fit.
-    pub fn open_to_edit(&self, goal: &Goal) -> Result<Store> {
-        self.open_state_to_edit(goal, &|| None)
+    pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
+        self.open_state_to_edit(destination, &|| None)
     }
 
     /// As [`Source::open_to_edit`], in the state of the transaction that `wanted` returns, if the
     /// file has it. That is asked for when the database is locked.
-    pub fn open_state_to_edit(&self, goal: &Goal, wanted: &Wanted<'_>) -> Result<Store> {
-        let goal = goal.resolve(&self.find()?, None)?;
-        let store = self.open(goal, false, wanted)?;
+    pub fn open_state_to_edit(
+        &self,
+        destination: &Destination,
+        wanted: &Wanted<'_>,
+    ) -> Result<Store> {
+        let destination = destination.resolve(&self.find()?, None)?;
+        let store = self.open(destination, false, wanted)?;
         recovery::refuse_beside_journal(store.path())?;
         Ok(store)
     }
@@ -75,10 +79,15 @@ impl Source {
         database::find(&self.database, false)
     }
 
-    fn open(&self, goal: Goal, read_only: bool, wanted: &Wanted<'_>) -> Result<Store> {
-        let look = Look {
+    fn open(
+        &self,
+        destination: Destination,
+        read_only: bool,
+        wanted: &Wanted<'_>,
+    ) -> Result<Store> {
+        let view = ViewOptions {
             read_only,
-            ..self.look.clone()
+            ..self.view.clone()
         };
         let options = open::Options {
             state: OpenOptions {
@@ -86,13 +95,13 @@ impl Source {
                 allow_truncated: read_only,
             },
             wait: self.wait,
-            wal: look.wal.clone(),
+            wal: view.wal.clone(),
             ..open::Options::default()
         };
-        let access = Access::of(&look, &goal);
-        let mut opened = open::open(&self.find()?, access, Wal::Replay, &options)?;
+        let access = Access::of(&view, &destination);
+        let mut opened = open::open(&self.find()?, access, WalMode::Replay, &options)?;
         opened.snapshot = at(opened.snapshot, wanted());
-        opened.into_store(look, goal, Path::new(""))
+        opened.into_store(view, destination, Path::new(""))
     }
 }
 

@@ -20,7 +20,7 @@ pub const TREE: &str = ".etcd";
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct PathEntry {
     /// The bucket that it is in. The root is in itself.
     pub dir: Ino,
     /// Its name there; empty for the root.
@@ -31,9 +31,9 @@ pub struct Entry {
     pub attr: Attr,
 }
 
-impl Entry {
-    fn root(vfs: &Vfs) -> vfs::Result<Entry> {
-        Ok(Entry {
+impl PathEntry {
+    fn root(vfs: &Vfs) -> vfs::Result<PathEntry> {
+        Ok(PathEntry {
             dir: Ino::ROOT,
             name: Vec::new(),
             path: String::new(),
@@ -62,8 +62,8 @@ impl Entry {
     }
 
     /// What is called `name` in this bucket.
-    pub fn inside(&self, name: &[u8], attr: Attr) -> Entry {
-        Entry {
+    pub fn inside(&self, name: &[u8], attr: Attr) -> PathEntry {
+        PathEntry {
             dir: self.attr.ino,
             name: name.to_vec(),
             path: self.path_of(name),
@@ -76,8 +76,8 @@ impl Entry {
 ///
 /// # Errors
 /// Damage.
-pub fn root(store: &Store) -> Result<Entry> {
-    Entry::root(&store.vfs()).map_err(|e| refused(store, "/", &e))
+pub fn root(store: &Store) -> Result<PathEntry> {
+    PathEntry::root(&store.vfs()).map_err(|e| refused(store, "/", &e))
 }
 
 /// The names that a path consists of.
@@ -107,8 +107,8 @@ pub fn meant<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
 ///
 /// # Errors
 /// Damage on the way.
-pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<Entry>> {
-    let mut entry = Entry::root(vfs)?;
+pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
+    let mut entry = PathEntry::root(vfs)?;
     for name in names(path) {
         if !entry.is_bucket() {
             return Ok(None);
@@ -126,7 +126,7 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<Entry>> {
 ///
 /// # Errors
 /// Damage on the way.
-pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<Entry>> {
+pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
     let found = lookup(&store.vfs(), path);
     found.map_err(|e| refused(store, &path.to_string_lossy(), &e))
 }
@@ -135,7 +135,7 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<Entry>> {
 ///
 /// # Errors
 /// There is nothing, or a bucket on the way is damaged.
-pub fn find(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
+pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     let found = matches(store, given)?;
     if found.is_empty() {
         return Err(missing(store, given));
@@ -147,7 +147,7 @@ pub fn find(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
 ///
 /// # Errors
 /// A bucket on the way is damaged.
-pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
+pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     let mut found = Vec::new();
     each_match(store, given, &mut |entry| {
         found.push(entry);
@@ -161,7 +161,11 @@ pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<Entry>> {
 ///
 /// # Errors
 /// As [`find`].
-pub fn find_each(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool) -> Result<()> {
+pub fn find_each(
+    store: &Store,
+    given: &OsStr,
+    each: &mut dyn FnMut(PathEntry) -> bool,
+) -> Result<()> {
     let mut has_match = false;
     each_match(store, given, &mut |entry| {
         has_match = true;
@@ -173,7 +177,7 @@ pub fn find_each(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bo
     }
 }
 
-fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool) -> Result<()> {
+fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> bool) -> Result<()> {
     let (vfs, path) = (store.vfs(), meant(store, given));
     let names = names(&path);
     let mut buckets = vec![root(store)?];
@@ -204,7 +208,7 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(Entry) -> bool)
 ///
 /// # Errors
 /// As [`find`], and if it matches several.
-pub fn find_one(store: &Store, given: &OsStr) -> Result<Entry> {
+pub fn find_one(store: &Store, given: &OsStr) -> Result<PathEntry> {
     let mut found = find(store, given)?;
     match (found.pop(), found.len()) {
         (Some(entry), 0) => Ok(entry),
@@ -222,9 +226,9 @@ pub fn find_one(store: &Store, given: &OsStr) -> Result<Entry> {
 /// Calls `each` with the entries of `above` that `name` means, until it returns `false`.
 fn step(
     vfs: &Vfs,
-    above: &Entry,
+    above: &PathEntry,
     name: &[u8],
-    each: &mut dyn FnMut(Entry) -> bool,
+    each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
     match vfs.lookup(above.attr.ino, name) {
         Ok(attr) => drop(each(above.inside(name, attr))),
@@ -255,8 +259,8 @@ fn pattern(name: &[u8]) -> Option<Pattern> {
 /// As [`Vfs::readdir`]: after all that can be read.
 pub fn each_inside(
     vfs: &Vfs,
-    bucket: &Entry,
-    each: &mut dyn FnMut(Entry) -> bool,
+    bucket: &PathEntry,
+    each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
     vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
         let is_dots = entry.name == b"." || entry.name == b"..";

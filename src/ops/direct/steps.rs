@@ -15,7 +15,7 @@ use rustix::{
     io::Errno,
 };
 
-use super::path::{Entry, each_inside, find_exact, names};
+use super::path::{PathEntry, each_inside, find_exact, names};
 use super::refused;
 use crate::bolt::limits::MAX_VALUE;
 use crate::commands::ls::content;
@@ -116,7 +116,7 @@ fn cannot(store: &Store, path: &Path, e: &Error) -> Failure {
 /// The bucket that a path ends in, and the name there.
 fn place<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
     let above = path.parent().map_or(OsStr::new(""), Path::as_os_str);
-    let bucket: Option<Entry> = find_exact(store, above)?;
+    let bucket: Option<PathEntry> = find_exact(store, above)?;
     let name = names(path.as_os_str()).pop();
     match (bucket, name) {
         (Some(bucket), Some(name)) => Ok((bucket.attr.ino, name)),
@@ -158,7 +158,7 @@ pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs
 }
 
 /// Makes a copy of `entry`, with what is in it, that is called `name` in `dir`.
-pub fn copy_all(vfs: &Vfs, entry: &Entry, dir: Ino, name: &[u8]) -> vfs::Result<()> {
+pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Result<()> {
     let mut left = vec![(entry.clone(), dir, name.to_vec())];
     while let Some((entry, dir, name)) = left.pop() {
         if let Some(value) = content(vfs, &entry)? {
@@ -176,7 +176,7 @@ pub fn copy_all(vfs: &Vfs, entry: &Entry, dir: Ino, name: &[u8]) -> vfs::Result<
 }
 
 /// Removes a key, or a bucket with all its content.
-pub fn remove_all(store: &Store, entry: Entry) -> vfs::Result<()> {
+pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     /// Entries that are listed at once.
     const AT_ONCE: usize = 10_000;
     let vfs = &*store.vfs();

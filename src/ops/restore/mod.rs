@@ -26,9 +26,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
-use crate::open::{self, Access, Opened, Wal, verify_etcd};
+use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::store::commit::errors::room_for;
-use crate::store::copy::snapshot_hash::{self, Trailer};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::{copy, database};
 use crate::view::plural;
@@ -158,8 +158,8 @@ impl Restore {
         let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
         let is_log = |own: &DataDir, log: &DataDir| !own.has_wal() || same(own.wal(), log.wal());
         let wal = match (&own, &log) {
-            (Some(own), Some(log)) if is_log(own, log) => Wal::Given,
-            _ => Wal::Replay,
+            (Some(own), Some(log)) if is_log(own, log) => WalMode::Given,
+            _ => WalMode::Replay,
         };
         let options = open::Options {
             wait: self.wait,
@@ -234,7 +234,7 @@ impl Restore {
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
     fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
-        if !self.skip_hash_check && snapshot_hash::of(base, progress) == Trailer::Wrong {
+        if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
             return Err(Failure::new(
                 format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
                 "It was changed or damaged after it was taken. Take another snapshot, or take this \

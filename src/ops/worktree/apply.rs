@@ -7,17 +7,17 @@ use std::time::Duration;
 use clap::Args;
 use os_display::Quotable;
 
-use super::exported::Exported;
-use super::intent::Noted;
+use super::exported::Worktree;
+use super::intent::CommitIntent;
 use super::interrupted::complete;
 use super::merge::{Merge, conflict};
-use crate::commands::args::{Lock, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::commands::put::commit;
 use crate::commands::source_args::EditArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::database;
 use crate::store::open_store::Store;
 use crate::view::plural;
@@ -48,7 +48,7 @@ pub struct ApplyArgs {
     wal: WalArgs,
 
     #[command(flatten)]
-    lock: Lock,
+    lock: LockArgs,
 }
 
 impl ApplyArgs {
@@ -59,7 +59,7 @@ impl ApplyArgs {
     /// Those of [`run_apply`].
     pub fn run(self) -> Result<u8> {
         let request = ApplyRequest {
-            goal: self.edit.goal(),
+            destination: self.edit.destination(),
             force: self.edit.force,
             merge: self.merge,
             database: self.database,
@@ -74,7 +74,7 @@ impl ApplyArgs {
 #[derive(Debug, Clone)]
 pub struct ApplyRequest {
     /// Where to.
-    pub goal: Goal,
+    pub destination: Destination,
     /// Even what the program that the database belongs to could not read.
     pub force: bool,
     /// Also if the database was changed since the export, but not in the same places.
@@ -94,14 +94,14 @@ pub struct ApplyRequest {
 /// Nothing was changed: the directory was not exported, has something that no database can hold, or
 /// the database was changed meanwhile.
 pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
-    let writes = request.goal.writes_database();
-    let mut exported = Exported::open_to_apply(directory, writes, request.wait)?;
+    let writes = request.destination.writes_database();
+    let mut exported = Worktree::open_to_apply(directory, writes, request.wait)?;
     exported
         .origin
         .move_database(find_database(&exported, request)?);
     let mut source = exported.origin.source(request.wait);
-    source.look.wal = request.wal.clone();
-    let store = source.open_to_edit(&request.goal)?;
+    source.view.wal = request.wal.clone();
+    let store = source.open_to_edit(&request.destination)?;
     let exported = complete(exported, &store, writes, request.wait)?;
     let staged = exported.stage()?;
     let is_whole = exported.origin.buckets.is_empty() && exported.origin.is_current(&store);
@@ -115,7 +115,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
             step.perform(&store, &exported.base)?;
         }
     }
-    let noted = writes.then(|| Noted::before(&exported, &store, &staged.buckets));
+    let noted = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
     let noted = noted.transpose()?;
     let report = commit(&store, request.force)?;
     match noted {
@@ -128,7 +128,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
 }
 
 /// Where the database of an exported directory is.
-fn find_database(exported: &Exported, request: &ApplyRequest) -> Result<PathBuf> {
+fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf> {
     if let Some(database) = &request.database {
         return database::find(database, false);
     }
@@ -164,7 +164,7 @@ struct Compared {
 ///
 /// # Errors
 /// The changes in the directory cannot be made beside them, or `merge` is not wanted.
-fn compare(exported: &Exported, store: &Store, merge: bool) -> Result<Compared> {
+fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> {
     let compared = Merge::new(exported, store)?;
     let changed = compared.changed_in_database()?;
     let directory = exported.directory.maybe_quote();
@@ -201,7 +201,7 @@ fn compare(exported: &Exported, store: &Store, merge: bool) -> Result<Compared> 
 
 /// Refuses a directory that does not know what its last apply committed. The database differs from
 /// it at the `doubtful` paths.
-fn unknown_outcome(exported: &Exported, store: &Store, doubtful: &[String]) -> Failure {
+fn unknown_outcome(exported: &Worktree, store: &Store, doubtful: &[String]) -> Failure {
     let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
     let (origin, paths) = (&exported.origin, plural::names(doubtful));
     let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");

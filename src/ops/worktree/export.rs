@@ -11,10 +11,10 @@ use clap::Args;
 use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, openat};
 
-use super::metadata_dir::{BASE, DIRECTORY, Place};
+use super::metadata_dir::{BASE, DIRECTORY, MetadataDir};
 use super::origin::Origin;
 use super::sequence_xattr::set_number;
-use super::stat_cache::Stamps;
+use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
 use crate::codec::hex;
@@ -25,11 +25,11 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::directory_to_fill;
 use crate::host::process::signals::Interrupt;
 use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{Entry, each_inside, find, lookup, root};
+use crate::ops::direct::path::{PathEntry, each_inside, find, lookup, root};
 use crate::ops::direct::{Source, refused};
-use crate::store::commit::progress_disk::Told;
+use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::plural;
@@ -70,7 +70,7 @@ impl ExportArgs {
     /// There is no such directory.
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
-        source.look.keys_alone = self.etcd;
+        source.view.keys_alone = self.etcd;
         run_export(&source, &self.directory, &self.buckets).map(|()| SUCCESS)
     }
 }
@@ -188,7 +188,7 @@ fn export(
     let made = DirBuilder::new()
         .mode(0o700)
         .create(partial.join(DIRECTORY));
-    let place = made.and_then(|()| Place::of(partial));
+    let place = made.and_then(|()| MetadataDir::of(partial));
     let place = place.map_err(|e| cannot(partial, &e))?;
     let keys: Vec<_> = match wanted {
         [] => vec![Vec::new()],
@@ -202,14 +202,14 @@ fn export(
         ..how.source.clone()
     };
     // The copy includes the writes of a WAL already.
-    base.look.wal = Default::default();
+    base.view.wal = Default::default();
     let base = base.open_to_look()?;
     let progress = Progress::shown(store.path());
-    let written = progress.each(Doing::Exporting, elements);
+    let written = progress.each(Phase::Exporting, elements);
     let mut export = Export {
         store: &base,
         vfs: &base.vfs(),
-        stamps: Stamps::default(),
+        stamps: StatCache::default(),
         counts: [0; 2],
         written: &written,
         how,
@@ -228,7 +228,7 @@ fn export(
 /// it has.
 fn write_base(
     store: &Store,
-    place: &Place,
+    place: &MetadataDir,
     name: &str,
     wanted: &[Vec<Vec<u8>>],
     interrupt: &Interrupt,
@@ -236,7 +236,7 @@ fn write_base(
     let path = place.path().join(name);
     let file = place.create(name).map_err(|e| cannot(&path, &e))?;
     let file = DbFile::from_file(file, &path);
-    let disk = Told::new(&file, 0, |_, _| interrupt.check());
+    let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
     let mut elements = 0;
     let vfs = store.vfs();
     let written = compact_some(vfs.snapshot(), &disk, wanted, &mut || elements += 1);
@@ -257,7 +257,7 @@ fn write_base(
 ///
 /// # Errors
 /// It cannot be written; the old one is still there.
-pub fn renew_base(store: &Store, place: &Place) -> Result<()> {
+pub fn renew_base(store: &Store, place: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
     let all = [Vec::new()];
     place.remove(NEW);
@@ -289,7 +289,7 @@ fn cannot(path: &Path, e: &io::Error) -> Failure {
 struct Export<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
-    stamps: Stamps,
+    stamps: StatCache,
     /// Buckets and keys that are written.
     counts: [u64; 2],
     /// Called for each of both.
@@ -324,7 +324,7 @@ impl Export<'_> {
     }
 
     /// Makes the directory of a bucket. That of the root is there.
-    fn directory(&mut self, bucket: &Entry, path: &Path) -> Result<File> {
+    fn directory(&mut self, bucket: &PathEntry, path: &Path) -> Result<File> {
         let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
         let make = || -> io::Result<File> {
             if !bucket.name.is_empty() {
@@ -345,8 +345,8 @@ impl Export<'_> {
         Ok(made)
     }
 
-    fn key(&mut self, entry: &Entry, directory: &File, path: &Path) -> Result<()> {
-        let mode = match self.how.source.look.read_only {
+    fn key(&mut self, entry: &PathEntry, directory: &File, path: &Path) -> Result<()> {
+        let mode = match self.how.source.view.read_only {
             true => 0o400,
             false => entry.attr.attrs.mode & 0o777 | 0o600,
         };

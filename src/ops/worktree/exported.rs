@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use super::metadata_dir::{BASE, Place};
+use super::metadata_dir::{BASE, MetadataDir};
 use super::origin::Origin;
 use super::scan::{Staged, stage};
-use super::stat_cache::Stamps;
+use super::stat_cache::StatCache;
 use crate::bolt::Snapshot;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
 use crate::ops::direct::steps::unreadable;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
 /// The directory, and the database that has what was exported.
-pub struct Exported {
+pub struct Worktree {
     pub directory: PathBuf,
-    pub place: Place,
+    pub place: MetadataDir,
     pub origin: Origin,
     /// The content as it was exported. What was changed in the directory can be staged in it.
     pub base: Store,
@@ -31,13 +31,13 @@ pub struct Exported {
     pub doubtful: Vec<String>,
 }
 
-impl Exported {
+impl Worktree {
     /// Opens `directory` to see what was changed in it.
     ///
     /// # Errors
     /// `boltfs export` has not made it.
-    pub fn open(directory: &Path) -> Result<Exported> {
-        let exported = Exported::of(directory, find(directory)?, false, Duration::ZERO)?;
+    pub fn open(directory: &Path) -> Result<Worktree> {
+        let exported = Worktree::of(directory, find(directory)?, false, Duration::ZERO)?;
         if exported.origin.is_behind {
             say(&format!(
                 "note: what was committed last is shown as if it were not: there was no room in {}",
@@ -57,25 +57,30 @@ impl Exported {
     ///
     /// # Errors
     /// As above, or another user has exported it.
-    pub fn open_to_apply(directory: &Path, to_commit: bool, wait: Duration) -> Result<Exported> {
+    pub fn open_to_apply(directory: &Path, to_commit: bool, wait: Duration) -> Result<Worktree> {
         let place = find(directory)?;
         place.verify_owner()?;
-        Exported::of(directory, place, to_commit, wait)
+        Worktree::of(directory, place, to_commit, wait)
     }
 
     /// As above, with the directory's `place`.
-    pub fn of(directory: &Path, place: Place, to_commit: bool, wait: Duration) -> Result<Exported> {
+    pub fn of(
+        directory: &Path,
+        place: MetadataDir,
+        to_commit: bool,
+        wait: Duration,
+    ) -> Result<Worktree> {
         let origin = read_origin(&place, directory)?;
         let source = Source {
             database: place.path().join(BASE),
             ..origin.source(wait)
         };
-        let goal = match to_commit {
-            true => Goal::Database { backup: None },
-            false => Goal::Nowhere,
+        let destination = match to_commit {
+            true => Destination::Database { backup: None },
+            false => Destination::DryRun,
         };
         let wanted = || Origin::read(&place).ok()?.base;
-        let base = source.open_state_to_edit(&goal, &wanted)?;
+        let base = source.open_state_to_edit(&destination, &wanted)?;
         // Another apply may have ended while this one waited.
         let origin = read_origin(&place, directory)?;
         if !place.has(BASE, base.file()) {
@@ -87,7 +92,7 @@ impl Exported {
                 "Nothing was changed. Somebody else may have made this directory: export again.",
             ));
         }
-        Ok(Exported {
+        Ok(Worktree {
             directory: directory.to_owned(),
             place,
             origin,
@@ -102,7 +107,7 @@ impl Exported {
     /// The directory has something that no database can hold, or cannot be read.
     pub fn stage(&self) -> Result<Staged> {
         let txid = self.base.vfs().snapshot().meta().txid;
-        let stamps = Stamps::read(&self.place, txid);
+        let stamps = StatCache::read(&self.place, txid);
         let directory = self.directory.canonicalize();
         let directory = directory.map_err(|e| unreadable(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
@@ -122,7 +127,7 @@ impl Exported {
     /// As above.
     pub fn shown(&self, state: Snapshot) -> Result<Vfs> {
         let before = Vfs::new(state, self.base.vfs().options().clone());
-        if self.origin.look.keys_alone {
+        if self.origin.view.keys_alone {
             before.open_keys().map_err(|e| {
                 let what = format!(
                     "{}: etcd's keys cannot be read: {e}",
@@ -135,11 +140,11 @@ impl Exported {
     }
 }
 
-fn find(directory: &Path) -> Result<Place> {
-    Place::of(directory).map_err(|e| not_exported(directory, &e))
+fn find(directory: &Path) -> Result<MetadataDir> {
+    MetadataDir::of(directory).map_err(|e| not_exported(directory, &e))
 }
 
-fn read_origin(place: &Place, directory: &Path) -> Result<Origin> {
+fn read_origin(place: &MetadataDir, directory: &Path) -> Result<Origin> {
     Origin::read(place).map_err(|e| not_exported(directory, &e))
 }
 

@@ -10,7 +10,7 @@
 
 use os_display::Quotable;
 
-use super::exported::Exported;
+use super::exported::Worktree;
 use super::origin::Origin;
 use super::stat_cache::{Buckets, write_buckets};
 use crate::host::failure::{Failure, Result};
@@ -18,21 +18,25 @@ use crate::host::terminal::logging::say;
 use crate::store::open_store::Store;
 
 /// What is noted before the commit.
-pub struct Noted<'a> {
-    exported: &'a Exported,
+pub struct CommitIntent<'a> {
+    exported: &'a Worktree,
     /// What `origin` says until the commit.
     origin: Origin,
     /// Why the copy could not get the changes.
     lacking: Option<Failure>,
 }
 
-impl<'a> Noted<'a> {
+impl<'a> CommitIntent<'a> {
     /// Notes what was staged in `exported`, with the `buckets` that it has now, before `store` gets
     /// it.
     ///
     /// # Errors
     /// Nothing can be noted at all.
-    pub fn before(exported: &'a Exported, store: &Store, buckets: &Buckets) -> Result<Noted<'a>> {
+    pub fn before(
+        exported: &'a Worktree,
+        store: &Store,
+        buckets: &Buckets,
+    ) -> Result<CommitIntent<'a>> {
         let (mut origin, place) = (exported.origin.clone(), &exported.place);
         let before = exported.base.vfs().snapshot().meta().txid;
         if origin.base != Some(before) {
@@ -49,7 +53,7 @@ impl<'a> Noted<'a> {
         } else if let Err(e) = write_buckets(buckets, place, [before, base_now(exported)]) {
             log::warn!("{}: {e}", place.path().maybe_quote());
         }
-        Ok(Noted {
+        Ok(CommitIntent {
             exported,
             origin,
             lacking,
@@ -98,7 +102,7 @@ impl<'a> Noted<'a> {
 }
 
 /// The last transaction of the copy.
-fn base_now(exported: &Exported) -> u64 {
+fn base_now(exported: &Worktree) -> u64 {
     let last = exported.base.last_commit();
     last.unwrap_or(*exported.base.vfs().snapshot().meta()).txid
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use super::export::renew_base;
-use super::exported::Exported;
+use super::exported::Worktree;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{differences, is_same_entry};
@@ -19,16 +19,16 @@ use crate::vfs;
 
 /// The directory when its copy of the database has what the last apply has committed to `store`,
 /// whether that has come to its end or not. The other parameters are those of
-/// [`Exported::open_to_apply`].
+/// [`Worktree::open_to_apply`].
 ///
 /// # Errors
 /// There is no room for it, or damage.
 pub fn complete(
-    exported: Exported,
+    exported: Worktree,
     store: &Store,
     to_commit: bool,
     wait: Duration,
-) -> Result<Exported> {
+) -> Result<Worktree> {
     let origin = &exported.origin;
     let is_current = origin.is_current(store);
     let origin = match origin.is_behind {
@@ -41,7 +41,7 @@ pub fn complete(
         _ => match fate(&exported, store)? {
             Fate::NotCommitted => return Ok(exported),
             Fate::Unknown(doubtful) => {
-                return Ok(Exported {
+                return Ok(Worktree {
                     doubtful,
                     ..exported
                 });
@@ -51,11 +51,11 @@ pub fn complete(
     };
     origin.write(&exported.place)?;
     drop(exported.base);
-    Exported::of(&exported.directory, exported.place, to_commit, wait)
+    Worktree::of(&exported.directory, exported.place, to_commit, wait)
 }
 
 /// Makes the copy again from the whole of `store`.
-fn renew(exported: &Exported, store: &Store) -> Result<()> {
+fn renew(exported: &Worktree, store: &Store) -> Result<()> {
     let shown = exported.place.path().maybe_quote();
     renew_base(store, &exported.place).map_err(|failure| {
         Failure::new(
@@ -83,7 +83,7 @@ enum Fate {
 ///
 /// # Errors
 /// Damage.
-fn fate(exported: &Exported, store: &Store) -> Result<Fate> {
+fn fate(exported: &Worktree, store: &Store) -> Result<Fate> {
     let base = exported.base.vfs();
     let last = base.snapshot();
     let is_behind = exported.origin.is_behind;

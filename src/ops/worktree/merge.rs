@@ -5,10 +5,10 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::exported::Exported;
+use super::exported::Worktree;
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{differences, is_same, is_same_entry, sequence};
-use crate::ops::direct::path::{Entry, lookup};
+use crate::ops::direct::path::{PathEntry, lookup};
 use crate::ops::direct::refused;
 use crate::overlay::{PendingKind, Selection, naming};
 use crate::store::open_store::Store;
@@ -35,7 +35,7 @@ pub struct Conflict {
 /// The three states that a merge is about.
 pub struct Merge<'a> {
     /// With what was changed in the directory staged.
-    exported: &'a Exported,
+    exported: &'a Worktree,
     /// As it was exported.
     before: Vfs,
     /// The database as it is.
@@ -43,7 +43,7 @@ pub struct Merge<'a> {
 }
 
 impl<'a> Merge<'a> {
-    pub fn new(exported: &'a Exported, store: &'a Store) -> Result<Merge<'a>> {
+    pub fn new(exported: &'a Worktree, store: &'a Store) -> Result<Merge<'a>> {
         Ok(Merge {
             exported,
             before: exported.before()?,
@@ -69,7 +69,7 @@ impl<'a> Merge<'a> {
                     (_, None) => "deleted",
                     _ => "changed",
                 };
-                let path = old.or(new).map(Entry::shown).unwrap_or_default();
+                let path = old.or(new).map(PathEntry::shown).unwrap_or_default();
                 changed.push(format!("{word} {}", line(&path)));
                 Ok(true)
             })
@@ -121,7 +121,7 @@ impl<'a> Merge<'a> {
                 from: pending
                     .from
                     .as_ref()
-                    .map(|keys| naming::path(keys, pending.look.names)),
+                    .map(|keys| naming::path(keys, pending.view.names)),
             });
         });
         listed.map_err(|e| refused(self.store, "the changes", &e.into()))?;
@@ -221,11 +221,11 @@ impl<'a> Merge<'a> {
                     let trees = [&self.before, &*now];
                     is_same(trees, [before.as_ref(), there.as_ref()])
                 };
-                Ok(there.as_ref().is_none_or(Entry::is_bucket) || is_replaced()?)
+                Ok(there.as_ref().is_none_or(PathEntry::is_bucket) || is_replaced()?)
             }
             PendingKind::Changed if change.is_bucket => {
                 let known = [lookup(&self.before, path)?, lookup(ours, path)?];
-                let number = |vfs, entry: &Option<Entry>| match entry {
+                let number = |vfs, entry: &Option<PathEntry>| match entry {
                     Some(entry) => sequence(vfs, entry),
                     None => Ok(None),
                 };
@@ -262,7 +262,7 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     let moved_to = first.and_then(|first| first.moved_to.as_ref());
     let first = first.map_or("", |first| &first.path);
     let places: Vec<_> = conflicts.iter().map(|one| one.path.clone()).collect();
-    let keys_alone = store.vfs().options().look.keys_alone;
+    let keys_alone = store.vfs().options().view.keys_alone;
     let shown = match keys_alone {
         true => format!(".etcd/{first}"),
         false => first.to_owned(),

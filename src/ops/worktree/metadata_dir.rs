@@ -22,21 +22,21 @@ pub const BASE: &str = "base";
 pub const ORIGIN: &str = "origin";
 
 /// The open directory.
-pub struct Place {
+pub struct MetadataDir {
     open: OwnedFd,
     path: PathBuf,
 }
 
-impl Place {
+impl MetadataDir {
     /// Opens that of the exported `directory`.
     ///
     /// # Errors
     /// It has none.
-    pub fn of(directory: &Path) -> io::Result<Place> {
+    pub fn of(directory: &Path) -> io::Result<MetadataDir> {
         let path = directory.join(DIRECTORY);
         let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let open = rustix::fs::open(&path, flags, Mode::empty())?;
-        Ok(Place { open, path })
+        Ok(MetadataDir { open, path })
     }
 
     /// Its path, for messages, and for what cannot be opened without one.
@@ -85,8 +85,8 @@ impl Place {
         replaced
     }
 
-    /// As [`Place::replace`], also on a full disk: the bytes are then written over the old ones, if
-    /// they need no more blocks.
+    /// As [`MetadataDir::replace`], also on a full disk: the bytes are then written over the old
+    /// ones, if they need no more blocks.
     ///
     /// # Errors
     /// What the operating system says.

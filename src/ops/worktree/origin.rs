@@ -14,10 +14,10 @@ use std::time::Duration;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::metadata_dir::{ORIGIN, Place};
+use super::metadata_dir::{MetadataDir, ORIGIN};
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::Source;
-use crate::overlay::Look;
+use crate::overlay::ViewOptions;
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
 
@@ -39,7 +39,7 @@ pub struct Origin {
     /// a `boltfs apply` that has not come to its end.
     pub base: Option<u64>,
     /// How the directory shows it.
-    pub look: Look,
+    pub view: ViewOptions,
     /// Paths of the buckets that were exported; none stands for all.
     pub buckets: Vec<String>,
     /// The copy of the database lacks what the last `boltfs apply` has committed, or was about to.
@@ -58,9 +58,9 @@ impl Origin {
             written: LastWrite::to_note(store.file()),
             is_first_format: false,
             base: Some(base),
-            look: Look {
-                key_files: whole(&source.look.key_files),
-                ..source.look.clone()
+            view: ViewOptions {
+                key_files: whole(&source.view.key_files),
+                ..source.view.clone()
             },
             buckets: buckets.to_vec(),
             is_behind: false,
@@ -127,7 +127,7 @@ impl Origin {
     pub fn source(&self, wait: Duration) -> Source {
         Source {
             database: self.database.clone(),
-            look: self.look.clone(),
+            view: self.view.clone(),
             wait,
         }
     }
@@ -141,7 +141,7 @@ impl Origin {
     ///
     /// # Errors
     /// It cannot be read, or `boltfs export` has not made it.
-    pub fn read(place: &Place) -> io::Result<Origin> {
+    pub fn read(place: &MetadataDir) -> io::Result<Origin> {
         let origin = Origin::from_json(&serde_json::from_slice(&place.read(ORIGIN)?)?);
         origin.ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
@@ -155,7 +155,7 @@ impl Origin {
     ///
     /// # Errors
     /// It cannot be written.
-    pub fn write(&self, place: &Place) -> Result<()> {
+    pub fn write(&self, place: &MetadataDir) -> Result<()> {
         let text = format!("{:#}\n", self.to_json());
         let written = place.replace_or_overwrite(ORIGIN, text.as_bytes());
         written.map_err(|e| {
@@ -168,14 +168,14 @@ impl Origin {
     }
 
     fn to_json(&self) -> Value {
-        let key_files = self.look.key_files.iter().map(|file| path_to_json(file));
+        let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
         json!({
             "format": FORMAT,
             "database": path_to_json(&self.database),
             "txid": self.txid,
             "meta": format!("{:016x}", self.checksum),
-            "raw": self.look.raw,
-            "etcd": self.look.keys_alone,
+            "raw": self.view.raw,
+            "etcd": self.view.keys_alone,
             "encryption-config": Vec::from_iter(key_files),
             "buckets": self.buckets,
             "behind": self.is_behind,
@@ -189,11 +189,11 @@ impl Origin {
             database: path_from_json(&value["database"])?,
             txid: value["txid"].as_u64()?,
             checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
-            look: Look {
+            view: ViewOptions {
                 raw: value["raw"].as_bool()?,
                 keys_alone: value["etcd"].as_bool()?,
                 key_files: paths(&value["encryption-config"]),
-                ..Look::default()
+                ..ViewOptions::default()
             },
             buckets: {
                 let buckets = value["buckets"].as_array()?.iter();

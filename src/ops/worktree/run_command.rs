@@ -13,7 +13,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 
 use super::apply::{ApplyRequest, run_apply};
 use super::export::export_to;
-use super::exported::Exported;
+use super::exported::Worktree;
 use super::ignored::has_unknown;
 use super::status::is_exported;
 use crate::datadir::key_files::read_keys;
@@ -43,8 +43,8 @@ pub struct CommandRequest {
 /// The command was not run.
 pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     let path = database::find(&request.source.database, false)?;
-    let look = &request.source.look;
-    if look.keys_alone && !read_keys(&look.key_files)?.is_empty() {
+    let view = &request.source.view;
+    if view.keys_alone && !read_keys(&view.key_files)?.is_empty() {
         return Err(Failure::new(
             "nothing can be mounted here, and encrypted objects are not written to temporary files",
             "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \
@@ -64,7 +64,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
             "Nothing was changed.",
         )
     };
-    if request.source.look.read_only {
+    if request.source.view.read_only {
         set_modes(&place.directory, 0o500).map_err(cannot)?;
     }
     let (told, ended) = mpsc::channel();
@@ -76,7 +76,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     interrupt.hand_to(move |signal| running.signal(signal));
     let status = ended.recv().map_err(|e| cannot(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status, false);
-    if request.source.look.read_only {
+    if request.source.view.read_only {
         let has_edited = place.drops_edits();
         return Ok((status, has_edited && status == 0));
     }
@@ -87,7 +87,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
             say(&failure);
         }
         // The root of etcd's keys can have any.
-        let is_all = request.source.look.keys_alone || !has_unknown(&place.directory);
+        let is_all = request.source.view.keys_alone || !has_unknown(&place.directory);
         if has_failed || !is_all {
             place.keep();
         }
@@ -181,7 +181,7 @@ impl Drop for Place {
 
 /// What was edited in an exported directory; empty: nothing.
 fn edits(directory: &Path) -> Result<String> {
-    let exported = Exported::open(directory)?;
+    let exported = Worktree::open(directory)?;
     exported.stage()?;
     Ok(names(&exported.base))
 }

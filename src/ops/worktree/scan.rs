@@ -12,12 +12,12 @@ use os_display::Quotable;
 use super::ignored::{is_known, is_left_out, is_versions};
 use super::metadata_dir::DIRECTORY;
 use super::sequence_xattr::number_of;
-use super::stat_cache::{Buckets, Identity, Stamps, identity};
+use super::stat_cache::{Buckets, Identity, StatCache, identity};
 use crate::commands::ls::each_piece;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::ops::direct::compare::sequence;
-use crate::ops::direct::path::{Entry, find_exact, root};
+use crate::ops::direct::path::{PathEntry, find_exact, root};
 use crate::ops::direct::refused;
 use crate::ops::direct::steps::{Step, open, store_file, unreadable};
 use crate::overlay::Kind;
@@ -37,7 +37,7 @@ pub struct Staged {
 ///
 /// # Errors
 /// The directory has something that no database can hold, or cannot be read.
-pub fn stage(store: &Store, directory: &Path, stamps: &Stamps) -> Result<Staged> {
+pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Staged> {
     let places = stamps.buckets.iter();
     let mut walk = Walk {
         store,
@@ -64,7 +64,7 @@ pub fn stage(store: &Store, directory: &Path, stamps: &Stamps) -> Result<Staged>
 struct Walk<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
-    stamps: &'a Stamps,
+    stamps: &'a StatCache,
     /// Where the directories of the buckets were.
     places: HashMap<Identity, &'a Path>,
     /// Buckets that were moved to another place in the directory, and the names that they have
@@ -75,7 +75,7 @@ struct Walk<'a> {
 
 /// A bucket, and the directory that says what it is to have.
 struct Pair {
-    bucket: Entry,
+    bucket: PathEntry,
     directory: PathBuf,
     /// Where the bucket was before anything was moved; `None` for a new one.
     was: Option<PathBuf>,
@@ -137,7 +137,7 @@ impl<'a> Walk<'a> {
     /// keys whose names are cut.
     fn take_moved(&mut self, directory: &Path) -> Result<()> {
         // A directory of etcd's keys has nothing but its keys.
-        if self.vfs.options().look.keys_alone {
+        if self.vfs.options().view.keys_alone {
             return Ok(());
         }
         let is_there = |(identity, path): &(Identity, PathBuf)| {
@@ -283,7 +283,7 @@ impl<'a> Walk<'a> {
     /// Adds a bucket that was at `was` and its directory to `pairs`.
     fn pair(
         &mut self,
-        bucket: Entry,
+        bucket: PathEntry,
         directory: PathBuf,
         was: Option<PathBuf>,
         identity: Identity,
@@ -303,7 +303,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Takes over the sequence number that a directory has, which copies of it have as well.
-    fn number(&mut self, bucket: &Entry, directory: &Path) -> Result<()> {
+    fn number(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
         let damaged = |e| refused(self.store, &bucket.shown(), &e);
         let is = sequence(self.vfs, bucket).map_err(damaged)?;
         match number_of(directory)? {
@@ -317,9 +317,9 @@ impl<'a> Walk<'a> {
 
     /// What is in a directory, without what other programs keep there. `bucket`: the one that it is
     /// compared with, if that is known.
-    fn names(&self, directory: &Path, is_first: bool, bucket: Option<&Entry>) -> Result<Names> {
+    fn names(&self, directory: &Path, is_first: bool, bucket: Option<&PathEntry>) -> Result<Names> {
         let mut names = names_in(directory, is_first, self.stamps)?;
-        let holds_buckets = is_first && !self.vfs.options().look.keys_alone;
+        let holds_buckets = is_first && !self.vfs.options().view.keys_alone;
         names.all.retain(|(name, there)| {
             let is_kept = match there.is_directory {
                 true => is_versions(directory, name),
@@ -348,7 +348,7 @@ impl<'a> Walk<'a> {
 
     /// What is in a bucket, but for keys whose files are as they were written; these are marked in
     /// `names`. The bucket is edited afterwards, so it is all listed first.
-    fn touched(&self, bucket: &Entry, names: &mut Names) -> Result<Vec<Entry>> {
+    fn touched(&self, bucket: &PathEntry, names: &mut Names) -> Result<Vec<PathEntry>> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             let is_dots = entry.name == b"." || entry.name == b"..";
@@ -365,7 +365,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether a file has the content that the key shows.
-    fn is_same(&self, entry: &Entry, path: &Path) -> Result<bool> {
+    fn is_same(&self, entry: &PathEntry, path: &Path) -> Result<bool> {
         let mut file = open(path)?;
         let len = file.metadata().map_err(|e| unreadable(path, &e))?.len();
         if len != entry.attr.size {
@@ -388,7 +388,7 @@ impl<'a> Walk<'a> {
 }
 
 /// What is in a directory; in the first one, without the directory of boltfs.
-fn names_in(directory: &Path, is_first: bool, stamps: &Stamps) -> Result<Names> {
+fn names_in(directory: &Path, is_first: bool, stamps: &StatCache) -> Result<Names> {
     let cannot = |e: io::Error| unreadable(directory, &e);
     let mut all = Vec::new();
     for found in fs::read_dir(directory).map_err(cannot)? {

@@ -11,7 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::metadata_dir::Place;
+use super::metadata_dir::MetadataDir;
 
 const FILES: &str = "files";
 const BUCKETS: &str = "buckets";
@@ -42,13 +42,13 @@ pub type Buckets = Vec<(Identity, PathBuf)>;
 
 /// All files and buckets of an exported directory.
 #[derive(Default)]
-pub struct Stamps {
+pub struct StatCache {
     files: Vec<Stamp>,
     /// Only known as long as nobody but `boltfs apply` has written to the copy of the database.
     pub buckets: Buckets,
 }
 
-impl Stamps {
+impl StatCache {
     /// Adds a file that was just written.
     pub fn add_file(&mut self, metadata: &Metadata) {
         self.files.push(stamp(metadata));
@@ -67,7 +67,7 @@ impl Stamps {
 
     /// Reads what `place` says; nothing if that is damaged or not there. `txid`: the transaction of
     /// the copy of the database.
-    pub fn read(place: &Place, txid: u64) -> Stamps {
+    pub fn read(place: &MetadataDir, txid: u64) -> StatCache {
         let bytes = place.read(FILES).unwrap_or_default();
         let (pairs, _) = bytes.as_chunks::<16>();
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u64::from_le_bytes);
@@ -85,7 +85,7 @@ impl Stamps {
         };
         let buckets = buckets_at(&buckets, txid).and_then(Value::as_array);
         let buckets = buckets.into_iter().flatten();
-        Stamps {
+        StatCache {
             files,
             buckets: buckets.filter_map(bucket).collect(),
         }
@@ -96,7 +96,7 @@ impl Stamps {
     ///
     /// # Errors
     /// It cannot be written.
-    pub fn write(&self, place: &Place, txid: u64) -> io::Result<()> {
+    pub fn write(&self, place: &MetadataDir, txid: u64) -> io::Result<()> {
         write_buckets(&self.buckets, place, [txid; 2])?;
         let mut out = BufWriter::new(place.create(FILES)?);
         for (inode, time) in &self.files {
@@ -126,12 +126,16 @@ fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
         .map(|state| &state["buckets"])
 }
 
-/// Writes what [`Stamps::buckets`] is to be from transaction `now` of the copy on, whole or not at
-/// all. What the file has for the one `before` stays in it.
+/// Writes what [`StatCache::buckets`] is to be from transaction `now` of the copy on, whole or not
+/// at all. What the file has for the one `before` stays in it.
 ///
 /// # Errors
 /// It cannot be written.
-pub fn write_buckets(buckets: &Buckets, place: &Place, [before, now]: [u64; 2]) -> io::Result<()> {
+pub fn write_buckets(
+    buckets: &Buckets,
+    place: &MetadataDir,
+    [before, now]: [u64; 2],
+) -> io::Result<()> {
     let buckets = buckets.iter();
     let buckets = buckets.map(|((inode, made), path)| json!([inode, made, path.to_str()]));
     let buckets: Vec<Value> = buckets.collect();

@@ -5,8 +5,8 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::json;
 
-use super::exported::Exported;
-use super::metadata_dir::Place;
+use super::exported::Worktree;
+use super::metadata_dir::MetadataDir;
 use super::origin::Origin;
 use crate::control::change::{self, ShownChange};
 use crate::host::failure::Result;
@@ -21,8 +21,8 @@ use crate::overlay::Selection;
 /// answer.
 pub fn is_exported(directory: &Path) -> bool {
     let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
-    let is_mount = matches!(found, Ok(mountinfo::Place::Ours(_)));
-    !is_mount && Place::of(directory).is_ok_and(|place| Origin::read(&place).is_ok())
+    let is_mount = matches!(found, Ok(mountinfo::PathLocation::Ours(_)));
+    !is_mount && MetadataDir::of(directory).is_ok_and(|place| Origin::read(&place).is_ok())
 }
 
 /// What to do with an exported `directory` that was taken for a mount; `None` if it is none.
@@ -39,7 +39,7 @@ pub fn instead_of_mount(directory: &Path) -> Option<String> {
 /// # Errors
 /// As [`run_apply`](super::apply::run_apply).
 pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
-    let exported = Exported::open(directory)?;
+    let exported = Worktree::open(directory)?;
     exported.stage()?;
     let mut changes = Vec::new();
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
@@ -80,9 +80,9 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
 /// # Errors
 /// As [`run_status`].
 pub fn run_diff(directory: &Path, stat: bool) -> Result<u8> {
-    let exported = Exported::open(directory)?;
+    let exported = Worktree::open(directory)?;
     exported.stage()?;
-    let mut printer = Printer::new(exported.origin.look.raw, stat);
+    let mut printer = Printer::new(exported.origin.view.raw, stat);
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
         printer.change(&change);
     });

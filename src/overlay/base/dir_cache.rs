@@ -1,7 +1,7 @@
 //! What is known about the directories of the base that were visited.
 
 use super::listing_order::Order;
-use super::misplaced_keys::Displaced;
+use super::misplaced_keys::MisplacedKeys;
 use crate::bolt::meta::fnv1a;
 use crate::bolt::{Bucket, BucketRef, Damage, Error, Result};
 use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, ROOT_SLOT};
@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// Every directory gets a slot when something in it is first asked for.
-pub(in crate::overlay) struct Dirs {
+pub(in crate::overlay) struct DirCache {
     pub slots: Vec<Dir>,
     pub by_ino: HashMap<Ino, u32>,
     /// The root pages of the directories in `slots`.
@@ -32,7 +32,7 @@ pub(in crate::overlay) struct Dir {
     /// A listing or a check has met keys out of order.
     pub disordered: bool,
     /// Made when a key is not found although keys are out of order.
-    pub displaced: Option<Arc<Displaced>>,
+    pub displaced: Option<Arc<MisplacedKeys>>,
     /// Damage has kept something in it from being removed.
     pub refused: bool,
     /// Made when a listing continues in a bucket whose keys are out of order.
@@ -55,10 +55,10 @@ impl Dir {
     }
 }
 
-impl Dirs {
+impl DirCache {
     /// The root directory with the bucket `root`, twice: with staged edits, and as it was mounted.
-    pub fn new(root: BucketRef) -> Dirs {
-        Dirs {
+    pub fn new(root: BucketRef) -> DirCache {
+        DirCache {
             slots: vec![
                 Dir::new(Ino::ROOT, root, false),
                 Dir::new(Ino::BASE_ROOT, root, true),

@@ -21,7 +21,7 @@ impl KeySample {
     pub fn of(tree: Merged<'_>, dir: Ino) -> KeySample {
         let mut sample = KeySample::default();
         let mut add = |key: &[u8], kind| match kind {
-            _ if is_leftover(key, tree.base.look().names) => {}
+            _ if is_leftover(key, tree.base.view().names) => {}
             Kind::File => sample.values.push(key.to_vec()),
             Kind::Directory => sample.buckets.push(key.to_vec()),
         };

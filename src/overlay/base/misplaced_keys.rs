@@ -7,14 +7,14 @@
 use crate::bolt::{Bucket, Element, Result, Snapshot};
 
 /// The keys of a bucket that no look-up finds.
-pub struct Displaced {
+pub struct MisplacedKeys {
     /// The offsets of their elements, in the order of the keys.
     offsets: Vec<u64>,
 }
 
-impl Displaced {
+impl MisplacedKeys {
     /// Finds them by a look-up for each key of `bucket`.
-    pub fn of(bucket: Bucket<'_>) -> Displaced {
+    pub fn of(bucket: Bucket<'_>) -> MisplacedKeys {
         let elements = bucket.iter().filter_map(Result::ok);
         let mut displaced: Vec<(&[u8], u64)> = elements
             .filter(|element| matches!(bucket.get(element.key), Ok(None)))
@@ -22,7 +22,7 @@ impl Displaced {
             .collect();
         displaced.sort_unstable();
         let offsets = displaced.into_iter().map(|(_, offset)| offset).collect();
-        Displaced { offsets }
+        MisplacedKeys { offsets }
     }
 
     /// The element with this key, if it is one of them.

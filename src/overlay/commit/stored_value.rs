@@ -18,7 +18,7 @@ use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
 use crate::overlay::base::BaseDir;
 use crate::overlay::ino::Ino;
-use crate::overlay::key_tree::object_cache::SavedObjects;
+use crate::overlay::key_tree::object_cache::ObjectCache;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::content::Content;
 use crate::overlay::staged::{Entry, Kind};
@@ -38,7 +38,7 @@ pub struct StoreRules<'a> {
     /// an earlier one.
     pub bump: Option<i64>,
     /// What edited objects mean, as far as it was asked for before.
-    pub saved: &'a SavedObjects,
+    pub saved: &'a ObjectCache,
     /// If given, a file whose content is lost keeps its old value and is added here. Otherwise lost
     /// content is an error.
     pub left_out: Option<&'a FileSet>,
@@ -231,7 +231,7 @@ impl<'a> StagedDir<'a> {
         {
             return Ok(as_it_was(Cow::Owned(value)));
         }
-        let form = self.tree.base.look().form(self.dir);
+        let form = self.tree.base.view().form(self.dir);
         if let Some(value) = self.value_at_mounting(file.key)
             && form.shown_len(&value) == content.len() as u64
             && *form.shown(&value) == *content

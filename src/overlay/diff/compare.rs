@@ -246,12 +246,12 @@ struct KeyPair<'a, 'b> {
 
 impl<'b> KeyPair<'_, 'b> {
     fn pending(&self, kind: Kind, bucket: bool) -> Pending<'b> {
-        let look = self.trees[1].base.look();
+        let view = self.trees[1].base.view();
         let is_new = matches!(kind, Kind::Added | Kind::Moved);
         let is_free = matches!(self.old, StoredEntry::Nothing);
         let key = self.path.last().map_or(&[][..], |key| key);
         let remark = match is_new && is_free {
-            true if is_leftover(key, look.names) => Some(Remark::Leftover),
+            true if is_leftover(key, view.names) => Some(Remark::Leftover),
             true => self.dirs.check_new_key(key, bucket),
             false => None,
         };
@@ -264,7 +264,7 @@ impl<'b> KeyPair<'_, 'b> {
             remarks: Vec::from_iter(remark),
             from: None,
             sequence: None,
-            look,
+            view,
         }
     }
 

@@ -1,10 +1,10 @@
 //! One pending change, in words for a person.
 
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::form::Form;
 use crate::overlay::ino::Ino;
 use crate::overlay::naming;
-use crate::overlay::options::Look;
+use crate::overlay::options::ViewOptions;
 use crate::view::remark::Remark;
 use std::borrow::Cow;
 use std::fmt;
@@ -56,20 +56,20 @@ pub struct Pending<'a> {
     /// differ.
     pub sequence: Option<[u64; 2]>,
     /// How the mount shows names.
-    pub look: &'a Look,
+    pub view: &'a ViewOptions,
 }
 
 impl Pending<'_> {
     /// Where it is, by the names of the mount; a bucket's ends in `/`.
     pub fn shown_path(&self) -> String {
         let slash = if self.bucket { "/" } else { "" };
-        format!("{}{slash}", naming::shown_path(&self.path, self.look))
+        format!("{}{slash}", naming::shown_path(&self.path, self.view))
     }
 
     /// Where a moved bucket comes from, as [`shown_path`](Self::shown_path).
     pub fn shown_from(&self) -> Option<String> {
         let from = self.from.as_ref()?;
-        Some(format!("{}/", naming::shown_path(from, self.look)))
+        Some(format!("{}/", naming::shown_path(from, self.view)))
     }
 
     /// Details beside the kind: the remarks, where a moved bucket comes from, and a new sequence
@@ -125,7 +125,7 @@ pub struct Change<'a> {
     /// The bucket that goes away.
     pub gone: Option<Ino>,
     /// How the values are shown if they are those of a tree of keys.
-    pub objects: Option<Objects>,
+    pub objects: Option<ObjectFormat>,
 }
 
 impl<'a> Change<'a> {

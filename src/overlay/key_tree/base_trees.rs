@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::bolt::{Result, Snapshot};
 use crate::keyspace::tree::Tree;
-use crate::keyspace::{HistorySource, Names, OpenError, Program};
+use crate::keyspace::{HistorySource, OpenError, Program, WellKnownNames};
 
 impl Base {
     /// The program that the database belongs to.
@@ -15,7 +15,7 @@ impl Base {
     }
 
     /// What the keys of that program are called.
-    pub fn names(&self) -> Option<&'static Names> {
+    pub fn names(&self) -> Option<&'static WellKnownNames> {
         self.program.map(Program::names)
     }
 
@@ -44,7 +44,7 @@ impl Base {
             return Ok(());
         };
         let state = (self.snapshot(), self.past());
-        match self.trees.open(program, state, dir, name, self.look()) {
+        match self.trees.open(program, state, dir, name, self.view()) {
             Err(OpenError::None) => Ok(()),
             opened => opened,
         }

@@ -1,7 +1,7 @@
 //! What a server would set in objects that were written to a tree of keys.
 
 use super::new_keys::KeyChanges;
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::{Finished, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::merged::Merged;
@@ -15,8 +15,8 @@ pub(in crate::overlay) fn finish_objects<'a>(
     keys: &dyn Tree,
     rules: StoreRules<'a>,
 ) {
-    let look = tree.base.look();
-    if look.raw || look.objects == Objects::Raw {
+    let view = tree.base.view();
+    if view.raw || view.objects == ObjectFormat::Raw {
         return;
     }
     let snapshot = tree.base.snapshot();

@@ -14,7 +14,7 @@ use crate::overlay::form::remarks_on_key;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
-use crate::overlay::options::Look;
+use crate::overlay::options::ViewOptions;
 use crate::overlay::staged::{Entry, Staged};
 use crate::view::leftover::is_leftover;
 use crate::view::remark::Remark;
@@ -98,7 +98,7 @@ pub(in crate::overlay) fn compare_keys(
     let Some((_, tree)) = new.base.latest_tree() else {
         return Ok(ControlFlow::Continue(()));
     };
-    let (snapshot, look) = (new.base.snapshot(), new.base.look());
+    let (snapshot, view) = (new.base.snapshot(), new.base.view());
     let (was, is) = (key_changes(old, rules)?, key_changes(new, rules)?);
     let mut new_values = is.iter().filter_map(|(key, value)| {
         let value = value.as_ref()?.bytes()?;
@@ -131,7 +131,7 @@ pub(in crate::overlay) fn compare_keys(
         };
         let change = KeyChange { key, old, new };
         let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
-        let remarks = change.remarks(is.get(key).and_then(Option::as_ref), look, found);
+        let remarks = change.remarks(is.get(key).and_then(Option::as_ref), view, found);
         let pending = Pending {
             kind,
             bucket: false,
@@ -140,13 +140,13 @@ pub(in crate::overlay) fn compare_keys(
             remarks,
             from: None,
             sequence: None,
-            look,
+            view,
             path: Cow::Owned(path()),
         };
         let go_on = each(Change {
             old,
             new,
-            objects: Some(look.objects),
+            objects: Some(view.objects),
             ..Change::of(pending)
         });
         if go_on.is_break() {
@@ -175,7 +175,7 @@ impl KeyChange<'_> {
     fn remarks(
         &self,
         value: Option<&NewValue<'_>>,
-        look: &Look,
+        view: &ViewOptions,
         reviewed: &[Remark],
     ) -> Vec<Remark> {
         let (new, value) = match (self.new, value) {
@@ -187,7 +187,7 @@ impl KeyChange<'_> {
             return reviewed.to_vec();
         }
         let name = self.key.rsplit(|&byte| byte == b'/').next();
-        if self.old.is_none() && is_leftover(name.unwrap_or_default(), look.names) {
+        if self.old.is_none() && is_leftover(name.unwrap_or_default(), view.names) {
             return [&[Remark::Leftover], reviewed].concat();
         }
         let mut remarks = remarks_on_key(self.old, new, value.stored.note);

@@ -12,7 +12,7 @@ use std::ops::Bound;
 impl Merged<'_> {
     /// How the entries of `dir` are called.
     pub fn naming(&self, dir: Ino) -> Naming {
-        let style = self.base.look().names;
+        let style = self.base.view().names;
         if dir.is_root() {
             return Naming::Root(style);
         }

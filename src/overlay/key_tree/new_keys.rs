@@ -1,7 +1,7 @@
 //! What new keys of a tree of keys get beside their content: the bytes of the values that they are
 //! copies of, and the leases that they were moved or copied with.
 
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::{Record, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::merged::Merged;
@@ -57,8 +57,8 @@ pub(in crate::overlay) fn complete<'a>(
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
         keys.originals(snapshot, earlier, &texts.collect())
     });
-    let look = tree.base.look();
-    let is_raw = look.raw || look.objects == Objects::Raw;
+    let view = tree.base.view();
+    let is_raw = view.raw || view.objects == ObjectFormat::Raw;
     for (key, value) in new {
         let original = originals.get(key);
         let record = original.and_then(|original| keys.original(snapshot, earlier, original));

@@ -21,7 +21,7 @@ const ENTRY: usize = 128;
 
 /// What edited objects mean, of those that were asked for last.
 #[derive(Default)]
-pub struct SavedObjects {
+pub struct ObjectCache {
     answers: Mutex<Answers>,
     reviewed: Last<Remarks>,
     originals: Last<Originals>,
@@ -63,11 +63,11 @@ struct Answers {
     version: u64,
 }
 
-impl SavedObjects {
-    /// To be called before the edits of this [version](crate::overlay::Staged::version) are gone through.
-    /// Makes room if there is none and something was edited since the first answer came. As long
-    /// as nothing is edited, the same questions come again in the same order: then the first
-    /// answers are worth more than the latest.
+impl ObjectCache {
+    /// To be called before the edits of this [version](crate::overlay::Staged::version) are gone
+    /// through. Makes room if there is none and something was edited since the first answer came.
+    /// As long as nothing is edited, the same questions come again in the same order: then the
+    /// first answers are worth more than the latest.
     pub(in crate::overlay) fn begin(&self, version: u64) {
         let answers = &mut *self.answers.lock();
         if answers.bytes >= MOST && answers.version < version {
@@ -85,8 +85,8 @@ impl SavedObjects {
         *self.originals.0.lock() = None;
     }
 
-    /// What `review` returns for the edits between these [versions](crate::overlay::Staged::version) of what
-    /// is staged and what is committed.
+    /// What `review` returns for the edits between these
+    /// [versions](crate::overlay::Staged::version) of what is staged and what is committed.
     pub(in crate::overlay) fn review(
         &self,
         versions: [u64; 2],
@@ -157,7 +157,7 @@ mod tests {
         let Some(Saved::Changed(value)) = programs::save(one.as_bytes(), None) else {
             panic!("it is an object");
         };
-        let saved = SavedObjects::default();
+        let saved = ObjectCache::default();
         let mut answers = Vec::new();
         for _ in 0..2 {
             for stored in [None, Some(&value[..]), Some(b"")] {
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_first_answers_are_kept_until_something_is_edited() {
-        let saved = SavedObjects::default();
+        let saved = ObjectCache::default();
         let kept = || {
             let answers = saved.answers.lock();
             let mut kept: Vec<u8> = answers.by_question.keys().map(|key| key[0]).collect();

@@ -14,7 +14,7 @@ use crate::bolt::{Element, Result, Snapshot};
 use crate::keyspace::tree::{Directory, Tree};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::overlay::ino::{BASE_ROOT_SLOT, Ino, MAX_SLOTS, MAX_TREES, ROOT_SLOT};
-use crate::overlay::options::Look;
+use crate::overlay::options::ViewOptions;
 
 /// The opened trees.
 pub struct Trees {
@@ -95,7 +95,7 @@ impl Default for Trees {
 
 impl Trees {
     /// Opens the tree that `program` has under this name in `parent`, if it is not open yet, with
-    /// its segments and values shown as `look` says. `past` knows of older revisions than the
+    /// its segments and values shown as `view` says. `past` knows of older revisions than the
     /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that
     /// others need may be held.
     ///
@@ -107,7 +107,7 @@ impl Trees {
         (snapshot, past): (&Snapshot, Option<&dyn HistorySource>),
         parent: Ino,
         name: &[u8],
-        look: &Look,
+        view: &ViewOptions,
     ) -> Result<(), OpenError> {
         if self.position(parent, name).is_some() {
             return Ok(());
@@ -131,7 +131,7 @@ impl Trees {
             Some((_, opened)) => (opened.state.clone(), Arc::clone(&opened.tree)),
             None => {
                 let shown = older.as_ref().unwrap_or(snapshot);
-                let open = || program.open(shown, revision, look.opening(), look.names);
+                let open = || program.open(shown, revision, view.opening(), view.names);
                 let tree = shown.map().steady(open)?;
                 (older, tree)
             }

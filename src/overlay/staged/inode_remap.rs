@@ -13,14 +13,14 @@ use std::collections::HashMap;
 
 /// The numbers that the kernel has for files, where they are not those of the tree.
 #[derive(Debug, Clone, Default)]
-pub struct Numbers {
+pub struct InodeRemap {
     /// The latest number of each file that got a new one.
     latest: HashMap<Ino, Ino>,
     /// The file of each new number, including numbers that a later one has replaced.
     files: HashMap<Ino, Ino>,
 }
 
-impl Numbers {
+impl InodeRemap {
     /// Gives the file `ino` the number `number`, which nothing ever had.
     pub fn renumber(&mut self, ino: Ino, number: Ino) {
         self.latest.insert(ino, number);
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn only_the_latest_number_leads_to_a_file() {
-        let mut numbers = Numbers::default();
+        let mut numbers = InodeRemap::default();
         let (file, other) = (Ino(5000), Ino(6000));
         let [first, second] = [1, 2].map(|serial| Ino::of_staged(serial, file));
         assert_eq!(numbers.node(file), Some(file));

@@ -12,7 +12,7 @@ use crate::store::recovery::journal_state;
 
 /// Where a commit writes to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Goal {
+pub enum Destination {
     /// To the database.
     Database {
         /// `--backup`: keep a copy of the database from before the first commit here.
@@ -26,13 +26,13 @@ pub enum Goal {
         backup: Option<PathBuf>,
     },
     /// `--dry-run`: only say what would be committed.
-    Nowhere,
+    DryRun,
 }
 
-impl Goal {
+impl Destination {
     /// Returns true if commits change the database itself.
     pub fn writes_database(&self) -> bool {
-        matches!(self, Goal::Database { .. })
+        matches!(self, Destination::Database { .. })
     }
 
     /// Returns the same goal with absolute paths without links. `point` is the mount point of the
@@ -40,7 +40,7 @@ impl Goal {
     ///
     /// # Errors
     /// A file cannot be made at its path; see [`resolve_new`].
-    pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Goal> {
+    pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Destination> {
         let resolve_backup = |given: &Option<PathBuf>| -> Result<Option<PathBuf>> {
             given
                 .as_ref()
@@ -48,18 +48,18 @@ impl Goal {
                 .transpose()
         };
         Ok(match self {
-            Goal::Nowhere => Goal::Nowhere,
-            Goal::Database { backup } => Goal::Database {
+            Destination::DryRun => Destination::DryRun,
+            Destination::Database { backup } => Destination::Database {
                 backup: resolve_backup(backup)?,
             },
-            Goal::Output { file, backup } => {
+            Destination::Output { file, backup } => {
                 let file = resolve_new(file, NewFileOption::Output, database, point)?;
                 let backup = resolve_backup(backup)?;
                 if backup.as_ref() == Some(&file) {
                     let what = format!("{} is the output and the backup", file.maybe_quote());
                     return Err(Failure::new(what, "Give two names."));
                 }
-                Goal::Output { file, backup }
+                Destination::Output { file, backup }
             }
         })
     }
@@ -67,7 +67,7 @@ impl Goal {
     /// The file of `--output`.
     pub fn output(&self) -> Option<&Path> {
         match self {
-            Goal::Output { file, .. } => Some(file),
+            Destination::Output { file, .. } => Some(file),
             _ => None,
         }
     }
@@ -75,8 +75,10 @@ impl Goal {
     /// The file of `--backup`.
     pub fn backup(&self) -> Option<&Path> {
         match self {
-            Goal::Database { backup } | Goal::Output { backup, .. } => backup.as_deref(),
-            Goal::Nowhere => None,
+            Destination::Database { backup } | Destination::Output { backup, .. } => {
+                backup.as_deref()
+            }
+            Destination::DryRun => None,
         }
     }
 }

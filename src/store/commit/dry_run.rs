@@ -11,7 +11,7 @@ use crate::bolt::{DbFile, Disk, Map};
 const BLOCK: usize = 4096;
 
 /// A database file with writes over it that are only in memory.
-pub struct Rehearsal<'a> {
+pub struct DryRunDisk<'a> {
     file: &'a DbFile,
     state: Mutex<State>,
 }
@@ -22,15 +22,15 @@ struct State {
     blocks: BTreeMap<u64, Box<[u8; BLOCK]>>,
 }
 
-impl<'a> Rehearsal<'a> {
+impl<'a> DryRunDisk<'a> {
     /// Starts with the content of `file`.
     ///
     /// # Errors
     /// What the operating system says.
-    pub fn new(file: &'a DbFile) -> io::Result<Rehearsal<'a>> {
+    pub fn new(file: &'a DbFile) -> io::Result<DryRunDisk<'a>> {
         let len = file.size()?;
         let blocks = BTreeMap::new();
-        Ok(Rehearsal {
+        Ok(DryRunDisk {
             file,
             state: Mutex::new(State { len, blocks }),
         })
@@ -61,7 +61,7 @@ fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, usize)> 
     })
 }
 
-impl Disk for Rehearsal<'_> {
+impl Disk for DryRunDisk<'_> {
     fn size(&self) -> io::Result<u64> {
         Ok(self.state.lock().len)
     }
@@ -134,7 +134,7 @@ mod tests {
         let before: Vec<u8> = (0..10_000u32).map(|n| n as u8).collect();
         fs::write(&path, &before).unwrap();
         let file = DbFile::open(&path, false).unwrap();
-        let disk = Rehearsal::new(&file).unwrap();
+        let disk = DryRunDisk::new(&file).unwrap();
         let mut wanted = before.clone();
         for (offset, len, byte) in [(0, 1, 1), (4090, 12, 2), (8191, 4098, 3), (20_000, 5, 4)] {
             let bytes = vec![byte; len];

@@ -12,16 +12,16 @@ use crate::host::terminal::message::Message;
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::{Change, Pending, Selection};
 use crate::panic_message;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::commit::rescue::Rescued;
-use crate::store::commit::staged::Outcome;
+use crate::store::commit::staged::CommitOutcome;
 use crate::store::open_store::Store;
 use crate::vfs::JournalState;
 use crate::view::plural;
 
 /// What to do with staged edits at the end of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
+pub enum FinalAction {
     /// Commit them.
     Commit {
         /// Even what the program that the database belongs to could not read.
@@ -42,10 +42,10 @@ pub enum End {
 }
 
 /// Ends a mount: does with the staged edits what `end` says, releases the lock, and reports.
-pub fn finish(store: &Store, end: End) -> Report {
+pub fn finish(store: &Store, end: FinalAction) -> Report {
     store.seal();
     let report = match end {
-        End::Commit { force } => {
+        FinalAction::Commit { force } => {
             let mut report = commit_or_copy(store, force);
             if report.failed {
                 report.message.text.push(' ');
@@ -53,7 +53,7 @@ pub fn finish(store: &Store, end: End) -> Report {
             }
             report
         }
-        End::Once { force } => {
+        FinalAction::Once { force } => {
             let mut report = commit_or_copy(store, force);
             // Whoever runs the command again must not do it twice.
             if report.failed && store.written.lock().unknown.is_none() {
@@ -61,9 +61,9 @@ pub fn finish(store: &Store, end: End) -> Report {
             }
             report
         }
-        End::Keep => kept(store),
-        End::Discard => discard(store),
-        End::CommandFailed => command_failed(store),
+        FinalAction::Keep => kept(store),
+        FinalAction::Discard => discard(store),
+        FinalAction::CommandFailed => command_failed(store),
     };
     store.release();
     report
@@ -149,7 +149,7 @@ fn command_failed(store: &Store) -> Report {
 /// Says where the edits are that could not be committed. If the journal cannot be relied on, they
 /// are put into a new file.
 fn what_is_safe(store: &Store) -> String {
-    if *store.goal() == Goal::Nowhere {
+    if *store.destination() == Destination::DryRun {
         return "It was a dry run: the edits are dropped.".to_owned();
     }
     let journal = store.journal();
@@ -202,11 +202,11 @@ fn unchanged(store: &Store) -> String {
             "{target} may have edits of the commit that failed: see boltfs -r {target} MOUNTPOINT"
         );
     }
-    match (store.vfs().committed_txid(), store.goal()) {
+    match (store.vfs().committed_txid(), store.destination()) {
         (Some(txid), _) => {
             format!("{target} stays at transaction {txid}, which this mount committed")
         }
-        (None, Goal::Output { .. }) => format!("{target} was not made"),
+        (None, Destination::Output { .. }) => format!("{target} was not made"),
         (None, _) => format!("{target} is unchanged"),
     }
 }
@@ -235,7 +235,7 @@ fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(step)).map_err(|panic| panic_message::of(&*panic).to_owned())
 }
 
-/// Commits what is staged, and reports. `force` is that of [`End::Commit`].
+/// Commits what is staged, and reports. `force` is that of [`FinalAction::Commit`].
 pub fn commit(store: &Store, force: bool) -> Report {
     let commit = catch_panic(|| store.commit(force)).unwrap_or_else(|panic| {
         Err(Failure::new(
@@ -281,8 +281,8 @@ fn of_program(keys: &KeyStats) -> String {
     )
 }
 
-fn describe(outcome: &Outcome, target: &Path, database: &Path) -> String {
-    let Outcome {
+fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
+    let CommitOutcome {
         txid, stats, keys, ..
     } = outcome;
     let done = if outcome.dry {
@@ -348,7 +348,7 @@ mod tests {
             keys_deleted: 2,
             ..Stats::default()
         };
-        let outcome = Outcome {
+        let outcome = CommitOutcome {
             txid: 1234,
             stats,
             keys: None,
@@ -364,7 +364,7 @@ mod tests {
             buckets_added: 1,
             ..Stats::default()
         };
-        let outcome = Outcome {
+        let outcome = CommitOutcome {
             txid: 1,
             stats,
             keys: None,

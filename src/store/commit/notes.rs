@@ -8,17 +8,17 @@ use os_display::Quotable;
 use crate::bolt::Snapshot;
 use crate::bolt::writer::Stats;
 use crate::host::failure::Failure;
-use crate::keyspace::End;
+use crate::keyspace::StartupError;
 use crate::overlay::{Change, Selection};
 use crate::programs;
-use crate::vfs::{Moment, Vfs};
-use crate::view::info::About;
+use crate::vfs::{StagedSnapshot, Vfs};
+use crate::view::info::MountInfo;
 use crate::view::remark::Remark;
 use crate::view::{name, plural};
 
 /// Collects the remarks on staged changes.
 #[derive(Default)]
-pub struct Survey {
+pub struct NoteCollector {
     /// One line for each of the first changes with a remark.
     remarks: Vec<String>,
     /// Number of further changes with a remark.
@@ -30,7 +30,7 @@ pub struct Survey {
 }
 
 /// What is to be said of a commit.
-pub struct Surveyed {
+pub struct CommitNotes {
     /// What the person should look at.
     pub notes: Vec<String>,
     /// A value was in a format that its program reads, and is not any more.
@@ -39,7 +39,7 @@ pub struct Surveyed {
     pub counted: Option<Stats>,
 }
 
-impl Survey {
+impl NoteCollector {
     /// Number of remarks that are shown.
     const MAX_SHOWN: usize = 10;
 
@@ -65,8 +65,8 @@ impl Survey {
     }
 
     /// Ends the survey of a commit to the database that `about` describes.
-    pub fn finish(self, about: &About) -> Surveyed {
-        Surveyed {
+    pub fn finish(self, about: &MountInfo) -> CommitNotes {
+        CommitNotes {
             breaks: self.breaks,
             notes: self.notes(about),
             counted: None,
@@ -74,7 +74,7 @@ impl Survey {
     }
 
     /// What the person should look at.
-    fn notes(self, about: &About) -> Vec<String> {
+    fn notes(self, about: &MountInfo) -> Vec<String> {
         let mut notes = self.remarks;
         if self.more > 0 {
             notes.push(format!("and {} more of this kind", self.more));
@@ -86,7 +86,7 @@ impl Survey {
 }
 
 /// Returns the commands that raise the sequence of `bucket` to `id`.
-fn raise_sequence(about: &About, bucket: &[Vec<u8>], id: u64) -> String {
+fn raise_sequence(about: &MountInfo, bucket: &[Vec<u8>], id: u64) -> String {
     let bucket = name::path(bucket.iter().map(Vec::as_slice));
     let database = about.output.as_ref().unwrap_or(&about.database);
     let mut note = format!(
@@ -106,11 +106,11 @@ fn raise_sequence(about: &About, bucket: &[Vec<u8>], id: u64) -> String {
 
 /// Returns why what was staged at `moment` is not committed as it is: a program could not read it,
 /// or, in a strict mount, there is a remark on it.
-pub fn refusal(vfs: &Vfs, moment: &Moment, strict: bool) -> Option<Failure> {
+pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failure> {
     if !strict && programs::of(vfs.snapshot()).is_none() {
         return None;
     }
-    let (mut all, mut refused) = (Survey::default(), Survey::default());
+    let (mut all, mut refused) = (NoteCollector::default(), NoteCollector::default());
     let seen = vfs.pending_at(moment, Selection::WithoutDeletions, &mut |change| {
         all.add(&change);
         if change.pending.remarks.iter().any(Remark::is_refusal) {
@@ -147,9 +147,9 @@ pub fn refusal(vfs: &Vfs, moment: &Moment, strict: bool) -> Option<Failure> {
 }
 
 /// The note if the survey failed but the commit did not.
-pub fn failed(why: &str) -> Surveyed {
+pub fn failed(why: &str) -> CommitNotes {
     let note = format!("whether all was stored as it was written could not be seen ({why})");
-    Surveyed {
+    CommitNotes {
         notes: vec![note],
         breaks: false,
         counted: None,
@@ -171,7 +171,7 @@ pub fn one_of_several(members: usize) -> Option<String> {
 /// started from that, and does not start from this.
 pub fn ends_program(before: &Snapshot, now: &Snapshot) -> Option<String> {
     let program = programs::of(before).filter(|program| program.end(before).is_none())?;
-    let End { path, why } = program.end(now)?;
+    let StartupError { path, why } = program.end(now)?;
     let place = name::path(path.iter().map(Vec::as_slice));
     let title = program.title();
     Some(format!(

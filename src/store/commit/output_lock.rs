@@ -22,7 +22,7 @@ use crate::host::mount::mountinfo::{self, Mount};
 
 /// A claimed output path. Containers that share a directory but not their network do not see each
 /// other's claims; there the lock on the journal keeps two mounts apart.
-pub struct Claim {
+pub struct OutputLock {
     _listener: UnixListener,
 }
 
@@ -38,11 +38,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// Another mount has claimed it.
-pub fn claim(path: &Path) -> Result<Option<Claim>> {
+pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     for _ in 0..ATTEMPTS {
         match socket_name(path).and_then(|name| UnixListener::bind_addr(&name)) {
             Ok(listener) => {
-                return Ok(Some(Claim {
+                return Ok(Some(OutputLock {
                     _listener: listener,
                 }));
             }

@@ -5,27 +5,27 @@ use std::io;
 use parking_lot::Mutex;
 
 use crate::bolt::{DbFile, Disk, Map};
-use crate::host::terminal::progress::Doing;
+use crate::host::terminal::progress::Phase;
 use crate::store::open_store::Store;
 
 /// Passes everything on to a file, and tells how many bytes were written. A write fails with the
 /// error of whoever is told.
-pub struct Told<'a, F> {
+pub struct ProgressDisk<'a, F> {
     disk: &'a dyn Disk,
     /// Bytes that are likely to be written, and those that were; and who is told of both.
     all: u64,
     done: Mutex<(u64, F)>,
 }
 
-impl<'a, F: FnMut(u64, u64) -> io::Result<()>> Told<'a, F> {
+impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
     /// `tell` gets the bytes that were written, and `all`.
-    pub fn new(disk: &'a dyn Disk, all: u64, tell: F) -> Told<'a, F> {
+    pub fn new(disk: &'a dyn Disk, all: u64, tell: F) -> ProgressDisk<'a, F> {
         let done = Mutex::new((0, tell));
-        Told { disk, all, done }
+        ProgressDisk { disk, all, done }
     }
 }
 
-impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for Told<'_, F> {
+impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
     fn size(&self) -> io::Result<u64> {
         self.disk.size()
     }
@@ -59,10 +59,10 @@ impl Store {
     pub(in crate::store) fn telling<'a>(
         &'a self,
         disk: &'a DbFile,
-    ) -> Told<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
+    ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {
         let all = self.vfs.bytes_to_write();
-        let mut tell = self.progress.of(Doing::Writing);
-        Told::new(disk, all, move |done, all| {
+        let mut tell = self.progress.of(Phase::Writing);
+        ProgressDisk::new(disk, all, move |done, all| {
             tell(done, all);
             Ok(())
         })

@@ -21,20 +21,20 @@ use crate::host::failure::{Failure, Result};
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::FileSet;
 use crate::panic_message;
-use crate::store::commit::destination::{Goal, NewFileOption};
-use crate::store::commit::dry_run::Rehearsal;
+use crate::store::commit::destination::{Destination, NewFileOption};
+use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced;
-use crate::store::commit::notes::{self, Survey, Surveyed};
+use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
 use crate::store::copy;
-use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::damage;
-use crate::store::open_store::{Stamp, Store, Written};
+use crate::store::open_store::{CommitState, FileStamp, Store};
 use crate::store::proof::Proved;
-use crate::vfs::{Committing, Moment};
+use crate::vfs::{Committing, StagedSnapshot};
 
 /// What a commit did.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Outcome {
+pub struct CommitOutcome {
     /// Number of the transaction.
     pub txid: u64,
     /// How many keys and buckets changed, and how much was written.
@@ -62,7 +62,7 @@ impl Store {
     ///
     /// # Errors
     /// Nothing was committed. The error says why, and what to do.
-    pub fn commit(&self, force: bool) -> Result<Option<Outcome>> {
+    pub fn commit(&self, force: bool) -> Result<Option<CommitOutcome>> {
         if self.vfs.is_broken() {
             return Err(Failure::new(
                 "boltfs failed in its own code while it answered a request, and what is pending \
@@ -84,7 +84,7 @@ impl Store {
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
             let outcome = self.write(&committing);
-            let Surveyed {
+            let CommitNotes {
                 notes,
                 breaks,
                 counted,
@@ -114,14 +114,14 @@ impl Store {
         })
     }
 
-    fn write(&self, committing: &Committing<'_>) -> Result<Outcome> {
+    fn write(&self, committing: &Committing<'_>) -> Result<CommitOutcome> {
         let mut written = self.written.lock();
         if let Some(failure) = &written.unknown {
             return Err(failure.clone());
         }
         self.verify_undisturbed(&written)?;
         let mut notes = Vec::new();
-        if let Some(file) = self.goal.backup()
+        if let Some(file) = self.destination.backup()
             && !written.backed_up
         {
             copy::unchanged(&self.base, file, NewFileOption::Backup, &self.progress)?;
@@ -134,7 +134,7 @@ impl Store {
         let done = self.write_to_goal(&mut written, committing);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
-            written.stamp = Stamp::of(&metadata);
+            written.stamp = FileStamp::of(&metadata);
         }
         let done = done.map_err(|e| {
             let failure = self.not_committed(&e);
@@ -149,10 +149,14 @@ impl Store {
             failure
         })?;
         notes.extend(self.notes_on(&done, written.prior.is_none()));
-        let dry = self.goal == Goal::Nowhere;
+        let dry = self.destination == Destination::DryRun;
         if !dry {
             notes.extend(self.notes_on_result(&written, &done));
-            notes.extend(self.around.iter().flat_map(|around| around.notes()));
+            notes.extend(
+                self.commit_target
+                    .iter()
+                    .flat_map(|commit_target| commit_target.notes()),
+            );
         }
         let keys = self.vfs.key_stats();
         let mut stats = done.stats;
@@ -160,10 +164,10 @@ impl Store {
             stats.keys_added = stats.keys_added.saturating_sub(keys.elements_added);
             stats.keys_changed = stats.keys_changed.saturating_sub(keys.elements_changed);
         }
-        if written.prior.is_none() && keys.is_some() && self.around.is_none() {
+        if written.prior.is_none() && keys.is_some() && self.commit_target.is_none() {
             notes.extend(notes::one_of_several(self.vfs.members()));
         }
-        let outcome = Outcome {
+        let outcome = CommitOutcome {
             txid: done.meta.txid,
             stats,
             keys,
@@ -178,21 +182,21 @@ impl Store {
 
     fn write_to_goal(
         &self,
-        written: &mut Written,
+        written: &mut CommitState,
         committing: &Committing<'_>,
     ) -> Result<Committed, CommitError> {
-        if self.goal == Goal::Nowhere {
+        if self.destination == Destination::DryRun {
             return self.rehearse(written);
         }
         if !self.writes_new_file() {
             return self.write_in_place(written, committing);
         }
-        if let Some(around) = &self.around {
-            let (done, file) = around.write(self, written, committing)?;
+        if let Some(commit_target) = &self.commit_target {
+            let (done, file) = commit_target.write(self, written, committing)?;
             written.file = Some(file);
             return Ok(done);
         }
-        let replace = self.goal.writes_database() || written.file.is_some();
+        let replace = self.destination.writes_database() || written.file.is_some();
         let edits = EditsInCopy::Commit(committing);
         let (done, file) = self.write_copy(written, self.target(), replace, edits)?;
         written.file = Some(file);
@@ -222,7 +226,7 @@ impl Store {
             );
         }
         notes.extend(notes::unlisted_pages(done.pages_unlisted));
-        if self.writes_new_file() && self.trailer() == Trailer::Wrong {
+        if self.writes_new_file() && self.trailer() == SnapshotHash::Wrong {
             notes.push(format!(
                 "{WRONG_HASH}, and is left out: restore needs --skip-hash-check, and `boltfs \
                  check` or a comparison must show whether the values are right"
@@ -232,12 +236,12 @@ impl Store {
     }
 
     /// What a person should know about the database that a commit has left.
-    fn notes_on_result(&self, written: &Written, done: &Committed) -> Option<String> {
+    fn notes_on_result(&self, written: &CommitState, done: &Committed) -> Option<String> {
         let map = written.file_or(&self.base).map().ok()?;
         let now = Snapshot::open(map, OpenOptions::default()).ok()?;
         let before = self.vfs.snapshot();
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
-        if self.goal.writes_database() && is_empty(&now) && !is_empty(before) {
+        if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
             let how = self.back_to(1 - done.slot.min(1));
             return Some(format!("nothing is left in it. To take that back, {how}"));
         }
@@ -246,7 +250,7 @@ impl Store {
 
     fn write_in_place(
         &self,
-        written: &Written,
+        written: &CommitState,
         committing: &Committing<'_>,
     ) -> Result<Committed, CommitError> {
         let prior = written.prior.as_ref();
@@ -270,8 +274,8 @@ impl Store {
     }
 
     /// Does everything that a commit does, except that the file stays as it is.
-    fn rehearse(&self, written: &Written) -> Result<Committed, CommitError> {
-        let dry = Rehearsal::new(&self.base)
+    fn rehearse(&self, written: &CommitState) -> Result<Committed, CommitError> {
+        let dry = DryRunDisk::new(&self.base)
             .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
         let options = CommitOptions::proven_by(self.check());
         self.vfs.copy(&dry, None, |disk, base, changes| {
@@ -282,7 +286,7 @@ impl Store {
     /// Makes a new file at `path`: a copy of the last committed state, with the edits.
     pub(in crate::store) fn write_copy(
         &self,
-        written: &Written,
+        written: &CommitState,
         path: &Path,
         replace: bool,
         edits: EditsInCopy<'_>,
@@ -324,7 +328,7 @@ impl Store {
 
     /// Returns true if `--output` was given and no commit has made the file.
     pub fn lacks_output(&self) -> bool {
-        self.goal.output().is_some() && self.written.lock().file.is_none()
+        self.destination.output().is_some() && self.written.lock().file.is_none()
     }
 
     /// Makes the file of `--output` with the mounted state, for a mount that had nothing to commit.
@@ -384,8 +388,8 @@ impl Store {
 
     /// Returns what the person should look at, and, if this is not the first commit of the mount,
     /// how much was changed since the last one.
-    fn survey(&self, moment: &Moment) -> Surveyed {
-        let mut survey = Survey::default();
+    fn survey(&self, moment: &StagedSnapshot) -> CommitNotes {
+        let mut survey = NoteCollector::default();
         let counted = self
             .vfs
             .survey_at(moment, &mut |change| survey.add(&change));
@@ -402,7 +406,7 @@ impl Store {
     fn how_to_take_back(&self) -> Option<String> {
         let written = self.written.lock();
         let last = written.prior.as_ref()?;
-        let is_there = self.goal.writes_database() && written.file.is_none();
+        let is_there = self.destination.writes_database() && written.file.is_none();
         is_there.then(|| self.back_to(1 - last.slot.min(1)))
     }
 
@@ -417,7 +421,7 @@ impl Store {
     /// page, which the writer would see. A program that writes into the middle of the file leaves
     /// no other trace than the time. So a mere `touch` is refused as well. That loses no edit: the
     /// next mount can recover them, because the meta pages are the same.
-    fn verify_undisturbed(&self, written: &Written) -> Result<()> {
+    fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
         let file = written.file_or(&self.base);
         let placed = self.placed(written);
         let gone = |e: io::Error| {
@@ -427,12 +431,12 @@ impl Store {
             );
             Failure::new(what, "Its disk fails. Nothing was written.")
         };
-        let must_stay = self.goal.writes_database() || written.file.is_some();
+        let must_stay = self.destination.writes_database() || written.file.is_some();
         if must_stay && !placed.is_in_place().map_err(gone)? {
             return Err(replaced(file.path()));
         }
         let was = written.stamp;
-        let is = Stamp::of(&file.file().metadata().map_err(gone)?);
+        let is = FileStamp::of(&file.file().metadata().map_err(gone)?);
         let cut = match written.file {
             None => self.vfs.snapshot().map().cut(),
             Some(_) => None,

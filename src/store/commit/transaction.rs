@@ -16,10 +16,10 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
 use crate::store::commit::destination::{NewFileOption, resolve_new};
-use crate::store::commit::dry_run::Rehearsal;
+use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
-use crate::store::copy::snapshot_hash::{self, Trailer, WRONG_HASH};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::{IsRight, Proved};
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::{copy, database};
@@ -28,7 +28,7 @@ type CommitResult = std::result::Result<Committed, CommitError>;
 
 /// A database, and where a command writes.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub struct TransactionRequest {
     /// The database, as given.
     pub database: PathBuf,
     /// The meta page (0 or 1) to start from; `None` for the newer state.
@@ -60,7 +60,7 @@ pub struct Transaction {
 }
 
 /// What was written.
-pub struct Done {
+pub struct TransactionResult {
     /// The transaction.
     pub committed: Committed,
     /// What the person should know beside that.
@@ -73,7 +73,7 @@ impl Transaction {
     /// # Errors
     /// The database cannot be used, or a file that was asked for cannot be made.
     pub fn open(
-        request: &Request,
+        request: &TransactionRequest,
         open: impl FnOnce(&Path, bool, OpenOptions) -> Result<(DbFile, Snapshot)>,
     ) -> Result<Transaction> {
         signals::survive_limits();
@@ -163,15 +163,15 @@ impl Transaction {
         &self,
         write: impl Fn(&dyn Disk) -> CommitResult,
         is_right: &IsRight<'_>,
-    ) -> Result<Done> {
+    ) -> Result<TransactionResult> {
         let mut notes = Vec::new();
         if self.dry_run {
             let cannot = |e| CommitError::NotCommitted(Error::io("read it", e));
-            let committed = Rehearsal::new(&self.file)
+            let committed = DryRunDisk::new(&self.file)
                 .map_err(cannot)
                 .and_then(|disk| write(&disk))
                 .map_err(|e| failed(self.path(), &e))?;
-            return Ok(Done { committed, notes });
+            return Ok(TransactionResult { committed, notes });
         }
         if let Some(backup) = &self.backup {
             self.copy_to(backup, NewFileOption::Backup)?;
@@ -181,7 +181,7 @@ impl Transaction {
             ));
         }
         let trailer = snapshot_hash::of(&self.base, &self.progress);
-        let replaces = self.output.is_none() && trailer != Trailer::None;
+        let replaces = self.output.is_none() && trailer != SnapshotHash::None;
         let write = |disk: &dyn Disk| {
             let base = (&self.base, &self.report);
             let disk = Proved::over(disk, base, is_right, &self.progress);
@@ -195,12 +195,12 @@ impl Transaction {
         } else {
             write(&self.file).map_err(|e| failed(self.target(), &e))?
         };
-        if trailer == Trailer::Wrong {
+        if trailer == SnapshotHash::Wrong {
             notes.push(format!(
                 "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
             ));
         }
-        Ok(Done { committed, notes })
+        Ok(TransactionResult { committed, notes })
     }
 
     /// Copies the database as it is.
@@ -210,7 +210,7 @@ impl Transaction {
 
     fn write_copy(
         &self,
-        trailer: Trailer,
+        trailer: SnapshotHash,
         replace: bool,
         write: impl Fn(&dyn Disk) -> CommitResult,
     ) -> Result<Committed> {

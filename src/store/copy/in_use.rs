@@ -14,23 +14,23 @@ use crate::host::process::freeze::Frozen;
 use crate::host::process::procfs;
 use crate::host::terminal::progress::Progress;
 use crate::store::advice::unusable;
-use crate::store::copy::live::{self, Copied, Missed};
-use crate::store::copy::snapshot_hash::{self, Trailer};
+use crate::store::copy::live::{self, CopyError, LiveCopy};
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::{copy, database};
 
 /// How long to wait before looking again who has a lock.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// A sound copy of the last committed state, without a name.
-pub struct Taken {
+pub struct VerifiedCopy {
     /// The database. Nobody begins to write to it while this is open, if nobody did before.
     pub source: DbFile,
     /// The copy.
-    pub copied: Copied,
+    pub copied: LiveCopy,
     /// Why it is consistent, for a message.
     pub how: String,
     /// What [`snapshot_hash::of`] says of the database.
-    pub trailer: Trailer,
+    pub trailer: SnapshotHash,
 }
 
 /// Copies the database at `path` to a file that is to stand at `place`. If commits end
@@ -39,7 +39,7 @@ pub struct Taken {
 ///
 /// # Errors
 /// Why there is no copy, with what to do.
-pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Result<Taken> {
+pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Result<VerifiedCopy> {
     let file = database::open_file(path, false)?;
     let (alone, holders) = look(&file, freeze, patience)?;
     if !alone && !live::can_prove(&file) {
@@ -60,7 +60,7 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     let progress = Progress::shown(path);
     let trailer = match alone {
         true => snapshot_hash::of(&open(&map).map_err(wrong)?, &progress),
-        false => Trailer::None,
+        false => SnapshotHash::None,
     };
     let stopped = stop(&holders)?;
     let copied = live::copy(&file, page_size, place, patience, &progress);
@@ -83,7 +83,7 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
         (None, 1) => "no commit ended while it was copied".to_owned(),
         (None, n) => format!("no commit ended while it was copied, at try {n}"),
     };
-    Ok(Taken {
+    Ok(VerifiedCopy {
         source: file,
         copied,
         how,
@@ -177,11 +177,11 @@ fn damaged(path: &Path, e: &Error) -> Failure {
     )
 }
 
-fn missed(path: &Path, place: &Path, e: Missed) -> Failure {
+fn missed(path: &Path, place: &Path, e: CopyError) -> Failure {
     let shown = path.maybe_quote();
     match e {
-        Missed::Failed(e) => copy::failed(place, &e),
-        Missed::TooFast(tries) => Failure::new(
+        CopyError::Failed(e) => copy::failed(place, &e),
+        CopyError::TooFast(tries) => Failure::new(
             format!(
                 "commits to {shown} come faster than it can be copied, and there is no copy \
                  (tries: {tries})"

@@ -23,7 +23,7 @@ use crate::bolt::{
     CommitError, DbFile, Disk, Error, Meta, Metas, OpenError, OpenOptions, Snapshot,
 };
 use crate::host::file::new_file::{self, NewFile};
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
 use crate::store::proof::{any, prove};
 
@@ -41,22 +41,22 @@ type Records = [[u8; META]; 2];
 
 /// Why there is no copy.
 #[derive(Debug)]
-pub enum Missed {
+pub enum CopyError {
     /// A commit ended during each try. There were so many.
     TooFast(u32),
     /// Something else is wrong.
     Failed(CommitError),
 }
 
-impl<E: Into<CommitError>> From<E> for Missed {
-    fn from(e: E) -> Missed {
-        Missed::Failed(e.into())
+impl<E: Into<CommitError>> From<E> for CopyError {
+    fn from(e: E) -> CopyError {
+        CopyError::Failed(e.into())
     }
 }
 
 /// A copy without a name. Its state is proved to be one that was committed, and to be sound once
-/// [`Copied::verify`] says so.
-pub struct Copied {
+/// [`LiveCopy::verify`] says so.
+pub struct LiveCopy {
     /// The file without a name, and the same one as a database.
     pub new: (NewFile, DbFile),
     /// The meta of the state in it.
@@ -89,18 +89,18 @@ pub fn can_prove(file: &DbFile) -> bool {
 /// `patience`. Tells `progress`.
 ///
 /// # Errors
-/// [`Missed`]. Nothing is left then.
+/// [`CopyError`]. Nothing is left then.
 pub fn copy(
     file: &DbFile,
     page_size: u32,
     place: &Path,
     patience: Duration,
     progress: &Progress,
-) -> Result<Copied, Missed> {
+) -> Result<LiveCopy, CopyError> {
     let (new, copy) = copy::start_empty(place)?;
     if let Some(meta) = share_blocks(file, page_size, &copy)? {
         let (new, tries, is_shared) = ((new, copy), 1, true);
-        return Ok(Copied {
+        return Ok(LiveCopy {
             new,
             meta,
             tries,
@@ -113,7 +113,7 @@ pub fn copy(
         tries += 1;
         if let Some(meta) = try_once(file, page_size, &copy, progress)? {
             let (new, is_shared) = ((new, copy), false);
-            return Ok(Copied {
+            return Ok(LiveCopy {
                 new,
                 meta,
                 tries,
@@ -121,7 +121,7 @@ pub fn copy(
             });
         }
         if started.elapsed() >= patience {
-            return Err(Missed::TooFast(tries));
+            return Err(CopyError::TooFast(tries));
         }
     }
 }
@@ -195,7 +195,7 @@ fn try_once(
     let there = file.size().map_err(reading)?.min(len);
     let mut part = vec![0; PART];
     let mut at = 0;
-    let mut tell = progress.of(Doing::Copying);
+    let mut tell = progress.of(Phase::Copying);
     // Holes stay holes: what a state uses was written before, so it lies in none.
     while let Some((start, end)) = new_file::next_data(file.file(), at, there).map_err(reading)? {
         let wanted = usize::try_from(end - start).unwrap_or(PART).min(PART);
@@ -227,7 +227,7 @@ fn records(file: &DbFile, page_size: u32) -> io::Result<Records> {
     Ok(records)
 }
 
-impl Copied {
+impl LiveCopy {
     /// Proves, before anybody sees it, that the copy is sound.
     ///
     /// # Errors

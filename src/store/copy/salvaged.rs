@@ -12,7 +12,7 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOp
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::file::new_file::NewFile;
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use crate::keyspace::Program;
 use crate::programs;
 use crate::store::advice::unusable;
@@ -31,11 +31,11 @@ pub struct Salvaged {
     /// Which state was salvaged.
     pub start: Start,
     /// What is not as it was.
-    pub lost: Lost,
+    pub lost: SalvageLosses,
 }
 
 /// What is not as it was in a salvaged database.
-pub struct Lost {
+pub struct SalvageLosses {
     /// Nothing is missing, and nothing has lost its place.
     pub is_whole: bool,
     /// What is missing, with what was found in its place.
@@ -48,7 +48,7 @@ pub struct Lost {
     pub lost_and_found: Vec<u8>,
 }
 
-impl Lost {
+impl SalvageLosses {
     /// What is not as it was, in a few words.
     pub fn verdict(&self) -> String {
         let count = |n: usize, one: &str, many: &str| match n {
@@ -111,12 +111,12 @@ pub fn salvage(
 
     // Most pages are looked at three times.
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
-    let tick = progress.each(Doing::Searching, pages.saturating_mul(3));
+    let tick = progress.each(Phase::Searching, pages.saturating_mul(3));
     // What the disk could not read is known when it is looked at again.
     let log = log(&map, &start, state.likely);
     let salvage =
         map.steady(|| Salvage::plan(&map, &start, log.as_ref().map(|(_, log)| log), &tick));
-    let written = progress.each(Doing::Salvaging, salvage.elements);
+    let written = progress.each(Phase::Salvaging, salvage.elements);
     let write = || -> Result<_, CommitError> {
         let new = copy::start_empty(place)?;
         let disk = Unsynced(&new.1);
@@ -129,7 +129,7 @@ pub fn salvage(
     let mut older = log.map_or(Vec::new(), |log| older_values(&log, &salvage, &new.1));
     let doubt = start.doubt.filter(|doubt| *doubt != Doubt::NoMeta);
     older.extend(doubt.map(|doubt| doubt.to_string()));
-    let lost = Lost {
+    let lost = SalvageLosses {
         is_whole: salvage.is_whole() && doubt.is_none(),
         older,
         missing: salvage.missing,
@@ -154,7 +154,7 @@ pub fn open_copy(
     path: &Path,
     meta: Option<u8>,
     wait: Duration,
-) -> Result<(DbFile, DbFile, Snapshot, Lost)> {
+) -> Result<(DbFile, DbFile, Snapshot, SalvageLosses)> {
     let place = copy::temporary();
     let state = Options {
         meta,

@@ -8,7 +8,7 @@
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::{self, Kind, Options, Report};
-use crate::host::terminal::progress::{Doing, Progress};
+use crate::host::terminal::progress::{Phase, Progress};
 use sha2::{Digest, Sha256};
 
 /// Length of the hash in bytes.
@@ -20,7 +20,7 @@ pub const WRONG_HASH: &str =
 
 /// Whether a file ends in the SHA-256 of what is before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trailer {
+pub enum SnapshotHash {
     /// It ends in none: it is no etcd snapshot.
     None,
     /// It does.
@@ -35,11 +35,11 @@ pub fn is_there(snapshot: &Snapshot) -> bool {
 }
 
 /// Returns what the file ends in. Reads all of an etcd snapshot, and tells `progress`.
-pub fn of(snapshot: &Snapshot, progress: &Progress) -> Trailer {
+pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
     match split(snapshot) {
-        None => Trailer::None,
-        Some((content, hash)) if hash_of(content, progress) == *hash => Trailer::Right,
-        Some(_) => Trailer::Wrong,
+        None => SnapshotHash::None,
+        Some((content, hash)) if hash_of(content, progress) == *hash => SnapshotHash::Right,
+        Some(_) => SnapshotHash::Wrong,
     }
 }
 
@@ -47,7 +47,7 @@ pub fn of(snapshot: &Snapshot, progress: &Progress) -> Trailer {
 pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
     /// Bytes that are read before somebody is told of it.
     const PART: usize = 16 << 20;
-    let mut tell = progress.of(Doing::Hashing);
+    let mut tell = progress.of(Phase::Hashing);
     let mut hash = Sha256::new();
     let mut done = 0;
     for part in content.chunks(PART) {
@@ -67,7 +67,7 @@ fn split(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
 
 /// Checks all of a database, and tells `progress`. It also judges the hash of an etcd snapshot.
 pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
-    let mut tell = progress.of(Doing::Checking);
+    let mut tell = progress.of(Phase::Checking);
     check::check(snapshot, check_options(), &mut |far| {
         tell(far.done, far.pages);
     })
@@ -85,12 +85,12 @@ pub fn check_options() -> Options {
 /// snapshot.
 fn describe(snapshot: &Snapshot) -> Option<(Kind, String)> {
     let (kind, text) = match of(snapshot, &Progress::default()) {
-        Trailer::None => return None,
-        Trailer::Right => (
+        SnapshotHash::None => return None,
+        SnapshotHash::Right => (
             Kind::Trailing,
             "ends in a SHA-256 that matches all bytes before it: an etcd snapshot",
         ),
-        Trailer::Wrong => (
+        SnapshotHash::Wrong => (
             Kind::SnapshotHash,
             "ends in 32 bytes as an etcd snapshot does, and they are not the SHA-256 of \
                     what is before them: it was changed after it was taken, or values in it are \

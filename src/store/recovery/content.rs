@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
-use crate::journal::{Op, Place, Reader};
-use crate::keyspace::keyring::Secrets;
+use crate::journal::{DirKey, Op, Reader};
+use crate::keyspace::keyring::Keyring;
 use crate::keyspace::step;
 use crate::programs;
-use crate::store::recovery::operations::Words;
+use crate::store::recovery::operations::OperationPrinter;
 use crate::view::name::Style;
 
 /// The directory for files of which the journal has only the changed bytes. No bucket is shown
@@ -44,12 +44,12 @@ struct Edits<'a> {
 type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
 
 /// Writes the last content of each file that `journal` has edited into the new directory `to`,
-/// under its path in the mount. `secrets` decrypt what was written to a tree of keys.
+/// under its path in the mount. `keyring` decrypt what was written to a tree of keys.
 ///
 /// # Errors
 /// `to` exists, a file cannot be written, or the keys do not decrypt its content.
-pub fn save(journal: Reader<'_>, secrets: Option<&dyn Secrets>, to: &Path) -> Result<Saved> {
-    let mut words = Words::new(Style::default());
+pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Result<Saved> {
+    let mut words = OperationPrinter::new(Style::default());
     let mut files = Files::new();
     for op in journal {
         words.follow(&op);
@@ -62,13 +62,13 @@ pub fn save(journal: Reader<'_>, secrets: Option<&dyn Secrets>, to: &Path) -> Re
     let mut saved = Saved::default();
     for ((dir, key), edits) in files {
         let key = key.into();
-        let keys = words.keys(&Place { dir, key });
+        let keys = words.keys(&DirKey { dir, key });
         let (count, top) = match edits.is_whole {
             true => (&mut saved.whole, to.to_owned()),
             false => (&mut saved.partial, to.join(PARTIAL)),
         };
         let path = top.join(path_in_mount(&keys));
-        write(&path, &edits, secrets.filter(|_| is_in_tree(&keys))).map_err(|e| {
+        write(&path, &edits, keyring.filter(|_| is_in_tree(&keys))).map_err(|e| {
             let what = format!("cannot save {}: {e}", path.maybe_quote());
             let next = "The journal is unchanged. Fix that, and save to a new directory.";
             Failure::new(what, next)
@@ -79,10 +79,10 @@ pub fn save(journal: Reader<'_>, secrets: Option<&dyn Secrets>, to: &Path) -> Re
 }
 
 /// Applies one operation to `files`.
-fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, words: &Words) {
-    let slot = |place: &Place<'_>| (place.dir, place.key.to_vec());
+fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, words: &OperationPrinter) {
+    let slot = |place: &DirKey<'_>| (place.dir, place.key.to_vec());
     // A new file replaces the one that has the same key under its other name.
-    let remove_twin = |files: &mut Files<'a>, at: &Place<'_>| {
+    let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
         let twin = step::other(&at.key).filter(|_| is_in_tree(&words.keys(at)));
         twin.and_then(|twin| files.remove(&(at.dir, twin)));
     };
@@ -128,7 +128,7 @@ fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
     OsString::from_vec(names.join(&b'/')).into()
 }
 
-fn write(path: &Path, edits: &Edits<'_>, secrets: Option<&dyn Secrets>) -> io::Result<()> {
+fn write(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         DirBuilder::new()
             .mode(0o700)
@@ -142,11 +142,11 @@ fn write(path: &Path, edits: &Edits<'_>, secrets: Option<&dyn Secrets>) -> io::R
         .mode(0o600)
         .open(path)?;
     for op in &edits.ops {
-        match (op, secrets) {
+        match (op, keyring) {
             (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,
-            (Op::Write { offset, data, .. }, Some(secrets)) => {
+            (Op::Write { offset, data, .. }, Some(keyring)) => {
                 let unknown = || io::Error::other("no key of --encryption-config decrypts it");
-                file.write_all_at(&secrets.open_edit(data).ok_or_else(unknown)?, *offset)?;
+                file.write_all_at(&keyring.open_edit(data).ok_or_else(unknown)?, *offset)?;
             }
             (Op::Resize { size, .. }, _) => file.set_len(*size)?,
             _ => {}

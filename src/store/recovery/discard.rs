@@ -7,9 +7,9 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
-use crate::store::recovery::journal_file::{JournalFile, OpenError, open};
+use crate::store::recovery::journal_file::{JournalFile, JournalOpenError, open};
 use crate::store::recovery::journal_state;
-use crate::vfs::JournalPlace;
+use crate::vfs::JournalStorage;
 
 /// Removes the journal that a mount of `database` has left. Returns true if there was one.
 ///
@@ -25,10 +25,10 @@ pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     let db_owner = fs::metadata(database).map(|db| db.uid());
     let opened = open(journal, db_owner.ok()).map_err(|e| {
         left(match e {
-            OpenError::NotOurs => format!("{shown} is not a journal of this user"),
-            OpenError::InUse => format!("{shown} is being written by another mount"),
-            OpenError::Open(e) => format!("{shown} cannot be opened: {e}"),
-            OpenError::Lock(e) => format!("{shown} cannot be locked: {e}"),
+            JournalOpenError::NotOurs => format!("{shown} is not a journal of this user"),
+            JournalOpenError::InUse => format!("{shown} is being written by another mount"),
+            JournalOpenError::Open(e) => format!("{shown} cannot be opened: {e}"),
+            JournalOpenError::Lock(e) => format!("{shown} cannot be locked: {e}"),
         })
     })?;
     // Locked until it is removed.

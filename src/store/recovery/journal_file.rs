@@ -14,11 +14,11 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Disk};
 use crate::host::file::lock;
-use crate::host::file::new_file::{NewFile, Over, PutError};
+use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::journal::database_of;
 use crate::store::recovery::journal_state;
-use crate::store::recovery::journal_xattr::{self, Noted};
-use crate::vfs::{JournalPlace, Replaced};
+use crate::store::recovery::journal_xattr::{self, RecordedJournal};
+use crate::vfs::{JournalStorage, Replaced};
 use crate::view::side_file;
 
 /// The file that a mount writes its journal to.
@@ -58,7 +58,7 @@ impl JournalFile {
     }
 }
 
-impl JournalPlace for JournalFile {
+impl JournalStorage for JournalFile {
     fn create(&mut self) -> io::Result<Box<dyn Disk>> {
         // Only the owner can read it. A link or an existing file is refused.
         let file = OpenOptions::new()
@@ -95,7 +95,7 @@ impl JournalPlace for JournalFile {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         fill(&file)?;
-        let named = match new.put(Over::Anything) {
+        let named = match new.put(Replace::Anything) {
             Ok(()) => Ok(()),
             Err(PutError::Not(e)) => return Err(e),
             Err(PutError::Unknown(e)) => Err(e),
@@ -122,7 +122,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Why a file with the name of a journal cannot be used as one.
-pub enum OpenError {
+pub enum JournalOpenError {
     /// It is not a regular file, or it belongs to another user.
     NotOurs,
     /// Another mount writes to it.
@@ -141,7 +141,7 @@ pub enum OpenError {
 ///
 /// # Errors
 /// The file is there and cannot be used.
-pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, OpenError> {
+pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalOpenError> {
     let opened = OpenOptions::new()
         .read(true)
         .write(true)
@@ -153,21 +153,21 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, OpenErro
             return match e.raw_os_error() {
                 Some(libc::ENOENT) => Ok(None),
                 // A link, a directory, a socket.
-                Some(libc::ELOOP | libc::EISDIR | libc::ENXIO) => Err(OpenError::NotOurs),
-                _ => Err(OpenError::Open(e)),
+                Some(libc::ELOOP | libc::EISDIR | libc::ENXIO) => Err(JournalOpenError::NotOurs),
+                _ => Err(JournalOpenError::Open(e)),
             };
         }
     };
-    let metadata = file.metadata().map_err(OpenError::Open)?;
+    let metadata = file.metadata().map_err(JournalOpenError::Open)?;
     let me = nix::unistd::geteuid().as_raw();
     let is_trusted = metadata.uid() == me || me == 0 && db_owner == Some(metadata.uid());
     if !metadata.is_file() || !is_trusted {
-        return Err(OpenError::NotOurs);
+        return Err(JournalOpenError::NotOurs);
     }
     match file.try_lock() {
         Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Err(OpenError::InUse),
-        Err(TryLockError::Error(e)) => Err(OpenError::Lock(e)),
+        Err(TryLockError::WouldBlock) => Err(JournalOpenError::InUse),
+        Err(TryLockError::Error(e)) => Err(JournalOpenError::Lock(e)),
     }
 }
 
@@ -227,8 +227,8 @@ pub fn others(database: &Path) -> Others {
     };
     let noted = journal_xattr::read(database);
     let elsewhere = match &noted {
-        Noted::At(path) => Some(path.clone()),
-        Noted::Nothing | Noted::Unsupported => None,
+        RecordedJournal::At(path) => Some(path.clone()),
+        RecordedJournal::Nothing | RecordedJournal::Unsupported => None,
     };
     let (mut links, mut of_link, mut orphan) = (0, None, None);
     let here = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -253,7 +253,7 @@ pub fn others(database: &Path) -> Others {
     Others {
         of_link,
         orphan,
-        has_links_elsewhere: noted == Noted::Unsupported && own.nlink() > links.max(1),
+        has_links_elsewhere: noted == RecordedJournal::Unsupported && own.nlink() > links.max(1),
     }
 }
 
@@ -318,7 +318,7 @@ mod tests {
         // In another directory the note leads to it, or it is said that nothing does.
         let elsewhere = dir.join("elsewhere/db");
         fs::hard_link(&db, &elsewhere).unwrap();
-        let is_supported = journal_xattr::read(&db) != Noted::Unsupported;
+        let is_supported = journal_xattr::read(&db) != RecordedJournal::Unsupported;
         assert_eq!(others(&elsewhere).has_links_elsewhere, !is_supported);
         if is_supported {
             let database = File::open(&db).unwrap();

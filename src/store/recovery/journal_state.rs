@@ -10,7 +10,7 @@ use crate::journal::{self, Op, Origin, Reader};
 use crate::view::plural;
 
 /// How a journal relates to a database.
-pub enum State<'a> {
+pub enum JournalRelation<'a> {
     /// It holds no edit.
     Empty,
     /// It is not a journal.
@@ -28,7 +28,7 @@ pub enum State<'a> {
 }
 
 /// A damaged part of a journal. A record that was cut short by a crash is not damage.
-pub struct Damage {
+pub struct JournalDamage {
     /// Where it starts, in bytes. Everything before it is sound.
     pub at: u64,
     /// Length of the rest of the journal from there, in bytes.
@@ -37,7 +37,7 @@ pub struct Damage {
     edits: u64,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for JournalDamage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let edits = match self.edits {
             0 => "no edit".to_owned(),
@@ -53,14 +53,17 @@ impl fmt::Display for Damage {
 
 /// Compares the journal in `bytes` with the mounted state of a database. Returns its damage as
 /// well, if there is any.
-pub fn state<'a>(bytes: &'a [u8], mounted: &Snapshot) -> (State<'a>, Option<Damage>) {
+pub fn state<'a>(
+    bytes: &'a [u8],
+    mounted: &Snapshot,
+) -> (JournalRelation<'a>, Option<JournalDamage>) {
     let Some(mut reader) = Reader::new(bytes) else {
         let state = if journal::is_begun(bytes) {
-            State::Empty
+            JournalRelation::Empty
         } else if journal::without_header(bytes).is_some() {
-            State::Headless
+            JournalRelation::Headless
         } else {
-            State::Foreign
+            JournalRelation::Foreign
         };
         return (state, None);
     };
@@ -94,22 +97,22 @@ pub fn state<'a>(bytes: &'a [u8], mounted: &Snapshot) -> (State<'a>, Option<Dama
             count(&op, &mut edits_after_damage);
         }
     }
-    let damage = is_damaged.then(|| Damage {
+    let damage = is_damaged.then(|| JournalDamage {
         at: reader.valid_len(),
         bytes: reader.rest(),
         edits: edits_after_damage,
     });
     let meta = mounted.meta();
     let state = if let Some(txid) = committed {
-        State::Committed(txid)
+        JournalRelation::Committed(txid)
     } else if edits == 0 && damage.is_none() {
-        State::Empty
+        JournalRelation::Empty
     } else if (origin.txid, origin.checksum) == (meta.txid, meta.checksum()) {
-        Reader::new(bytes).map_or(State::Foreign, State::Pending)
+        Reader::new(bytes).map_or(JournalRelation::Foreign, JournalRelation::Pending)
     } else if has_state(mounted.metas(), origin.txid, origin.checksum) {
-        State::OtherMeta(origin)
+        JournalRelation::OtherMeta(origin)
     } else {
-        State::Outdated(origin)
+        JournalRelation::Outdated(origin)
     };
     (state, damage)
 }

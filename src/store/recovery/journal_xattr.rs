@@ -17,7 +17,7 @@ const NAME: &str = "user.boltfs.journal";
 
 /// What a database says of its journal.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Noted {
+pub enum RecordedJournal {
     /// There was one here.
     At(PathBuf),
     /// There is none, or it lies beside this name.
@@ -47,10 +47,10 @@ pub fn remove(database: &File) {
 }
 
 /// What was noted at the file `database`.
-pub fn read(database: &Path) -> Noted {
+pub fn read(database: &Path) -> RecordedJournal {
     match xattr::read_at(database, NAME) {
-        Ok(Some(path)) => Noted::At(OsString::from_vec(path).into()),
-        Ok(None) => Noted::Nothing,
-        Err(_) => Noted::Unsupported,
+        Ok(Some(path)) => RecordedJournal::At(OsString::from_vec(path).into()),
+        Ok(None) => RecordedJournal::Nothing,
+        Err(_) => RecordedJournal::Unsupported,
     }
 }

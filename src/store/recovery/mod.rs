@@ -18,14 +18,14 @@ use std::path::Path;
 use crate::bolt::{DbFile, Map};
 use crate::host::failure::{Failure, Result};
 use crate::journal::path_of;
-use crate::store::commit::destination::Goal;
+use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
-use crate::vfs::{JournalPlace, Resumed};
-use journal_file::{OpenError, abandoned_output};
-use journal_state::{Damage, State, state};
+use crate::vfs::{JournalStorage, Resumed};
+use journal_file::{JournalOpenError, abandoned_output};
+use journal_state::{JournalDamage, JournalRelation, state};
 use os_display::Quotable;
 use prompt::{Decision, ask};
-use resume::{DAMAGED, Left, journal_file, keep, recover, recover_partial};
+use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan};
 
 pub use uncommitted::{refuse_beside_journal, warn_of_edits};
@@ -39,7 +39,7 @@ pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let vfs = store.vfs();
     let mut own = path_of(store.target());
     let left = find(store, &own, decision);
-    if vfs.options().look.read_only || *store.goal() == Goal::Nowhere {
+    if vfs.options().view.read_only || *store.destination() == Destination::DryRun {
         if let Some(left) = left {
             warn_of_hidden(store.path(), &left.path, Some(vfs.snapshot()));
         }
@@ -69,15 +69,15 @@ fn wants_edits(decision: Option<Decision>) -> bool {
 
 /// Finds the journal of an earlier mount: at `own`, where this mount keeps its journal, beside the
 /// database, or beside another name of the database.
-fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Left> {
+fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<LeftoverJournal> {
     let exists = |path: &Path| path.symlink_metadata().is_ok();
     if exists(own) {
-        return Some(Left {
+        return Some(LeftoverJournal {
             path: own.to_owned(),
             stays: false,
         });
     }
-    let stays = store.goal().output().is_some();
+    let stays = store.destination().output().is_some();
     let Uncommitted { journal, relation } = uncommitted::find(store.path())?;
     // The journal may belong to a copy, or to another output file. Only the user knows.
     match relation {
@@ -90,14 +90,14 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Left> {
         }
     }
     let path = journal;
-    Some(Left { path, stays })
+    Some(LeftoverJournal { path, stays })
 }
 
 /// Recovers or drops the edits of a journal. Returns the journal to go on with, at `own`, if the
 /// edits are pending again.
 fn take_up(
     store: &Store,
-    left: &Left,
+    left: &LeftoverJournal,
     own: &Path,
     decision: Option<Decision>,
 ) -> Result<Option<Resumed>> {
@@ -115,24 +115,26 @@ fn take_up(
         return Err(refusals::unreadable(path));
     }
     match state {
-        State::Empty if wants_edits(decision) => {
+        JournalRelation::Empty if wants_edits(decision) => {
             log::warn!("nothing to recover: {} held no edit", path.maybe_quote());
         }
-        State::Empty => {}
-        State::Committed(txid) => note_committed(store, left, &file, txid, damage)?,
-        State::Foreign => return Err(refusals::foreign(path)),
-        State::Headless => return Err(refusals::headless(path)),
-        State::Pending(_) | State::OtherMeta(_) | State::Outdated(_)
+        JournalRelation::Empty => {}
+        JournalRelation::Committed(txid) => note_committed(store, left, &file, txid, damage)?,
+        JournalRelation::Foreign => return Err(refusals::foreign(path)),
+        JournalRelation::Headless => return Err(refusals::headless(path)),
+        JournalRelation::Pending(_)
+        | JournalRelation::OtherMeta(_)
+        | JournalRelation::Outdated(_)
             if decision == Some(Decision::RecoverPartial) =>
         {
-            let has_changed = !matches!(state, State::Pending(_));
+            let has_changed = !matches!(state, JournalRelation::Pending(_));
             return recover_partial(store, left, own, (file, &bytes), has_changed, damage)
                 .map(Some);
         }
-        State::Pending(reader) => {
+        JournalRelation::Pending(reader) => {
             let decision = match decision {
                 Some(decision) => decision,
-                None => ask(path, &bytes, damage, store.vfs().options().look.names)?,
+                None => ask(path, &bytes, damage, store.vfs().options().view.names)?,
             };
             match decision {
                 Decision::Recover | Decision::RecoverPartial => {
@@ -141,11 +143,15 @@ fn take_up(
                 Decision::Discard => note_discarded(left, damage),
             }
         }
-        State::OtherMeta(_) | State::Outdated(_) if decision == Some(Decision::Discard) => {
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
+            if decision == Some(Decision::Discard) =>
+        {
             note_discarded(left, damage);
         }
         // This mount leaves the journal and its database as they are.
-        State::OtherMeta(_) | State::Outdated(_) if left.stays && decision.is_none() => {
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_)
+            if left.stays && decision.is_none() =>
+        {
             log::warn!(
                 "{0} has edits of an earlier mount that start from another state of the database; \
                  they are not in this mount, and stay there. See them with: boltfs journal {0}",
@@ -153,14 +159,16 @@ fn take_up(
             );
             return Ok(None);
         }
-        State::OtherMeta(origin) => return Err(refusals::other_meta(path, store, origin)),
-        State::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
+        JournalRelation::OtherMeta(origin) => {
+            return Err(refusals::other_meta(path, store, origin));
+        }
+        JournalRelation::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
     }
     remove(store, left).map(|()| None)
 }
 
 /// Removes a journal that is done with, unless this mount must leave it alone.
-fn remove(store: &Store, left: &Left) -> Result<()> {
+fn remove(store: &Store, left: &LeftoverJournal) -> Result<()> {
     if left.stays {
         return Ok(());
     }
@@ -176,16 +184,16 @@ fn open(path: &Path, store: &Store) -> Result<Option<DbFile>> {
     let db_owner = store.base.file().metadata().map(|db| db.uid());
     let shown = path.maybe_quote();
     let opened = journal_file::open(path, db_owner.ok()).map_err(|e| match e {
-        OpenError::NotOurs => refusals::foreign(path),
-        OpenError::InUse => Failure::new(
+        JournalOpenError::NotOurs => refusals::foreign(path),
+        JournalOpenError::InUse => Failure::new(
             format!("{shown} is being written by another mount"),
             "See what is mounted: boltfs status",
         ),
-        OpenError::Open(e) => Failure::new(
+        JournalOpenError::Open(e) => Failure::new(
             format!("{shown}, which may hold edits of an earlier mount, cannot be opened: {e}"),
             "Mount as the user who made them, or move it away.",
         ),
-        OpenError::Lock(e) => Failure::new(
+        JournalOpenError::Lock(e) => Failure::new(
             format!("{shown}, which may hold edits of an earlier mount, cannot be locked: {e}"),
             "Copy the database and this journal to a disk that knows locks, and mount there.",
         ),
@@ -196,10 +204,10 @@ fn open(path: &Path, store: &Store) -> Result<Option<DbFile>> {
 /// Says that the edits of a journal are in the database already. A damaged journal is kept.
 fn note_committed(
     store: &Store,
-    left: &Left,
+    left: &LeftoverJournal,
     file: &DbFile,
     txid: u64,
-    damage: Option<&Damage>,
+    damage: Option<&JournalDamage>,
 ) -> Result<()> {
     let database = store.path().maybe_quote();
     log::info!("the edits of an earlier mount are in {database} already, as transaction {txid}");
@@ -216,7 +224,7 @@ fn note_committed(
 }
 
 /// Says that the edits in a journal are dropped.
-fn note_discarded(left: &Left, damage: Option<&Damage>) {
+fn note_discarded(left: &LeftoverJournal, damage: Option<&JournalDamage>) {
     let path = left.path.maybe_quote();
     match damage {
         _ if left.stays => log::warn!(

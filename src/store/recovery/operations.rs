@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::journal::{Op, Place, ROOT, Reader};
+use crate::journal::{DirKey, Op, ROOT, Reader};
 use crate::overlay::naming;
 use crate::programs;
 use crate::vfs;
@@ -13,7 +13,7 @@ use crate::view::plural;
 /// with keys named so.
 pub fn summary(journal: &[u8], names: Style) -> String {
     const SHOWN: usize = 5;
-    let mut words = Words::new(names);
+    let mut words = OperationPrinter::new(names);
     let ops = Reader::new(journal).into_iter().flatten();
     let lines: Vec<String> = ops.filter_map(|op| words.describe(&op)).collect();
     let count = match lines.len() {
@@ -32,7 +32,7 @@ pub fn summary(journal: &[u8], names: Style) -> String {
 /// Returns the path of the value that operation `number` of a journal, from 1 on, starts from, with
 /// keys named so.
 pub fn value_of(journal: Reader<'_>, number: u64, names: Style) -> String {
-    let mut words = Words::new(names);
+    let mut words = OperationPrinter::new(names);
     for (n, op) in (1..).zip(journal) {
         match &op {
             Op::Stored { at, .. } if n == number => return words.path(at),
@@ -48,7 +48,7 @@ pub fn misfits(
     misfits: &[(usize, vfs::Error)],
     names: Style,
 ) -> Vec<String> {
-    let (mut words, mut lines) = (Words::new(names), Vec::new());
+    let (mut words, mut lines) = (OperationPrinter::new(names), Vec::new());
     let mut misfits = misfits.iter().peekable();
     for (index, record) in std::iter::from_fn(|| journal.next_record()).enumerate() {
         let Some((_, why)) = misfits.next_if(|(misfit, _)| *misfit == index) else {
@@ -63,29 +63,29 @@ pub fn misfits(
 
 /// Describes operations, in the order in which they are in the journal: each may name a directory
 /// by a number that an earlier one has defined.
-pub struct Words {
+pub struct OperationPrinter {
     names: Style,
     /// The path of each numbered directory, as keys from the root down.
     dirs: HashMap<u64, Vec<Vec<u8>>>,
 }
 
-impl Words {
+impl OperationPrinter {
     /// For operations whose keys are named so.
-    pub fn new(names: Style) -> Words {
-        Words {
+    pub fn new(names: Style) -> OperationPrinter {
+        OperationPrinter {
             names,
             dirs: HashMap::new(),
         }
     }
 
     /// Returns the keys from the root down to `place`.
-    pub fn keys(&self, place: &Place<'_>) -> Vec<Vec<u8>> {
+    pub fn keys(&self, place: &DirKey<'_>) -> Vec<Vec<u8>> {
         let mut keys = self.dirs.get(&place.dir).cloned().unwrap_or_default();
         keys.push(place.key.to_vec());
         keys
     }
 
-    fn path(&self, place: &Place<'_>) -> String {
+    fn path(&self, place: &DirKey<'_>) -> String {
         let path = naming::path(&self.keys(place), self.names);
         if self.knows(place.dir) {
             path
@@ -150,7 +150,7 @@ impl Words {
     }
 
     /// A directory keeps its number when it, or a directory above it, is renamed.
-    fn rename_dirs(&mut self, from: &Place<'_>, to: &Place<'_>, exchange: bool) {
+    fn rename_dirs(&mut self, from: &DirKey<'_>, to: &DirKey<'_>, exchange: bool) {
         let (from, to) = (self.keys(from), self.keys(to));
         for path in self.dirs.values_mut() {
             if let Some(rest) = path.strip_prefix(&from[..]) {

@@ -7,7 +7,7 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
-use crate::store::recovery::journal_state::Damage;
+use crate::store::recovery::journal_state::JournalDamage;
 use crate::store::recovery::operations::summary;
 use crate::view::name::Style;
 use crate::view::visible::visible;
@@ -28,7 +28,12 @@ pub enum Decision {
 /// # Errors
 /// There is no terminal, or the person does not decide. The message names the options to mount
 /// with.
-pub fn ask(path: &Path, journal: &[u8], damage: Option<&Damage>, names: Style) -> Result<Decision> {
+pub fn ask(
+    path: &Path,
+    journal: &[u8],
+    damage: Option<&JournalDamage>,
+    names: Style,
+) -> Result<Decision> {
     let shown = path.maybe_quote();
     let summary = summary(journal, names);
     let (holds, next) = match damage {

@@ -6,7 +6,7 @@ use os_display::Quotable;
 
 use crate::host::failure::Failure;
 use crate::journal::Origin;
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::store::open_store::Store;
 use crate::vfs;
 
@@ -103,7 +103,7 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
 
 /// In a data directory, the state that edits start from depends on how much of the WAL is replayed.
 fn same_wal(store: &Store) -> &'static str {
-    match store.around {
+    match store.commit_target {
         Some(_) => "If that mount had --include-uncommitted or --ignore-wal, give the same here. ",
         None => "",
     }
@@ -155,8 +155,8 @@ pub fn made_otherwise(path: &Path, raw: bool) -> Failure {
 
 /// The edits were made in a mount that showed Kubernetes objects in another form; `None`: in one
 /// that this version does not know.
-pub fn shown_otherwise(path: &Path, objects: Option<Objects>) -> Failure {
-    let name = objects.map_or("of a later version", Objects::name);
+pub fn shown_otherwise(path: &Path, objects: Option<ObjectFormat>) -> Failure {
+    let name = objects.map_or("of a later version", ObjectFormat::name);
     Failure::new(
         format!(
             "the edits in {} were made with -o k8s={name}, and mean something else",

@@ -8,12 +8,12 @@ use os_display::Quotable;
 use crate::bolt::{DbFile, Disk, Map};
 use crate::host::failure::{Failure, Result};
 use crate::journal::{Journal, Origin, Reader};
-use crate::keyspace::objects::Objects;
+use crate::keyspace::objects::ObjectFormat;
 use crate::store::open_store::Store;
 use crate::store::recovery::journal_file::{JournalFile, keep_copy};
-use crate::store::recovery::journal_state::Damage;
+use crate::store::recovery::journal_state::JournalDamage;
 use crate::store::recovery::{operations, refusals};
-use crate::vfs::{self, ENCRYPTS, JournalPlace, Replayed, Resumed, Selected};
+use crate::vfs::{self, ENCRYPTS, JournalStorage, Replayed, Resumed, Selected};
 use crate::view::plural;
 use crate::view::visible::visible;
 
@@ -23,7 +23,7 @@ pub const DAMAGED: &str = ".damaged";
 const KEPT: &str = ".kept";
 
 /// A journal that an earlier mount left.
-pub struct Left {
+pub struct LeftoverJournal {
     /// Where the journal is.
     pub path: PathBuf,
     /// The journal belongs to the database, and this mount commits to a copy: it is not changed.
@@ -32,7 +32,7 @@ pub struct Left {
 
 /// Returns the journal of this mount, at `path`.
 pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
-    if store.goal().writes_database() {
+    if store.destination().writes_database() {
         JournalFile::of(store.base.clone(), path)
     } else {
         JournalFile::new(path)
@@ -43,11 +43,11 @@ pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
 /// same file, or a copy if that must not be changed.
 pub fn recover(
     store: &Store,
-    left: &Left,
+    left: &LeftoverJournal,
     own: &Path,
     file: DbFile,
     mut reader: Reader<'_>,
-    damage: Option<&Damage>,
+    damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
     let path = &left.path;
     let journal = path.maybe_quote();
@@ -71,11 +71,11 @@ pub fn recover(
 /// whole journal is kept under another name. `has_changed`: the journal starts from another state.
 pub fn recover_partial(
     store: &Store,
-    left: &Left,
+    left: &LeftoverJournal,
     own: &Path,
     (file, bytes): (DbFile, &Map),
     has_changed: bool,
-    damage: Option<&Damage>,
+    damage: Option<&JournalDamage>,
 ) -> Result<Resumed> {
     let (vfs, path) = (store.vfs(), &left.path);
     let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
@@ -84,7 +84,7 @@ pub fn recover_partial(
     if misfits.is_empty() && !has_changed {
         return recover(store, left, own, file, whole, damage);
     }
-    let misfits = operations::misfits(whole, &misfits, vfs.options().look.names);
+    let misfits = operations::misfits(whole, &misfits, vfs.options().view.names);
     let kept = match left.stays {
         true => path.clone(),
         false => keep(path, &file, KEPT)?,
@@ -128,15 +128,15 @@ pub fn recover_partial(
 /// etcd's revision.
 fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     let (vfs, journal) = (store.vfs(), path.maybe_quote());
-    if origin.raw != vfs.options().look.raw {
+    if origin.raw != vfs.options().view.raw {
         return Err(refusals::made_otherwise(path, origin.raw));
     }
     let objects = origin.objects;
     if objects & ENCRYPTS != vfs.encrypts_mark() {
         return Err(refusals::encrypted_otherwise(path, objects & ENCRYPTS != 0));
     }
-    let objects = Objects::of_number(objects & !ENCRYPTS);
-    if objects != Some(vfs.options().look.objects) {
+    let objects = ObjectFormat::of_number(objects & !ENCRYPTS);
+    if objects != Some(vfs.options().view.objects) {
         return Err(refusals::shown_otherwise(path, objects));
     }
     let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
@@ -158,7 +158,7 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
     let vfs = store.vfs();
     vfs.replay(reader).map_err(|(number, e)| match e {
         vfs::Error::OtherValue => {
-            let names = vfs.options().look.names;
+            let names = vfs.options().view.names;
             let place = operations::value_of(reader.again(), number, names);
             refusals::restored(path, store, &place)
         }
@@ -196,10 +196,10 @@ fn resume(path: &Path, disk: Box<dyn Disk>, valid: u64, replayed: Replayed) -> R
 
 /// Says what could not be recovered from the end of a journal. A damaged journal is kept.
 fn warn_of_lost_end(
-    left: &Left,
+    left: &LeftoverJournal,
     file: &DbFile,
     reader: &Reader<'_>,
-    damage: Option<&Damage>,
+    damage: Option<&JournalDamage>,
 ) -> Result<()> {
     let (journal, incomplete) = (left.path.maybe_quote(), reader.rest());
     match damage {

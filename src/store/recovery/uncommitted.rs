@@ -8,8 +8,8 @@ use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::journal::path_of;
 use crate::store::recovery::journal_file::{is_in_use, others};
-use crate::store::recovery::journal_state::{State, look, state};
-use crate::store::recovery::journal_xattr::{self, Noted};
+use crate::store::recovery::journal_state::{JournalRelation, look, state};
+use crate::store::recovery::journal_xattr::{self, RecordedJournal};
 
 /// A journal of a database.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,8 +53,8 @@ pub fn find(database: &Path) -> Option<Uncommitted> {
     }
     let orphan = others.orphan?;
     let relation = match journal_xattr::read(database) {
-        Noted::Nothing => Relation::Unsure,
-        Noted::At(_) | Noted::Unsupported => Relation::Renamed,
+        RecordedJournal::Nothing => Relation::Unsure,
+        RecordedJournal::At(_) | RecordedJournal::Unsupported => Relation::Renamed,
     };
     found(orphan, relation)
 }
@@ -98,7 +98,10 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
     let bytes = look(journal).and_then(|file| Map::of(&file));
     let has_none = |bytes: Map| {
         let state = snapshot.map(|snapshot| state(&bytes, snapshot).0);
-        matches!(state, Some(State::Empty | State::Committed(_))) && !bytes.has_lost_since(0)
+        matches!(
+            state,
+            Some(JournalRelation::Empty | JournalRelation::Committed(_))
+        ) && !bytes.has_lost_since(0)
     };
     if bytes.is_ok_and(has_none) {
         return;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 /// The names and nodes that the kernel must forget.
 #[derive(Debug, Default)]
-pub struct Forgotten {
+pub struct Invalidations {
     /// Directories and names in them.
     pub names: Vec<(Ino, Vec<u8>)>,
     /// Nodes.

@@ -15,7 +15,7 @@ type Key = (Form, u64);
 
 /// The texts that were listed last.
 #[derive(Default)]
-pub struct Listed(Mutex<Texts>);
+pub struct ListingCache(Mutex<Texts>);
 
 #[derive(Default)]
 struct Texts {
@@ -25,7 +25,7 @@ struct Texts {
     bytes: usize,
 }
 
-impl Listed {
+impl ListingCache {
     /// Keeps the text of an object, and forgets the oldest ones.
     pub fn put(&self, key: Key, text: Vec<u8>) {
         let texts = &mut *self.0.lock();
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn the_latest_texts_are_kept_once() {
-        let listed = Listed::default();
+        let listed = ListingCache::default();
         for number in 0..100 {
             listed.put((Form::Text, number), vec![b'x'; MOST / 10]);
         }

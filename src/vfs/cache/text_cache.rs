@@ -1,6 +1,6 @@
 //! Keeps the text of long JSON values while somebody reads them piece by piece.
 
-use super::listing_cache::Listed;
+use super::listing_cache::ListingCache;
 use crate::bolt::Element;
 use crate::overlay::{Form, Ino};
 use crate::sync::Mutex;
@@ -17,11 +17,11 @@ const KEPT: usize = 16 << 20;
 
 /// The long texts that were read last.
 #[derive(Default)]
-pub struct ShownCache {
+pub struct TextCache {
     /// Latest last.
     texts: Mutex<Vec<(TextId, Arc<[u8]>)>>,
     /// Objects whose length was told, and that nobody has read since.
-    listed: Listed,
+    listed: ListingCache,
     /// What an edited value can be, which was asked for last.
     edited: Mutex<Option<(EditId, Arc<[u8]>)>>,
 }
@@ -36,7 +36,7 @@ fn id(element: &Element<'_>, form: Form) -> TextId {
     (form, element.value_offset, element.value.len())
 }
 
-impl ShownCache {
+impl TextCache {
     /// Length in bytes of the value of `element` as it is shown.
     pub fn len(&self, element: &Element<'_>, form: Form) -> u64 {
         if element.value.len() > SMALL
@@ -155,7 +155,7 @@ mod tests {
         let value = format!("[{}1]", "1,".repeat(SHORT)).into_bytes();
         let whole = Form::Text.shown(&value).into_owned();
         assert!(whole.len() > value.len());
-        let cache = ShownCache::default();
+        let cache = TextCache::default();
         let mut pieces = Vec::new();
         let mut first = None;
         for offset in (0..whole.len()).step_by(SHORT / 2) {
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_text_is_kept_by_its_own_length() {
-        let cache = ShownCache::default();
+        let cache = TextCache::default();
         // Deep inside brackets each short line is indented far.
         let deep = |lines: usize| {
             let lines = vec!["1"; lines].join(",");

@@ -4,7 +4,9 @@
 
 use serde_json::{Value, json};
 
-use super::nodes::{CONTROL, DAMAGE, DIR, ENTRIES, INFO, LOST_AND_FOUND, PENDING, State, Text};
+use super::nodes::{
+    CONTROL, ControlState, DAMAGE, DIR, ENTRIES, INFO, LOST_AND_FOUND, PENDING, Text,
+};
 use crate::bolt::check;
 use crate::bolt::meta::NO_FREELIST;
 use crate::keyspace::{self, HistorySource};
@@ -88,7 +90,7 @@ impl Vfs {
 
     /// The bucket for what has lost its place, if there is one.
     pub(in crate::vfs) fn lost_and_found(&self) -> Result<Option<Attr>> {
-        let Some(key) = &self.options.look.lost_and_found else {
+        let Some(key) = &self.options.view.lost_and_found else {
             return Ok(None);
         };
         self.steady(|| {
@@ -100,7 +102,7 @@ impl Vfs {
 
     /// The key `key` of the directory `dir` is shown in `.boltfs`, not there.
     pub(in crate::vfs) fn is_elsewhere(&self, dir: Ino, key: &[u8]) -> bool {
-        let elsewhere = self.options.look.lost_and_found.as_deref();
+        let elsewhere = self.options.view.lost_and_found.as_deref();
         elsewhere == Some(key) && dir.is_root()
     }
 
@@ -110,12 +112,12 @@ impl Vfs {
         let moment = self.moment();
         let state = match ino {
             DIR => return Err(Error::IsDirectory),
-            CONTROL => State::default(), // stays until the next command
-            DAMAGE => State {
+            CONTROL => ControlState::default(), // stays until the next command
+            DAMAGE => ControlState {
                 damage: self.findings.lock().version,
-                ..State::default()
+                ..ControlState::default()
             },
-            _ => State {
+            _ => ControlState {
                 bumps: self.has_to_bump().is_some(),
                 staged: moment.staged.version(),
                 committed: moment.last.staged().version(),
@@ -156,7 +158,7 @@ impl Vfs {
 
     /// Sets the content of the control file: the outcome of the last command, in words.
     pub fn set_outcome(&self, outcome: &str) {
-        let text = Text::new(State::default(), format!("{outcome}\n").into_bytes());
+        let text = Text::new(ControlState::default(), format!("{outcome}\n").into_bytes());
         self.texts.0.lock().insert(CONTROL, text);
     }
 
@@ -173,7 +175,7 @@ impl Vfs {
         });
         let program = self.steady(|| {
             let tree = self.base.latest_tree().map(|(_, tree)| tree);
-            let keys = keyspace::About {
+            let keys = keyspace::TreeInfo {
                 directory: self.tree_name(),
                 count: tree.map(|tree| tree.count()),
                 bump: self.has_to_bump(),
@@ -195,8 +197,8 @@ impl Vfs {
             "user": about.user,
             "version": env!("CARGO_PKG_VERSION"),
             "pid": std::process::id(),
-            "read_only": self.options.look.read_only,
-            "raw": self.options.look.raw,
+            "read_only": self.options.view.read_only,
+            "raw": self.options.view.raw,
             "journal": self.journal_path().map(|path| path.display().to_string()),
             "pending": self.pending_count()?,
             "committed": committed,

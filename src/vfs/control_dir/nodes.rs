@@ -35,13 +35,13 @@ pub(in crate::vfs) struct Texts(pub(in crate::vfs) Mutex<HashMap<Ino, Text>>);
 /// The content of a fixed file.
 #[derive(Clone)]
 pub(in crate::vfs) struct Text {
-    pub state: State,
+    pub state: ControlState,
     pub made: SystemTime,
     pub bytes: Arc<[u8]>,
 }
 
 impl Text {
-    pub fn new(state: State, bytes: Vec<u8>) -> Text {
+    pub fn new(state: ControlState, bytes: Vec<u8>) -> Text {
         Text {
             state,
             made: SystemTime::now(),
@@ -53,7 +53,7 @@ impl Text {
 /// What a content was made from: the versions of the staged tree, of the last commit, and of what
 /// is known of damage.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::vfs) struct State {
+pub(in crate::vfs) struct ControlState {
     pub staged: u64,
     pub committed: u64,
     /// The next commit leaves revisions out.

@@ -1,6 +1,6 @@
 //! Appends edits to the journal. Each edit is there before it is acknowledged, whole or not at all.
 
-use crate::journal::{self, ContentReader, Need, Op, Place};
+use crate::journal::{self, ContentReader, DirKey, Need, Op};
 use crate::overlay::{Ino, Merged};
 use crate::vfs::{Error, Result, Vfs};
 use std::borrow::Cow;
@@ -24,8 +24,8 @@ pub(in crate::vfs) struct Names<'a> {
 
 impl Names<'_> {
     /// The place of `key` in `dir`; `None` for a directory that was removed.
-    pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<Place<'k>> {
-        let at = Place {
+    pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<DirKey<'k>> {
+        let at = DirKey {
             dir: self.number(dir)?,
             key: Cow::Borrowed(key),
         };
@@ -36,18 +36,18 @@ impl Names<'_> {
     }
 
     /// The place of `ino`; `None` for a node that was unlinked.
-    pub fn node(&mut self, ino: Ino) -> Option<Place<'static>> {
+    pub fn node(&mut self, ino: Ino) -> Option<DirKey<'static>> {
         let (dir, key) = self.tree.place(ino).filter(|_| self.tree.is_linked(ino))?;
         let key = Cow::Owned(key.into_owned());
         let dir = self.number(dir)?;
-        let at = Place { dir, key };
+        let at = DirKey { dir, key };
         self.note_stored(ino, &at);
         Some(at)
     }
 
     /// Notes the committed value of the file `ino`, which is at this place, if the journal has no
     /// content for it yet.
-    fn note_stored(&mut self, ino: Ino, at: &Place<'_>) {
+    fn note_stored(&mut self, ino: Ino, at: &DirKey<'_>) {
         let staged = self.tree.staged.node(ino);
         let is_known = staged.is_some_and(|node| node.content.is_some());
         if is_known && !self.older.contains(&ino) {
@@ -55,7 +55,7 @@ impl Names<'_> {
         }
         if let Some(mark) = self.vfs.stored_mark(ino) {
             let key = Cow::Owned(at.key.to_vec());
-            let at = Place { dir: at.dir, key };
+            let at = DirKey { dir: at.dir, key };
             self.stored.push(Op::Stored { at, mark });
         }
     }
@@ -85,7 +85,7 @@ impl Names<'_> {
         };
         for (ino, key) in missing.into_iter().rev() {
             let key = Cow::Owned(key.into_owned());
-            let at = Place { dir: number, key };
+            let at = DirKey { dir: number, key };
             number = known + 1 + self.new.len() as u64;
             self.new.push((ino, Op::Directory { at, number }));
         }

@@ -7,7 +7,7 @@
 
 use crate::keyspace::tree::Earlier;
 use crate::overlay::{Entry, Ino, Kind, Staged};
-use crate::vfs::{Forgotten, Vfs};
+use crate::vfs::{Invalidations, Vfs};
 use std::sync::Arc;
 
 impl Vfs {
@@ -57,7 +57,7 @@ impl Vfs {
 
     /// Returns the files that commits have removed from the mount since the last call. The kernel
     /// must forget them.
-    pub fn take_removed_by_commit(&self) -> Forgotten {
+    pub fn take_removed_by_commit(&self) -> Invalidations {
         std::mem::take(&mut self.removed_by_commit.lock())
     }
 }

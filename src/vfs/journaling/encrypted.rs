@@ -3,7 +3,7 @@
 //!
 //! This holds for all files of the tree of keys. An editor's own files lie beside the object.
 
-use crate::keyspace::keyring::Secrets;
+use crate::keyspace::keyring::Keyring;
 use crate::overlay::Ino;
 use crate::vfs::{Error, Result, Vfs};
 use std::borrow::Cow;
@@ -16,9 +16,9 @@ pub const ENCRYPTS: u8 = 0x80;
 
 impl Vfs {
     /// What edits are encrypted with in the journal.
-    fn sealing(&self) -> Option<Arc<dyn Secrets>> {
-        let secrets = self.options.look.opening();
-        secrets.filter(|secrets| secrets.can_seal())
+    fn sealing(&self) -> Option<Arc<dyn Keyring>> {
+        let keyring = self.options.view.opening();
+        keyring.filter(|keyring| keyring.can_seal())
     }
 
     /// [`ENCRYPTS`] if this mount encrypts what is written.
@@ -34,7 +34,7 @@ impl Vfs {
     pub(in crate::vfs) fn tell_of_closed(&self) {
         /// Some commands open a database twice.
         static TOLD: Once = Once::new();
-        let look = &self.options.look;
+        let view = &self.options.view;
         let Some((_, tree)) = self.base.latest_tree() else {
             return;
         };
@@ -43,8 +43,8 @@ impl Vfs {
                 log::warn!("{closed}");
             }
         };
-        let has_keys = look.secrets.as_ref().is_some_and(|keys| !keys.is_empty());
-        if !has_keys && !look.raw {
+        let has_keys = view.keyring.as_ref().is_some_and(|keys| !keys.is_empty());
+        if !has_keys && !view.raw {
             TOLD.call_once(tell);
         }
     }
@@ -56,8 +56,8 @@ impl Vfs {
 
     /// What the journal gets of `data`, which is written to the file `ino`.
     pub(in crate::vfs) fn encrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Cow<'d, [u8]> {
-        let secrets = self.sealing().filter(|_| ino.is_in_tree());
-        let sealed = secrets.and_then(|secrets| secrets.seal_edit(data));
+        let keyring = self.sealing().filter(|_| ino.is_in_tree());
+        let sealed = keyring.and_then(|keyring| keyring.seal_edit(data));
         sealed.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
@@ -66,10 +66,10 @@ impl Vfs {
     /// # Errors
     /// None of the keys opens it; and as [`write`](Self::write).
     pub(in crate::vfs) fn write_again(&self, ino: Ino, offset: u64, data: &[u8]) -> Result<()> {
-        let Some(secrets) = self.sealing().filter(|_| ino.is_in_tree()) else {
+        let Some(keyring) = self.sealing().filter(|_| ino.is_in_tree()) else {
             return self.write(ino, offset, data, false);
         };
-        let opened = secrets.open_edit(data);
+        let opened = keyring.open_edit(data);
         let opened = opened.ok_or_else(|| {
             Error::LostEdit(io::Error::other(
                 "it was encrypted with keys that --encryption-config does not give",

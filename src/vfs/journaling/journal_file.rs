@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Where the journal of a mount lies. It is there only while something is staged.
-pub trait JournalPlace: Send {
+pub trait JournalStorage: Send {
     /// Makes an empty journal file.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ pub struct Replaced {
 /// and no other lock may be held meanwhile.
 pub(in crate::vfs) struct Site {
     pub path: PathBuf,
-    pub place: Mutex<Box<dyn JournalPlace>>,
+    pub place: Mutex<Box<dyn JournalStorage>>,
 }
 
 /// The journal of a mount.
@@ -76,7 +76,7 @@ pub(in crate::vfs) struct Journaled {
 }
 
 impl Site {
-    pub fn new(place: Box<dyn JournalPlace>) -> Site {
+    pub fn new(place: Box<dyn JournalStorage>) -> Site {
         Site {
             path: place.path().to_owned(),
             place: Mutex::new(place),

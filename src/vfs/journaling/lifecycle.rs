@@ -15,7 +15,7 @@ use super::journal_file::{Journaled, Site};
 use crate::bolt::{self, Meta};
 use crate::journal::{Journal, Need, Op, Origin};
 use crate::overlay::Staged;
-use crate::vfs::{Error, JournalPlace, Result, Resumed, Vfs};
+use crate::vfs::{Error, JournalStorage, Result, Resumed, Vfs};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -37,18 +37,18 @@ impl Vfs {
     /// What a journal says of the state that `meta` describes, and of how values are shown.
     pub fn origin(&self, meta: &Meta) -> Origin {
         Origin {
-            objects: self.options.look.objects as u8 | self.encrypts_mark(),
+            objects: self.options.view.objects as u8 | self.encrypts_mark(),
             bump: match self.bump() {
                 // A later state has it.
                 Some(by) if meta.txid == self.snapshot().meta().txid => by.unsigned_abs(),
                 _ => 0,
             },
-            ..Origin::of(meta, self.options.look.raw)
+            ..Origin::of(meta, self.options.view.raw)
         }
     }
 
     /// Keeps a journal at `place` from now on.
-    pub fn keep_journal(&self, place: Box<dyn JournalPlace>, resumed: Option<Resumed>) {
+    pub fn keep_journal(&self, place: Box<dyn JournalStorage>, resumed: Option<Resumed>) {
         let origin = Some(self.origin(self.snapshot().meta()));
         let mut journaled = Journaled {
             place: Some(Arc::new(Site::new(place))),

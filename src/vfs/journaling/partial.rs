@@ -7,7 +7,7 @@
 //!
 //! The journal is replayed on trial until no further group fails.
 
-use crate::journal::{self, Op, Place, Reader};
+use crate::journal::{self, DirKey, Op, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
 use crate::programs;
@@ -80,7 +80,7 @@ impl Groups {
         index
     }
 
-    fn slot(&self, place: &Place<'_>) -> Slot {
+    fn slot(&self, place: &DirKey<'_>) -> Slot {
         let other = step::other(&place.key).filter(|_| self.in_tree.contains(&place.dir));
         let shorter = other.filter(|other| other.len() < place.key.len());
         (place.dir, shorter.unwrap_or_else(|| place.key.to_vec()))
@@ -88,7 +88,7 @@ impl Groups {
 }
 
 /// Returns where an operation makes an entry, and where it leaves none.
-fn created_and_vacated<'o, 'a>(op: &'o Op<'a>) -> (Option<&'o Place<'a>>, Option<&'o Place<'a>>) {
+fn created_and_vacated<'o, 'a>(op: &'o Op<'a>) -> (Option<&'o DirKey<'a>>, Option<&'o DirKey<'a>>) {
     match op {
         Op::Create { at } | Op::Mkdir { at } => (Some(at), None),
         Op::Unlink { at } | Op::Rmdir { at } => (None, Some(at)),
@@ -170,7 +170,7 @@ impl Vfs {
     }
 
     /// Gives a directory its number, if it is there. Otherwise the edits in it will fail.
-    fn try_directory<'a>(&self, at: &Place<'a>, old: u64, trial: &mut Trial<'a>) {
+    fn try_directory<'a>(&self, at: &DirKey<'a>, old: u64, trial: &mut Trial<'a>) {
         let (at, number) = (at.clone(), trial.replayed.dirs.len() as u64 + 1);
         if let Ok(op) = trial.renumbered(&Op::Directory { at, number })
             && self.apply(&op, &mut trial.replayed).is_ok()
@@ -225,7 +225,7 @@ impl Vfs {
     }
 
     /// Returns the file that has the key of `place`, under either of its names.
-    fn file_at(&self, place: &Place<'_>, trial: &Trial<'_>) -> Result<Option<Ino>> {
+    fn file_at(&self, place: &DirKey<'_>, trial: &Trial<'_>) -> Result<Option<Ino>> {
         let (dir, staged) = (trial.replayed.dir(place)?, self.read_staged());
         Ok(match self.merged(&staged).find(dir, &place.key)? {
             Some(found) => (found.kind == Kind::File).then_some(found.ino),

@@ -1,6 +1,6 @@
 //! Replays the edits of a journal.
 
-use crate::journal::{self, Journal, Op, Place, Reader};
+use crate::journal::{self, DirKey, Journal, Op, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
 use crate::vfs::ops::dir::Called;
@@ -102,7 +102,7 @@ impl Vfs {
     }
 
     /// Gives the directory at `place` its number.
-    fn number(&self, place: &Place<'_>, number: u64, replayed: &mut Replayed) -> Result<()> {
+    fn number(&self, place: &DirKey<'_>, number: u64, replayed: &mut Replayed) -> Result<()> {
         let ino = match self.node_at(place, replayed) {
             // No commit stores an empty directory of a tree of keys.
             Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
@@ -118,7 +118,7 @@ impl Vfs {
     }
 
     /// Verifies that the database has the value with this `mark` at `place`.
-    fn must_have(&self, place: &Place<'_>, mark: u64, replayed: &Replayed) -> Result<()> {
+    fn must_have(&self, place: &DirKey<'_>, mark: u64, replayed: &Replayed) -> Result<()> {
         let is_there = match self.node_at(place, replayed) {
             Ok(ino) => self.stored_mark(ino) == Some(mark),
             Err(Error::NotFound) => false,
@@ -128,7 +128,7 @@ impl Vfs {
     }
 
     /// The node at `place`.
-    pub(in crate::vfs) fn node_at(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+    pub(in crate::vfs) fn node_at(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
         let (dir, _) = self.aligned(place, replayed)?;
         let staged = self.read_staged();
@@ -139,7 +139,7 @@ impl Vfs {
     /// Returns the directory and the key of `place`, after giving its file the name that the
     /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
     /// if there is no directory `p`.
-    fn aligned<'a>(&self, place: &'a Place<'_>, replayed: &Replayed) -> Result<(Ino, Called<'a>)> {
+    fn aligned<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<(Ino, Called<'a>)> {
         let (dir, key) = replayed.entry(place)?;
         let twin = self.twin(&self.read_staged(), dir, &place.key)?;
         if let Some(twin) = twin {
@@ -151,7 +151,7 @@ impl Vfs {
 
     /// Makes a directory. In a tree of keys, a file of the same name moves to where a key is shown
     /// that is also a prefix: beside the directory, or into it if the name is too long for that.
-    fn make_directory(&self, place: &Place<'_>, replayed: &Replayed) -> Result<Ino> {
+    fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         let (dir, key) = replayed.entry(place)?;
         let (uid, gid) = (self.options.uid, self.options.gid);
         let mode = self.options.dir_mode.into();
@@ -176,7 +176,7 @@ impl Vfs {
 }
 
 impl Replayed {
-    pub(in crate::vfs) fn dir(&self, place: &Place<'_>) -> Result<Ino> {
+    pub(in crate::vfs) fn dir(&self, place: &DirKey<'_>) -> Result<Ino> {
         match place.dir {
             journal::ROOT => Ok(Ino::ROOT),
             number => self.dirs.get(&number).copied().ok_or(Error::Invalid),
@@ -185,7 +185,7 @@ impl Replayed {
 
     /// The directory and the key of the entry at `place`. A name would not do: the name of a long
     /// key finds it only as long as it is there.
-    fn entry<'a>(&self, place: &'a Place<'_>) -> Result<(Ino, Called<'a>)> {
+    fn entry<'a>(&self, place: &'a DirKey<'_>) -> Result<(Ino, Called<'a>)> {
         Ok((self.dir(place)?, Called::Key(&place.key)))
     }
 }

@@ -117,7 +117,7 @@ impl Vfs {
         }
         let cut = match called {
             Called::Name(name) => {
-                let names = self.options.look.names;
+                let names = self.options.view.names;
                 matches!(names.decode(name, dir.is_root())?, Decoded::Hashed { .. })
             }
             Called::Key(_) => false,

@@ -132,7 +132,7 @@ impl Vfs {
         if dir.is_in_tree() {
             return self.step(staged, dir, name);
         }
-        let names = self.options.look.names;
+        let names = self.options.view.names;
         let (prefix, hash) = match names.decode(name, dir.is_root()) {
             Ok(Decoded::Key(key)) if self.is_elsewhere(dir, &key) => return Ok(None),
             Ok(Decoded::Key(key)) => return Ok(Some(key)),

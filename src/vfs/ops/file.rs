@@ -6,7 +6,7 @@ use crate::journal::{Op, ReadError};
 use crate::overlay::{Content, Ino, Kind, Staged};
 use crate::vfs::cache::text_cache::cut;
 use crate::vfs::control_dir::nodes;
-use crate::vfs::copy_up::Entering;
+use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::{Applied, Plan};
 use crate::vfs::{Error, Result, Vfs};
 use std::cell::Cell;
@@ -264,7 +264,7 @@ impl Vfs {
 
     /// The nodes that need an entry before the content of `ino` is staged. Refuses a node that is
     /// no file, and one that damage keeps from being written back.
-    fn way_to_content(&self, staged: &Staged, ino: Ino) -> Result<Vec<Entering>> {
+    fn way_to_content(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
         let kind = match staged.node(ino) {
             Some(node) if node.content.is_some() => return Ok(Vec::new()),
             Some(node) => Some(node.kind),

@@ -3,8 +3,8 @@
 use super::dir::Called;
 use crate::journal::Op;
 use crate::overlay::{Ino, Key, Kind, Staged};
-use crate::vfs::alias::Twin;
-use crate::vfs::copy_up::Entering;
+use crate::vfs::alias::Alias;
+use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::Applied;
 use crate::vfs::{Error, Result, Vfs};
 
@@ -31,7 +31,7 @@ struct Side {
     node: Option<(Ino, Kind)>,
     in_base: bool,
     /// The file of the same key that gives way.
-    twin: Option<Twin>,
+    twin: Option<Alias>,
 }
 
 /// A rename that can be done.
@@ -39,7 +39,7 @@ struct Move {
     source: Side,
     target: Side,
     /// The nodes that need an entry, for both sides.
-    ways: [Vec<Entering>; 2],
+    ways: [Vec<CopyUp>; 2],
 }
 
 impl Vfs {

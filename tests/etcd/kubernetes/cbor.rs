@@ -5,11 +5,11 @@ use std::fs;
 
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, save};
-use boltfs::k8s::format::cbor::{self, Fault};
+use boltfs::k8s::format::cbor::{self, CborError};
 use boltfs::k8s::format::json;
 use boltfs::k8s::node::{Member, Node, Value};
 use boltfs::k8s::object;
-use boltfs::k8s::schema::Table;
+use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::{Unreadable, verify};
 
 use super::{mutate, values};
@@ -76,7 +76,7 @@ fn what_kube_apiserver_stores_as_cbor_is_what_it_serves() {
             );
             // Whatever is read from the text is stored in the same bytes.
             let read = boltfs::k8s::display::read(&text).unwrap();
-            let encoded = object::encode(Table::get(), &read, Some(stored)).unwrap();
+            let encoded = object::encode(Schema::get(), &read, Some(stored)).unwrap();
             assert_eq!(encoded, *stored, "{name}");
         }
     }
@@ -113,7 +113,7 @@ fn they_are_edited_as_yaml_and_new_ones_are_stored_as_their_neighbours() {
     put.run().expect_success();
     let after = edited_in_mount::values(&file);
     for (key, value) in &after {
-        assert_eq!(verify(Table::get(), value), Ok(()), "{key}");
+        assert_eq!(verify(Schema::get(), value), Ok(()), "{key}");
         let Some(name) = key.strip_prefix(GADGETS) else {
             assert_eq!(before.get(key), Some(value), "{key}");
             continue;
@@ -178,7 +178,7 @@ fn one_that_is_copied_to_where_others_are_json_becomes_json() {
 // Proves K10.
 #[test]
 fn what_no_server_could_decode_is_found() {
-    let verify = |body: &[u8]| verify(Table::get(), &[cbor::MAGIC, body].concat());
+    let verify = |body: &[u8]| verify(Schema::get(), &[cbor::MAGIC, body].concat());
     let broken = [
         &b"\x1b\x80\0\0\0\0\0\0\0"[..], // more than an int64
         b"\xf9\x7e\x00",                // no number
@@ -200,7 +200,7 @@ fn what_no_server_could_decode_is_found() {
     for body in [&b"\xa1\x41a\x41\xff"[..], b"\xa1\x41a\xc0\x41b", &deep] {
         assert_eq!(verify(body), Ok(()));
         let stored = [cbor::MAGIC, body].concat();
-        assert_eq!(cbor::read(&stored), Err(Fault::Foreign));
+        assert_eq!(cbor::read(&stored), Err(CborError::Foreign));
         assert_eq!(Shown::of(&stored, Form::Yaml), Shown::AsStored);
     }
     let number = Node::new(Value::Number("1e999".to_owned()));

@@ -1,9 +1,9 @@
 //! Objects whose content was replaced: a server reads them, and they say nothing.
 
-use boltfs::etcd::cluster::redact::{Known, Redacted};
+use boltfs::etcd::cluster::redact::{Redacted, RedactionContext};
 use boltfs::k8s::node::{Node, Value};
 use boltfs::k8s::object;
-use boltfs::k8s::schema::Table;
+use boltfs::k8s::schema::Schema;
 use boltfs::k8s::verify::verify;
 use boltfs::k8s::well_known_types::is_quantity;
 
@@ -29,7 +29,7 @@ fn parts(node: &Node, names: &mut Vec<String>, texts: &mut Vec<String>) {
 // Proves U9.
 #[test]
 fn every_object_stays_readable_and_keeps_its_names_alone() {
-    let (known, mut objects) = (Known::default(), 0);
+    let (known, mut objects) = (RedactionContext::default(), 0);
     for file in ["k136.snap.db", "k134-cbor.db"] {
         for (key, value) in values(file) {
             let Some(before) = object::read(&value) else {
@@ -38,7 +38,7 @@ fn every_object_stays_readable_and_keeps_its_names_alone() {
             let Some(Redacted::Object(after)) = known.redact(key.as_bytes(), &value, true) else {
                 panic!("{key} is no object any more");
             };
-            assert_eq!(verify(Table::get(), &after), Ok(()), "{key}");
+            assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");
             assert_eq!(object::kind_of(&after), object::kind_of(&value), "{key}");
             let after = object::read(&after).unwrap();
             let [mut was, mut is] = [(Vec::new(), Vec::new()), (Vec::new(), Vec::new())];

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use boltfs::etcd::check::{Problem, Severity, check};
 use boltfs::etcd::cluster::validation::{Concern, review};
-use boltfs::etcd::mvcc::append::{Appended, Change, Options, append};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::history::deleted;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Saved, save};
@@ -18,11 +18,11 @@ use crate::common::TempDir;
 const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
 /// Changes one key as a client would; returns its revision.
-fn change(file: &Path, key: &str, change: Change<'_>) -> i64 {
+fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     let snapshot = open(file);
     let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
-    let appended = append(&snapshot, &index, &changes, Options::default(), &none).unwrap();
+    let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
     commit_to(&writable(file), &snapshot, appended.edits());
     appended.revisions().unwrap().1
 }
@@ -35,11 +35,11 @@ fn an_object_that_is_cut_off_is_found() {
     check(&open(&file), &mut |finding| panic!("{finding:?}"));
     let stored = &objects()[CONFIG];
     let widget = "/registry/example.com/widgets/default/w1";
-    change(&file, CONFIG, Change::Put(&stored[..stored.len() / 2]));
+    change(&file, CONFIG, KeyChange::Put(&stored[..stored.len() / 2]));
     change(
         &file,
         widget,
-        Change::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
+        KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
     );
     let mut found = Vec::new();
     check(&open(&file), &mut |finding| {
@@ -64,14 +64,14 @@ fn what_was_deleted_is_shown_as_it_was_before_anybody_began() {
     let Ok(Saved::Changed(marked)) = save(marked.as_bytes(), Some(stored)) else {
         panic!("it is changed");
     };
-    change(&file, CONFIG, Change::Put(&marked));
-    let end = change(&file, CONFIG, Change::Delete);
+    change(&file, CONFIG, KeyChange::Put(&marked));
+    let end = change(&file, CONFIG, KeyChange::Delete);
     let snapshot = open(&file);
     let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end).unwrap();
     assert_eq!((found.revision, found.before), (end, Some(last)));
 
     // Whoever takes it from a later revision is told.
-    let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), Change::Put(&marked))]);
+    let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
     let remarks = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
     assert!(
         remarks

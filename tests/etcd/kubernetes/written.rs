@@ -3,7 +3,7 @@
 use boltfs::k8s::display::{Saved, save};
 use boltfs::k8s::node::Node;
 use boltfs::k8s::object::{self, MAGIC};
-use boltfs::k8s::schema::Table;
+use boltfs::k8s::schema::Schema;
 use boltfs::k8s::server_defaults::{Finished, finish};
 use boltfs::k8s::verify::verify;
 
@@ -120,7 +120,7 @@ fn a_text_edit_that_breaks_the_lengths_is_found_in_every_kind() {
             .expect("it is there");
         [&stored[..at], to, &stored[at + from.len()..]].concat()
     };
-    let verify = |value: &[u8]| verify(Table::get(), value);
+    let verify = |value: &[u8]| verify(Schema::get(), value);
     let known = objects()[CONFIG].clone();
     let unknown = replace(&known, b"ConfigMap", b"ConfigMaq");
     for stored in [known, unknown] {
@@ -150,7 +150,7 @@ fn what_a_real_server_has_stored_can_be_decoded() {
     for file in ["k136.snap.db", "k136-encrypted.db"] {
         for (key, value) in values(file) {
             let is_object = key.starts_with("/registry/");
-            assert!(!is_object || verify(Table::get(), &value).is_ok(), "{key}");
+            assert!(!is_object || verify(Schema::get(), &value).is_ok(), "{key}");
             assert!(is_object || !value.starts_with(MAGIC), "{key}");
         }
     }

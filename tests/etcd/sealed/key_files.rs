@@ -1,18 +1,18 @@
 //! Key files as people have them.
 
-use boltfs::k8s::encryption::{KeyFileError, Keys};
+use boltfs::k8s::encryption::{EncryptionKeys, KeyFileError};
 
 use super::{fixture, keys};
 use crate::common::rng::seeded;
 
 const SECRET: &str = "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=";
 
-fn names(keys: &Keys) -> Vec<String> {
+fn names(keys: &EncryptionKeys) -> Vec<String> {
     keys.all().iter().map(|key| format!("{key:?}")).collect()
 }
 
 fn read(text: &str) -> Result<Vec<String>, String> {
-    let keys = Keys::read(text.as_bytes());
+    let keys = EncryptionKeys::read(text.as_bytes());
     keys.map(|keys| names(&keys)).map_err(|e| e.to_string())
 }
 
@@ -34,7 +34,7 @@ fn a_file_means_the_same_however_it_was_saved() {
         broken.into_bytes(),
         file.replace("Li4=", "Li4").into_bytes(),
     ] {
-        let read = Keys::read(&saved);
+        let read = EncryptionKeys::read(&saved);
         assert_eq!(
             read.as_ref(),
             Ok(&expected),
@@ -64,7 +64,10 @@ fn talos_has_the_keys_in_its_own_files() {
     // What the server of such a cluster has, says the same.
     let old = machine.replace("\"\"", "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDEgLi4=");
     let old = old.replace(SECRET, "dGVzdCBrZXksIG5vdCBzZWNyZXQ6IHRhbG9zIDIgLi4=");
-    assert_eq!(Keys::read(old.as_bytes()), Ok(keys("talos.keys.yaml")));
+    assert_eq!(
+        EncryptionKeys::read(old.as_bytes()),
+        Ok(keys("talos.keys.yaml"))
+    );
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn a_file_without_keys_says_what_it_is() {
                     --encryption-provider-config=/etc/kubernetes/enc.yaml\n    - --v=1\n";
     let path = "/etc/kubernetes/enc.yaml".to_owned();
     assert_eq!(
-        Keys::read(manifest.as_bytes()),
+        EncryptionKeys::read(manifest.as_bytes()),
         Err(KeyFileError::Manifest(path))
     );
     for (text, expected) in [
@@ -100,7 +103,10 @@ fn a_file_without_keys_says_what_it_is() {
         let told = read(text).unwrap_err();
         assert!(told.contains(expected), "{text:?}: {told}");
     }
-    assert_eq!(Keys::read(b"\x80\x81"), Err(KeyFileError::NotText));
+    assert_eq!(
+        EncryptionKeys::read(b"\x80\x81"),
+        Err(KeyFileError::NotText)
+    );
     let file = String::from_utf8(fixture("providers.keys.yaml")).expect("text");
     for (was, is, expected) in [
         (
@@ -139,7 +145,7 @@ fn no_key_file_makes_it_panic() {
                 _ => file[at] = rng.next() as u8,
             }
         }
-        read += usize::from(Keys::read(&file).is_ok());
+        read += usize::from(EncryptionKeys::read(&file).is_ok());
     });
     assert!(read > 10, "{read}");
 }

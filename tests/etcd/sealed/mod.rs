@@ -7,7 +7,7 @@ mod mounted;
 use boltfs::bolt::Snapshot;
 use boltfs::etcd::buckets::{KEY_BUCKET, bucket};
 use boltfs::etcd::mvcc::record::Record;
-use boltfs::k8s::encryption::{Closed, ENCRYPTED, Keys};
+use boltfs::k8s::encryption::{DecryptError, ENCRYPTED, EncryptionKeys};
 use sha2::{Digest, Sha256};
 
 use super::store::{open, unpack};
@@ -21,8 +21,8 @@ fn fixture(name: &str) -> Vec<u8> {
 }
 
 /// The keys in a file beside the databases.
-pub fn keys(name: &str) -> Keys {
-    Keys::read(&fixture(name)).expect("a key file")
+pub fn keys(name: &str) -> EncryptionKeys {
+    EncryptionKeys::read(&fixture(name)).expect("a key file")
 }
 
 fn database(name: &str) -> Snapshot {
@@ -129,18 +129,18 @@ fn what_cannot_be_read_is_told_apart() {
                 assert_eq!(hash(text), value.text, "{}", value.key);
                 "readable"
             }
-            Err(Closed::Elsewhere(other)) => {
+            Err(DecryptError::Elsewhere(other)) => {
                 assert_eq!(other, "/registry/configmaps/shop/app");
                 "elsewhere"
             }
-            Err(Closed::Damaged) => "damaged",
-            Err(Closed::Cut) => "cut",
-            Err(Closed::OtherSecret { .. }) => "wrong-secret",
-            Err(Closed::NoKey { name, .. }) => {
+            Err(DecryptError::Damaged) => "damaged",
+            Err(DecryptError::Cut) => "cut",
+            Err(DecryptError::OtherSecret { .. }) => "wrong-secret",
+            Err(DecryptError::NoKey { name, .. }) => {
                 assert_eq!(name, "gone");
                 "no-key"
             }
-            Err(Closed::Provider(name)) => {
+            Err(DecryptError::Provider(name)) => {
                 assert_eq!(name, "future");
                 "unknown-provider"
             }
@@ -153,7 +153,7 @@ fn what_cannot_be_read_is_told_apart() {
 // Proves K23.
 #[test]
 fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
-    let (none, wrong) = (Keys::default(), keys("providers.wrong.keys.yaml"));
+    let (none, wrong) = (EncryptionKeys::default(), keys("providers.wrong.keys.yaml"));
     for (name, file) in READABLE {
         for value in values(name) {
             if value.provider == "identity" {
@@ -171,7 +171,10 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
             }
             if name == "providers" {
                 let closed = wrong.open(value.key.as_bytes(), &value.stored).unwrap_err();
-                assert!(matches!(closed, Closed::OtherSecret { .. }), "{closed}");
+                assert!(
+                    matches!(closed, DecryptError::OtherSecret { .. }),
+                    "{closed}"
+                );
             }
             assert!(!file.is_empty());
         }
@@ -180,7 +183,7 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
         let closed = keys("kms.keys.yaml").open(value.key.as_bytes(), &value.stored);
         let plugin = ["vault-kms", "old-kms"].into_iter();
         let plugins: Vec<_> = plugin
-            .map(|name| Err(Closed::Plugin(name.to_owned())))
+            .map(|name| Err(DecryptError::Plugin(name.to_owned())))
             .collect();
         assert!(plugins.contains(&closed), "{closed:?}");
     }
@@ -190,7 +193,7 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
 #[test]
 fn a_new_object_gets_the_key_that_the_server_would_take() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;
-    let starts = |keys: &Keys, key: &str, start: &str| {
+    let starts = |keys: &EncryptionKeys, key: &str, start: &str| {
         let sealed = keys
             .seal(key.as_bytes(), custom, None)
             .expect("it can be stored");
@@ -229,7 +232,7 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
     );
     // The server reads what is not encrypted, too.
     starts(&keys("kms.keys.yaml"), "/registry/secrets/shop/new", "{");
-    let all = Keys::read(
+    let all = EncryptionKeys::read(
         b"kind: EncryptionConfiguration\nresources:\n- resources: ['*.*']\n  providers:\n  - kms: \
           {name: vault}\n- resources: ['*.apps']\n  providers:\n  - secretbox: {keys: [{name: a, \
           secret: dGVzdCBrZXksIG5vdCBzZWNyZXQ6IGJveCAuLi4uLi4=}]}\n- resources: ['*.', pods]\n  \
@@ -243,9 +246,13 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
         "k8s:enc:secretbox:v1:a:",
     );
     let sealed = all.seal(b"/registry/leases/shop/one", custom, None);
-    assert_eq!(sealed, Err(Closed::Plugin("vault".to_owned())));
+    assert_eq!(sealed, Err(DecryptError::Plugin("vault".to_owned())));
     // What was copied as it is stored, and what a server without keys has.
-    starts(&Keys::default(), "/registry/secrets/shop/new", "{");
+    starts(
+        &EncryptionKeys::default(),
+        "/registry/secrets/shop/new",
+        "{",
+    );
     let copied = b"k8s:enc:aescbc:v1:one:two";
     assert_eq!(
         providers

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 
 use boltfs::codec::protobuf::{put_bytes, put_number};
-use boltfs::etcd::wal::entry::Content;
-use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::entry::EntryData;
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
@@ -79,28 +79,28 @@ pub fn begin_later(data: &Path, first: u64) {
     let bytes: Vec<_> = files.iter().map(|file| fs::read(file).unwrap()).collect();
     let segments = bytes.iter().map(|bytes| Segment { name: "log", bytes });
     let log = Wal::read(segments.collect());
-    let mut writer = Writer::after(0);
+    let mut writer = WalWriter::after(0);
     let mut metadata = Vec::new();
     put_number(&mut metadata, 1, log.metadata.member);
     put_number(&mut metadata, 2, log.metadata.cluster);
-    writer.record(Kind::Metadata, &metadata);
+    writer.record(RecordType::Metadata, &metadata);
     for entry in log.after(first - 1) {
         let (kind, data) = match entry.content {
-            Content::Request(data) => (0, data),
-            Content::Members(data) => (1, data),
+            EntryData::Request(data) => (0, data),
+            EntryData::Members(data) => (1, data),
         };
         let mut record = Vec::new();
         put_number(&mut record, 1, kind);
         put_number(&mut record, 2, entry.term);
         put_number(&mut record, 3, entry.index);
         put_bytes(&mut record, 4, data);
-        writer.record(Kind::Entry, &record);
+        writer.record(RecordType::Entry, &record);
     }
     let mut state = Vec::new();
     put_number(&mut state, 1, log.state.term);
     put_number(&mut state, 2, log.state.vote);
     put_number(&mut state, 3, log.state.commit);
-    writer.record(Kind::State, &state);
+    writer.record(RecordType::State, &state);
     files.iter().for_each(|file| fs::remove_file(file).unwrap());
     let name = format!("{:016x}-{first:016x}.wal", 1);
     fs::write(wal.join(name), writer.into_bytes()).unwrap();

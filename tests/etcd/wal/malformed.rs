@@ -6,9 +6,9 @@ use boltfs::etcd::membership::members::raft::membership;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::continuity;
-use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
-use boltfs::etcd::wal::replay::{Until, replay};
+use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 
 use super::recovery::snapshot;
 use crate::common::rng::seeded;
@@ -66,19 +66,19 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
     let applied = cluster.consistent_index.unwrap();
     let mut completed = 0;
     seeded(3000, |_, rng| {
-        let mut writer = Writer::after(0);
+        let mut writer = WalWriter::after(0);
         let mut metadata = Vec::new();
         put_number(&mut metadata, 1, cluster.members[0].id);
-        writer.record(Kind::Metadata, &metadata);
+        writer.record(RecordType::Metadata, &metadata);
         for index in rng.range(1, 3) as u64..applied + 6 {
-            writer.record(Kind::Entry, &entry(rng, index));
+            writer.record(RecordType::Entry, &entry(rng, index));
         }
         let (bytes, snap_file) = (&writer.into_bytes()[..], message(rng, 3));
         let mut wal = Wal::read(vec![Segment { name: "", bytes }]);
         wal.snap_file = Some(&snap_file);
         let _ = continuity::check(&base, &index, &wal);
         membership(&cluster, &wal, applied + 3);
-        if let Ok(replayed) = replay(&base, &index, &wal, Until::default()) {
+        if let Ok(replayed) = replay(&base, &index, &wal, ReplayLimit::default()) {
             assert_eq!(replayed.entries, (applied, applied + 5));
             completed += 1;
         }

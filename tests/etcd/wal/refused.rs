@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::meta::Cluster;
-use boltfs::etcd::wal::entry::{Content, Entry};
-use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::entry::{EntryData, RaftEntry};
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::{Value, json};
 
@@ -212,25 +212,25 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     let (mut checkpoints, mut request) = (Vec::new(), numbers(&[1]));
     put_bytes(&mut checkpoints, 1, &numbers(&[lease, remaining]));
     put_bytes(&mut request, 11, &checkpoints);
-    let last = Entry {
+    let last = RaftEntry {
         index: wal.range().unwrap().1 + 1,
         term: wal.state.term,
-        content: Content::Request(&request),
+        content: EntryData::Request(&request),
     };
-    let mut writer = Writer::after(0);
+    let mut writer = WalWriter::after(0);
     let metadata = numbers(&[wal.metadata.member, wal.metadata.cluster]);
-    writer.record(Kind::Metadata, &metadata);
-    writer.record(Kind::Snapshot, &numbers(&[0, 0]));
+    writer.record(RecordType::Metadata, &metadata);
+    writer.record(RecordType::Snapshot, &numbers(&[0, 0]));
     for entry in wal.after(0).chain([last]) {
         let (kind, data) = match entry.content {
-            Content::Request(data) => (0, data),
-            Content::Members(data) => (1, data),
+            EntryData::Request(data) => (0, data),
+            EntryData::Members(data) => (1, data),
         };
         let mut record = numbers(&[kind, entry.term, entry.index]);
         put_bytes(&mut record, 4, data);
-        writer.record(Kind::Entry, &record);
+        writer.record(RecordType::Entry, &record);
     }
     let state = numbers(&[last.term, wal.state.vote, last.index]);
-    writer.record(Kind::State, &state);
+    writer.record(RecordType::State, &state);
     fs::write(file, writer.into_bytes()).unwrap();
 }

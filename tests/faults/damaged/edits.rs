@@ -119,9 +119,9 @@ fn kinds(report: &Report) -> BTreeSet<String> {
     errors.map(|found| format!("{:?}", found.kind)).collect()
 }
 
-fn raw() -> boltfs::vfs::Options {
+fn raw() -> boltfs::vfs::VfsOptions {
     let mut raw = options();
-    std::sync::Arc::make_mut(&mut raw.look).raw = true;
+    std::sync::Arc::make_mut(&mut raw.view).raw = true;
     raw
 }
 

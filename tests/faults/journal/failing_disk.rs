@@ -4,7 +4,7 @@ use std::fs::{self, File};
 
 use boltfs::bolt::{DbFile, Disk, OpenOptions, Snapshot, survive_lost_bytes};
 use boltfs::overlay::Ino;
-use boltfs::vfs::{Options, SetAttr, Vfs};
+use boltfs::vfs::{SetAttr, Vfs, VfsOptions};
 
 use crate::common::TempDir;
 use crate::common::build::{Build, paged, plain};
@@ -117,9 +117,9 @@ fn a_cut_that_fails_is_not_in_the_journal() {
 
     let map = DbFile::open(&path, true).unwrap().map().unwrap();
     let base = Snapshot::open(map, OpenOptions::default()).unwrap();
-    let mut options = Options::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
+    let mut options = VfsOptions::of_file(0, 0, 0o600, std::time::SystemTime::UNIX_EPOCH);
     // The length of a value that is shown as it is stored is known without a look at it.
-    std::sync::Arc::make_mut(&mut options.look).raw = true;
+    std::sync::Arc::make_mut(&mut options.view).raw = true;
     let vfs = Vfs::new(base, options);
     let beside = Beside::default();
     vfs.keep_journal(Box::new(beside.clone()), None);

@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::Snapshot;
 use boltfs::overlay::{Ino, Kind, Selection};
-use boltfs::vfs::{Error, Options, RenameMode, Result, SetAttr, SetXattr, Vfs};
+use boltfs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
 use boltfs::view::name;
 
 use super::common::read::{Reading, show};
@@ -28,8 +28,8 @@ pub struct Mounted {
 
 impl Mounted {
     pub fn new(snapshot: Snapshot, before: &Reading, raw: bool) -> Mounted {
-        let mut options = Options::of_file(0, 0, 0o644, UNIX_EPOCH);
-        std::sync::Arc::make_mut(&mut options.look).raw = raw;
+        let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
+        std::sync::Arc::make_mut(&mut options.view).raw = raw;
         let displaced = before.lost.iter().chain(&before.doubled);
         Mounted {
             vfs: Vfs::new(snapshot, options),

@@ -8,7 +8,7 @@ use boltfs::k8s::display::{Form, Saved, Shown, read, save};
 use boltfs::k8s::format::{cbor, json};
 use boltfs::k8s::node::Node;
 use boltfs::k8s::object::{self, MAGIC};
-use boltfs::k8s::schema::Table;
+use boltfs::k8s::schema::Schema;
 use boltfs::keyspace::names;
 
 pub fn run(input: &[u8]) {
@@ -48,7 +48,7 @@ fn stored(value: &[u8]) {
         assert_eq!(save(&text, Some(value)), Ok(Saved::Same));
         // The law: decode(encode(decode(x))) = decode(x). What a server would not read is refused.
         let node = read(std::str::from_utf8(&text).expect("text")).expect("what is shown is read");
-        if let Ok(bytes) = object::encode(Table::get(), &node, Some(value)) {
+        if let Ok(bytes) = object::encode(Schema::get(), &node, Some(value)) {
             assert_eq!(object::read(&bytes).map(said), Some(said(before.clone())));
         }
     }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
-use boltfs::journal::{Journal, Op, Origin, Place, Reader};
+use boltfs::journal::{DirKey, Journal, Op, Origin, Reader};
 use boltfs::overlay::Selection;
-use boltfs::vfs::{Options, Vfs};
+use boltfs::vfs::{Vfs, VfsOptions};
 
 use super::common::disk::MemDisk;
 use super::common::journal::{Beside, Shared};
@@ -35,8 +35,8 @@ fn mount(which: u8) -> Vfs {
     let file = FIXTURES[usize::from(which) % FIXTURES.len()].1.to_vec();
     let snapshot =
         Snapshot::open(Map::from(file), OpenOptions::default()).expect("a fixture that opens");
-    let mut options = Options::of_file(0, 0, 0o644, UNIX_EPOCH);
-    Arc::make_mut(&mut options.look).raw = which & 0x80 != 0;
+    let mut options = VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH);
+    Arc::make_mut(&mut options.view).raw = which & 0x80 != 0;
     Vfs::new(snapshot, options)
 }
 
@@ -86,7 +86,7 @@ fn pending(vfs: &Vfs) -> Option<Vec<String>> {
 
 fn start(vfs: &Vfs) -> (Arc<MemDisk>, Journal) {
     let disk = Arc::<MemDisk>::default();
-    let origin = Origin::of(vfs.snapshot().meta(), vfs.options().look.raw);
+    let origin = Origin::of(vfs.snapshot().meta(), vfs.options().view.raw);
     let journal =
         Journal::start(Box::new(Shared::from(disk.clone())), origin).expect("memory does not fail");
     (disk, journal)
@@ -190,7 +190,7 @@ fn operation(input: &mut Input<'_>) -> Op<'static> {
             [] => b"key-001".to_vec(),
             key => key.to_vec(),
         };
-        Place {
+        DirKey {
             dir,
             key: Cow::Owned(key),
         }

@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::overlay::Ino;
-use boltfs::vfs::{Options, Vfs};
+use boltfs::vfs::{Vfs, VfsOptions};
 use boltfs::view::encoding::plain as plain_text;
 use boltfs::view::json::{MAX_SHOWN, Separators, Style, collapse, inspect, render};
 use boltfs::view::number::rounded;
@@ -155,7 +155,7 @@ fn in_a_mount(value: &[u8], piece: usize) {
     let snapshot = Snapshot::open(Map::from(build.file()), OpenOptions::default());
     let vfs = Vfs::new(
         snapshot.expect("it opens"),
-        Options::of_file(0, 0, 0o644, UNIX_EPOCH),
+        VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
     );
     let bucket = vfs.lookup(Ino::ROOT, b"b").expect("the bucket").ino;
     let file = vfs.lookup(bucket, b"v").expect("the value");

@@ -6,9 +6,9 @@ use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::append::last_revision;
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::KeyValue;
-use boltfs::etcd::wal::frame::{Kind, Writer};
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
-use boltfs::etcd::wal::replay::{Until, replay};
+use boltfs::etcd::wal::replay::{ReplayLimit, replay};
 
 use super::common::disk::MemDisk;
 use super::input::Input;
@@ -19,7 +19,7 @@ pub fn run(input: &[u8]) {
     match input.byte() % 3 {
         0 => files.push(input.rest().to_vec()),
         mode => {
-            let mut writer = Writer::after(0);
+            let mut writer = WalWriter::after(0);
             let mut index = 1;
             while !input.is_empty() && index < 500 {
                 let content = match mode {
@@ -32,7 +32,7 @@ pub fn run(input: &[u8]) {
                 let mut entry = Vec::new();
                 put_number(&mut entry, 3, index);
                 put_bytes(&mut entry, 4, &content);
-                writer.record(Kind::Entry, &entry);
+                writer.record(RecordType::Entry, &entry);
                 index += 1;
             }
             files.push(writer.into_bytes());
@@ -57,7 +57,7 @@ fn judge(log: &Wal<'_>) {
     write(&disk, &base, Box::new(buckets.into_iter()));
     let base = Snapshot::open(Map::from(disk.bytes()), OpenOptions::default()).expect("it opens");
     let index = Index::latest(&base).expect("it has a bucket `key`");
-    let Ok(replayed) = replay(&base, &index, log, Until::default()) else {
+    let Ok(replayed) = replay(&base, &index, log, ReplayLimit::default()) else {
         return;
     };
     write(&disk, &base, replayed.edits());

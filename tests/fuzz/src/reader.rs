@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::overlay::{Ino, Kind};
-use boltfs::vfs::{Error, Options, Vfs};
+use boltfs::vfs::{Error, Vfs, VfsOptions};
 
 use super::common::read::{read_at_most, show};
 use super::input::Input;
@@ -91,7 +91,10 @@ fn state(snapshot: &Snapshot) {
         );
     }
     Walk {
-        vfs: Vfs::new(snapshot.clone(), Options::of_file(0, 0, 0o644, UNIX_EPOCH)),
+        vfs: Vfs::new(
+            snapshot.clone(),
+            VfsOptions::of_file(0, 0, 0o644, UNIX_EPOCH),
+        ),
         left: ENTRIES,
     }
     .all();

@@ -1,7 +1,7 @@
 //! Key files and encrypted values, whatever they are. The first byte says which of them the rest
 //! is.
 
-use boltfs::k8s::encryption::Keys;
+use boltfs::k8s::encryption::EncryptionKeys;
 
 const KEYS: &[u8] = include_bytes!("../../fixtures/etcd/sealed/providers.keys.yaml");
 const KEY: &[u8] = b"/registry/configmaps/shop/app";
@@ -12,7 +12,7 @@ pub fn run(input: &[u8]) {
     };
     if kind == b'f' {
         // What is read can be used.
-        if let Ok(keys) = Keys::read(rest) {
+        if let Ok(keys) = EncryptionKeys::read(rest) {
             let text = b"{\"kind\":\"ConfigMap\"}";
             if let Ok(sealed) = keys.seal(KEY, text, None) {
                 assert_eq!(keys.open(KEY, &sealed).as_deref(), Ok(&text[..]));
@@ -20,7 +20,7 @@ pub fn run(input: &[u8]) {
         }
         return;
     }
-    let keys = Keys::read(KEYS).expect("a key file");
+    let keys = EncryptionKeys::read(KEYS).expect("a key file");
     match keys.open(KEY, rest) {
         Ok(text) => assert_eq!(keys.seal(KEY, &text, Some(rest)).as_deref(), Ok(rest)),
         Err(closed) => assert!(!closed.to_string().is_empty()),

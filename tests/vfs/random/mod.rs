@@ -8,7 +8,7 @@ mod model;
 use crate::common::fs::{Fs, database, options};
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
-use boltfs::vfs::Options;
+use boltfs::vfs::VfsOptions;
 use model::{Driver, PAGE_SIZES};
 
 /// A random value; of the kinds that are shown otherwise than they are stored, if `cooked`.
@@ -50,12 +50,12 @@ fn content(rng: &mut Rng, cooked: bool, depth: usize) -> Tree {
     tree
 }
 
-fn run(cases: usize, options: Options) {
+fn run(cases: usize, options: VfsOptions) {
     seeded(cases, |_, rng| {
-        let base = content(rng, !options.look.raw, 3);
+        let base = content(rng, !options.view.raw, 3);
         let page_size = *rng.pick(&PAGE_SIZES);
         let fs = Fs::over(database(&base, page_size), options.clone());
-        let mut driver = Driver::new(fs, base, options.look.raw);
+        let mut driver = Driver::new(fs, base, options.view.raw);
         for _ in 0..rng.range(1, 400) {
             driver.step(rng);
         }
@@ -67,7 +67,7 @@ fn run(cases: usize, options: Options) {
 #[test]
 fn raw() {
     let mut options = options();
-    std::sync::Arc::make_mut(&mut options.look).raw = true;
+    std::sync::Arc::make_mut(&mut options.view).raw = true;
     run(150, options);
 }
 

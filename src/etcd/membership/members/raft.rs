@@ -7,7 +7,7 @@
 use super::Membership;
 use crate::etcd::meta::Cluster;
 use crate::etcd::wal::apply::rules::minor_version_of;
-use crate::etcd::wal::entry::Content;
+use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::Request;
 use crate::etcd::wal::snap::RaftSnapshot;
@@ -69,7 +69,7 @@ fn add_published_names(members: &mut Membership, log: &Wal<'_>) {
         published.copy_attributes(&stored);
     }
     for entry in log.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
-        if let Content::Request(data) = entry.content
+        if let EntryData::Request(data) = entry.content
             && let Ok(Request::V2 { path, value }) = Request::read(data)
         {
             published.publish_v2(path, value);
@@ -89,7 +89,7 @@ pub fn corrects(database: &Cluster, log: &Wal<'_>) -> bool {
 fn apply_changes(members: &mut Membership, log: &Wal<'_>, range: (u64, u64), minor: Option<u32>) {
     let entries = log.after(range.0);
     for entry in entries.take_while(|entry| entry.index <= range.1) {
-        if let Content::Members(data) = entry.content {
+        if let EntryData::Members(data) = entry.content {
             members.change(data, minor);
         }
     }

@@ -3,20 +3,20 @@
 
 use super::permissions::{Access, Caller, Scope, required};
 use super::rules::{Ambiguity, Cause, Patch, Release};
-use super::{ReplayError, State};
-use crate::etcd::membership::members::Change;
-use crate::etcd::wal::entry::{Content, Entry};
-use crate::etcd::wal::request::{Operation, Request, Span, Transaction};
+use super::{Applier, ReplayError};
+use crate::etcd::membership::members::ConfChangeResult;
+use crate::etcd::wal::entry::{EntryData, RaftEntry};
+use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
 
-impl<'a> State<'a> {
+impl<'a> Applier<'a> {
     /// Applies an entry, unless etcd refuses it.
     ///
     /// # Errors
     /// The entry cannot be parsed or is not supported.
-    pub fn apply(&mut self, entry: &Entry<'a>) -> Result<(), ReplayError> {
+    pub fn apply(&mut self, entry: &RaftEntry<'a>) -> Result<(), ReplayError> {
         let data = match entry.content {
-            Content::Request(data) => data,
-            Content::Members(data) => return self.change_members(entry.index, data),
+            EntryData::Request(data) => data,
+            EntryData::Members(data) => return self.change_members(entry.index, data),
         };
         let request = Request::read(data);
         let mut request = request.map_err(|wrong| ReplayError::Entry(entry.index, wrong))?;
@@ -37,10 +37,10 @@ impl<'a> State<'a> {
 
     fn change_members(&mut self, index: u64, data: &[u8]) -> Result<(), ReplayError> {
         match self.members.change(data, self.minor) {
-            Change::Applied => {}
-            Change::Refused => self.refused += 1,
-            Change::RefusedByDefault => self.note_ambiguity(index, Cause::SecondLearner),
-            Change::Unreadable => {
+            ConfChangeResult::Applied => {}
+            ConfChangeResult::Refused => self.refused += 1,
+            ConfChangeResult::RefusedByDefault => self.note_ambiguity(index, Cause::SecondLearner),
+            ConfChangeResult::Unreadable => {
                 let what = "is a membership change that boltfs does not know";
                 return Err(ReplayError::Unknown(index, what));
             }
@@ -109,7 +109,7 @@ impl<'a> State<'a> {
                 let may_write = |span| self.auth.permits(&caller, Access::Write(span));
                 release.trusts_root_with_leases() && self.auth.is_admin(caller.user)
                     // The root role permits every key or none, so one key decides.
-                    || self.auth.is_admin(caller.user) && may_write(Span::default())
+                    || self.auth.is_admin(caller.user) && may_write(KeyRange::default())
                     || self.lease_keys(lease).all(may_write)
             }
             access => self.auth.permits(&caller, access),
@@ -137,7 +137,7 @@ impl<'a> State<'a> {
 
 /// Removes the top-level reads of a transaction. Returns true if it had any.
 fn drop_reads(request: &mut Request<'_>) -> bool {
-    let Request::Transaction(Transaction {
+    let Request::Transaction(Txn {
         success, failure, ..
     }) = request
     else {

@@ -18,7 +18,7 @@ use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::meta::{elements, value};
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::{AuthChange, Message, Span};
+use crate::etcd::wal::request::{AuthChange, KeyRange, Message};
 
 const AUTH: &[u8] = b"auth";
 const ENABLED: &[u8] = b"authEnabled";
@@ -98,7 +98,7 @@ impl Auth {
     }
 
     /// Returns true if the union of the user's permissions covers `span`.
-    fn grants(&self, user: &[u8], kind: u64, span: Span<'_>) -> bool {
+    fn grants(&self, user: &[u8], kind: u64, span: KeyRange<'_>) -> bool {
         let roles = self.users.get(user).into_iter().flat_map(|u| &u.roles);
         let granted = roles.filter_map(|role| self.roles.get(role)).flatten();
         let granted = granted.filter(|p| [kind, READ_WRITE].contains(&p.kind) && p.is_valid());
@@ -243,7 +243,7 @@ impl Auth {
         Some(self.save_role(role, permissions, buckets))
     }
 
-    fn revoke(&mut self, role: &[u8], span: Span<'_>, buckets: &mut Buckets) -> Option<bool> {
+    fn revoke(&mut self, role: &[u8], span: KeyRange<'_>, buckets: &mut Buckets) -> Option<bool> {
         let before = self.roles.get(role)?;
         let kept = before.iter().filter(|old| old.span() != span);
         let kept: Vec<_> = kept.cloned().collect();
@@ -338,8 +338,8 @@ impl Permission {
         permission
     }
 
-    fn span(&self) -> Span<'_> {
-        Span {
+    fn span(&self) -> KeyRange<'_> {
+        KeyRange {
             key: &self.key,
             end: &self.end,
         }
@@ -374,7 +374,7 @@ mod tests {
         };
         let grants = |kind, key: &str, end: &str| {
             let (key, end) = (key.as_bytes(), end.as_bytes());
-            auth.grants(b"user", kind, Span { key, end })
+            auth.grants(b"user", kind, KeyRange { key, end })
         };
         for (key, end) in [("b", "f"), ("c", "e"), ("d", ""), ("y", "\0"), ("x", "z")] {
             assert!(grants(WRITE, key, end), "{key}..{end}");

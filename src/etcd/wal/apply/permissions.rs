@@ -4,7 +4,7 @@
 //! alarms need none when they are applied.
 
 use crate::codec::protobuf::{Fields, WireError};
-use crate::etcd::wal::request::{Message, Span};
+use crate::etcd::wal::request::{KeyRange, Message};
 
 /// The sender of a request: RequestHeader {1 ID, 2 user name, 3 auth revision}.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,8 +31,8 @@ impl<'a> Caller<'a> {
 /// A permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access<'a> {
-    Read(Span<'a>),
-    Write(Span<'a>),
+    Read(KeyRange<'a>),
+    Write(KeyRange<'a>),
     /// Write access to each key that is attached to this lease.
     LeaseKeys(i64),
     /// The root role.
@@ -75,12 +75,12 @@ pub fn required(data: &[u8], scope: Scope) -> Result<Vec<Access<'_>>, WireError>
 /// PutRequest {1 key, 3 lease, 4 prev_kv}.
 fn put<'a>(put: Message<'a>, checks_options: bool, needs: &mut Vec<Access<'a>>) {
     let (key, end) = (put.bytes(1), &[][..]);
-    needs.push(Access::Write(Span { key, end }));
+    needs.push(Access::Write(KeyRange { key, end }));
     if checks_options && put.number(3) != 0 {
         needs.push(Access::LeaseKeys(put.number(3).cast_signed()));
     }
     if checks_options && put.number(4) != 0 {
-        needs.push(Access::Read(Span { key, end }));
+        needs.push(Access::Read(KeyRange { key, end }));
     }
 }
 

@@ -7,9 +7,9 @@ use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
-use crate::etcd::wal::entry::Content;
+use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{Message, Operation, Request, Side, Transaction};
+use crate::etcd::wal::request::{CompareTarget, Message, Operation, Request, Txn};
 
 /// The numbers in the second premise (see the parent module).
 const RISING_GUARDS: usize = 3;
@@ -75,8 +75,8 @@ impl<'a> Requests<'a> {
             .after(superseded)
             .take_while(|entry| entry.index <= applied);
         let encoded = entries.filter_map(|entry| match entry.content {
-            Content::Request(data) => Some(data),
-            Content::Members(_) => None,
+            EntryData::Request(data) => Some(data),
+            EntryData::Members(_) => None,
         });
         let (first, last) = wal.range().unwrap_or_default();
         Requests {
@@ -263,7 +263,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    fn add_txn(&mut self, txn: &Transaction<'a>) {
+    fn add_txn(&mut self, txn: &Txn<'a>) {
         let guard = guard(txn);
         self.add_attempts(&txn.success, guard.map_or(0, |(_, revision)| revision));
         self.add_attempts(&txn.failure, 0);
@@ -293,7 +293,7 @@ impl<'a> Evidence<'a> {
                     let key = self.keys.entry(put.key).or_default();
                     key.attempts.push(PutAttempt {
                         step: self.steps.len(),
-                        value: (!put.keeps_value).then_some(put.value),
+                        value: (!put.ignore_value).then_some(put.value),
                         guard,
                     });
                 }
@@ -372,7 +372,7 @@ impl<'a> Evidence<'a> {
 
 /// Returns the key and N if `txn` is `if mod_revision(key) == N then put or delete key`, and writes
 /// nothing otherwise.
-pub fn guard<'a>(txn: &Transaction<'a>) -> Option<(&'a [u8], i64)> {
+pub fn guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
     let ([compare], [operation]) = (&txn.comparisons[..], &txn.success[..]) else {
         return None;
     };
@@ -384,7 +384,7 @@ pub fn guard<'a>(txn: &Transaction<'a>) -> Option<(&'a [u8], i64)> {
     let only_reads = matches!(txn.failure[..], [] | [Operation::Read(0)]);
     let is_on_key = compare.keys.key == key && compare.keys.end.is_empty();
     match (compare.result, compare.with) {
-        (0, Side::Modified(revision)) if is_on_key && only_reads => Some((key, revision)),
+        (0, CompareTarget::Modified(revision)) if is_on_key && only_reads => Some((key, revision)),
         _ => None,
     }
 }

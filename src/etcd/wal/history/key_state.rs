@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::timeline::Interval;
-use crate::etcd::wal::request::{Comparison, Side, Span};
+use crate::etcd::wal::request::{Compare, CompareTarget, KeyRange};
 
 /// The state of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,20 +60,24 @@ impl<'a> KeyState<'a> {
         }
     }
 
-    fn satisfies(self, compare: &Comparison<'_>) -> Option<bool> {
+    fn satisfies(self, compare: &Compare<'_>) -> Option<bool> {
         let zero = Interval::exactly(0);
         let fields = match (self, compare.with) {
             (KeyState::Unknown, _) => return None,
-            (KeyState::Absent, Side::Value(_)) => return Some(false),
+            (KeyState::Absent, CompareTarget::Value(_)) => return Some(false),
             (KeyState::Absent, _) => None,
             (KeyState::Present(fields), _) => Some(fields),
         };
         let (field, operand) = match compare.with {
-            Side::Value(operand) => return Some(accepts(compare, fields?.value?.cmp(operand))),
-            Side::Version(operand) => (fields.map(|fields| fields.version), operand),
-            Side::Created(operand) => (fields.map(|fields| fields.create_revision), operand),
-            Side::Modified(operand) => (fields.map(|fields| fields.mod_revision), operand),
-            Side::Lease(operand) => (fields.map(|fields| fields.lease), operand),
+            CompareTarget::Value(operand) => {
+                return Some(accepts(compare, fields?.value?.cmp(operand)));
+            }
+            CompareTarget::Version(operand) => (fields.map(|fields| fields.version), operand),
+            CompareTarget::Created(operand) => {
+                (fields.map(|fields| fields.create_revision), operand)
+            }
+            CompareTarget::Modified(operand) => (fields.map(|fields| fields.mod_revision), operand),
+            CompareTarget::Lease(operand) => (fields.map(|fields| fields.lease), operand),
         };
         let field = field.unwrap_or(zero);
         let samples = [field.min, field.max, operand.min(field.max).max(field.min)];
@@ -82,7 +86,7 @@ impl<'a> KeyState<'a> {
     }
 }
 
-fn accepts(compare: &Comparison<'_>, order: Ordering) -> bool {
+fn accepts(compare: &Compare<'_>, order: Ordering) -> bool {
     match compare.result {
         0 => order.is_eq(),
         1 => order.is_gt(),
@@ -147,13 +151,13 @@ impl<'a> KeyStates<'a> {
     }
 
     /// Returns the keys in `range` that may exist, except older keys that no request has named.
-    pub fn in_range(&self, range: Span<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
+    pub fn in_range(&self, range: KeyRange<'a>) -> impl Iterator<Item = &'a [u8]> + '_ {
         let keys = self.live.range(range.key..).map(|(&key, _)| key);
         keys.take_while(move |key| range.contains(key))
     }
 
     /// Evaluates a compare of a Txn.
-    pub fn satisfy(&self, compare: &Comparison<'a>) -> Option<bool> {
+    pub fn satisfy(&self, compare: &Compare<'a>) -> Option<bool> {
         if compare.keys.end.is_empty() {
             return self.get(compare.keys.key).satisfies(compare);
         }

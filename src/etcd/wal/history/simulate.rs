@@ -9,7 +9,7 @@ use super::evidence::{Evidence, guard, is_generated_lease};
 use super::key_state::{Fields, KeyState, KeyStates, all};
 use super::timeline::{Interval, Timeline};
 use crate::etcd::mvcc::record::KeyValue;
-use crate::etcd::wal::request::{Operation, Put, Request, Span, Transaction};
+use crate::etcd::wal::request::{KeyRange, Operation, Put, Request, Txn};
 
 /// etcd refuses a lease with a longer TTL, in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
@@ -41,7 +41,7 @@ pub struct Outcome<'a> {
     pub is_exact: bool,
     pub changes: Vec<Change<'a>>,
     /// Ranges in which the step may have deleted keys that are older than the WAL.
-    pub deleted_ranges: Vec<Span<'a>>,
+    pub deleted_ranges: Vec<KeyRange<'a>>,
     /// The step may have deleted keys that were attached to a lease before the WAL begins.
     pub revokes_old_lease: bool,
 }
@@ -68,7 +68,7 @@ struct Effect<'a> {
 #[derive(Default)]
 struct Plan<'a> {
     effects: Vec<Effect<'a>>,
-    deleted_ranges: Vec<Span<'a>>,
+    deleted_ranges: Vec<KeyRange<'a>>,
     revokes_old_lease: bool,
     /// True if etcd did not refuse the request.
     is_accepted: Option<bool>,
@@ -159,7 +159,7 @@ impl<'a> Simulation<'a, '_> {
         plan
     }
 
-    fn plan_txn(&mut self, step: usize, txn: &Transaction<'a>, plan: &mut Plan<'a>) {
+    fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
         let mut succeeds = self.compare(txn);
         if succeeds.is_none() && self.timeline.wrote(step) == Some(true) {
             let reads = |operation: &Operation<'_>| matches!(operation, Operation::Read(_));
@@ -181,13 +181,13 @@ impl<'a> Simulation<'a, '_> {
         }
     }
 
-    fn compare(&self, txn: &Transaction<'a>) -> Option<bool> {
+    fn compare(&self, txn: &Txn<'a>) -> Option<bool> {
         all(txn.comparisons.iter().map(|one| self.keys.satisfy(one)))
     }
 
     fn add_branches(
         &self,
-        txn: &Transaction<'a>,
+        txn: &Txn<'a>,
         succeeds: Option<bool>,
         is_chosen: bool,
         plan: &mut Plan<'a>,
@@ -214,7 +214,7 @@ impl<'a> Simulation<'a, '_> {
                     if put.lease != 0 {
                         plan.require(self.has_lease(put.lease), is_chosen);
                     }
-                    if put.keeps_value || put.keeps_lease {
+                    if put.ignore_value || put.ignore_lease {
                         plan.require(self.keys.get(put.key).exists(), is_chosen);
                     }
                     plan.effects.push(effect(put.key, Some(*put)));
@@ -371,7 +371,7 @@ impl<'a> Simulation<'a, '_> {
             _ => Fields::ANY,
         };
         let mut fields = Fields {
-            value: match put.keeps_value {
+            value: match put.ignore_value {
                 true => kept.value,
                 false => Some(put.value),
             },
@@ -384,7 +384,7 @@ impl<'a> Simulation<'a, '_> {
                     .saturating_add(before.exists().is_some().into()),
                 max: kept.version.max.saturating_add(1),
             },
-            lease: match put.keeps_lease {
+            lease: match put.ignore_lease {
                 true => kept.lease,
                 false => Interval::exactly(put.lease),
             },
@@ -416,7 +416,7 @@ impl<'a> Simulation<'a, '_> {
             is_certain: fields.value.is_some() && fields.lease.exact().is_some(),
             was_absent: fields.version.exact() == Some(1),
         };
-        match put.keeps_lease && before == KeyState::Unknown {
+        match put.ignore_lease && before == KeyState::Unknown {
             // The end of any older lease could delete the key.
             true => (KeyState::Unknown, change),
             false => (KeyState::Present(fields), change),

@@ -1,6 +1,6 @@
 //! Clients of the model: kube-apiserver, and one that sends requests of every kind.
 
-use boltfs::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 
 use super::model::{GENERATED, Model, one};
 use crate::common::Rng;
@@ -44,12 +44,12 @@ impl<'a> Clients<'a, '_> {
 
     /// Sends Kubernetes' form of Txn.
     pub fn guarded(&mut self, key: &'a [u8], revision: i64, operation: Operation<'a>) -> bool {
-        let compare = Comparison {
+        let compare = Compare {
             keys: one(key),
             result: 0,
-            with: Side::Modified(revision),
+            with: CompareTarget::Modified(revision),
         };
-        self.send(&Request::Transaction(Transaction {
+        self.send(&Request::Transaction(Txn {
             comparisons: vec![compare],
             success: vec![operation],
             failure: (revision != 0)
@@ -142,50 +142,50 @@ impl<'a> Clients<'a, '_> {
         &self.rng.pick(&self.words.values[..4])[..]
     }
 
-    fn range(&mut self) -> Span<'a> {
+    fn range(&mut self) -> KeyRange<'a> {
         let end = match self.rng.below(20) {
             0..3 => self.key(),
             3 => &[0],
             _ => &[],
         };
         let key = self.key();
-        Span { key, end }
+        KeyRange { key, end }
     }
 
     fn put(&mut self, may_keep: bool) -> Put<'a> {
-        let keeps_lease = may_keep && self.rng.one_in(12);
-        let has_lease = !keeps_lease && self.rng.one_in(5);
+        let ignore_lease = may_keep && self.rng.one_in(12);
+        let has_lease = !ignore_lease && self.rng.one_in(5);
         Put {
             key: self.key(),
             value: self.value(),
             lease: i64::from(has_lease) * self.rng.range(1, 3) as i64,
-            keeps_value: may_keep && self.rng.one_in(12),
-            keeps_lease,
+            ignore_value: may_keep && self.rng.one_in(12),
+            ignore_lease,
         }
     }
 
-    fn compare(&mut self) -> Comparison<'a> {
+    fn compare(&mut self) -> Compare<'a> {
         let keys = self.range();
         let any = self.rng.below(self.model.revision as usize + 5) as i64;
         let current = self.model.mod_revision(keys.key);
         let operand = *self.rng.pick(&[0, 1, 2, any, current, current]);
         let sides = [
-            Side::Version,
-            Side::Created,
-            Side::Modified,
-            Side::Modified,
-            Side::Lease,
+            CompareTarget::Version,
+            CompareTarget::Created,
+            CompareTarget::Modified,
+            CompareTarget::Modified,
+            CompareTarget::Lease,
         ];
         let with = match self.rng.one_in(6) {
-            true => Side::Value(self.value()),
+            true => CompareTarget::Value(self.value()),
             false => self.rng.pick(&sides)(operand),
         };
         let result = *self.rng.pick(&[0, 0, 0, 1, 2, 3]);
-        Comparison { keys, result, with }
+        Compare { keys, result, with }
     }
 
     /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn never does both.
-    fn txn(&mut self, depth: usize, has_deletions: bool) -> Transaction<'a> {
+    fn txn(&mut self, depth: usize, has_deletions: bool) -> Txn<'a> {
         let count = *self.rng.pick(&[0, 1, 1, 1, 2]);
         let comparisons = (0..count).map(|_| self.compare()).collect();
         let mut taken = Vec::new();
@@ -209,7 +209,7 @@ impl<'a> Clients<'a, '_> {
             }
             taken.clone()
         });
-        Transaction {
+        Txn {
             comparisons,
             success,
             failure,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use boltfs::etcd::wal::history::Database;
-use boltfs::etcd::wal::request::{Comparison, Operation, Put, Request, Side, Span, Transaction};
+use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
 
 /// The state of the model, and all that it has ever written.
 #[derive(Default)]
@@ -70,7 +70,7 @@ impl<'a> Model<'a> {
         operations.iter().all(|one| self.allows(one)) && self.write(&operations)
     }
 
-    fn choose(&self, txn: &Transaction<'a>, chosen: &mut Vec<Operation<'a>>) {
+    fn choose(&self, txn: &Txn<'a>, chosen: &mut Vec<Operation<'a>>) {
         let succeeds = txn.comparisons.iter().all(|compare| self.holds(compare));
         for operation in if succeeds { &txn.success } else { &txn.failure } {
             match operation {
@@ -80,22 +80,22 @@ impl<'a> Model<'a> {
         }
     }
 
-    fn holds(&self, compare: &Comparison<'_>) -> bool {
+    fn holds(&self, compare: &Compare<'_>) -> bool {
         let found = self.keys.values().copied();
         let mut found: Vec<_> = found.filter(|kv| compare.keys.contains(kv.key)).collect();
         if found.is_empty() {
-            if matches!(compare.with, Side::Value(_)) {
+            if matches!(compare.with, CompareTarget::Value(_)) {
                 return false;
             }
             found.push(KeyValue::default());
         }
         found.iter().all(|kv| {
             let order = match compare.with {
-                Side::Version(operand) => kv.version.cmp(&operand),
-                Side::Created(operand) => kv.create_revision.cmp(&operand),
-                Side::Modified(operand) => kv.mod_revision.cmp(&operand),
-                Side::Value(operand) => kv.value.cmp(operand),
-                Side::Lease(operand) => kv.lease.cmp(&operand),
+                CompareTarget::Version(operand) => kv.version.cmp(&operand),
+                CompareTarget::Created(operand) => kv.create_revision.cmp(&operand),
+                CompareTarget::Modified(operand) => kv.mod_revision.cmp(&operand),
+                CompareTarget::Value(operand) => kv.value.cmp(operand),
+                CompareTarget::Lease(operand) => kv.lease.cmp(&operand),
             };
             let results = [
                 Ordering::is_eq,
@@ -111,7 +111,7 @@ impl<'a> Model<'a> {
         match operation {
             Operation::Put(put) => {
                 (put.lease == 0 || self.leases.contains(&put.lease))
-                    && (!put.keeps_value && !put.keeps_lease || self.keys.contains_key(put.key))
+                    && (!put.ignore_value && !put.ignore_lease || self.keys.contains_key(put.key))
             }
             Operation::Read(revision) => *revision <= self.revision,
             _ => true,
@@ -131,12 +131,12 @@ impl<'a> Model<'a> {
                         create_revision: old.map_or(main, |kv| kv.create_revision),
                         mod_revision: main,
                         version: kept.version + 1,
-                        value: if put.keeps_value {
+                        value: if put.ignore_value {
                             kept.value
                         } else {
                             put.value
                         },
-                        lease: if put.keeps_lease {
+                        lease: if put.ignore_lease {
                             kept.lease
                         } else {
                             put.lease
@@ -199,8 +199,8 @@ pub fn state_at<'a>(
     keys
 }
 
-pub fn one(key: &[u8]) -> Span<'_> {
-    Span { key, end: &[] }
+pub fn one(key: &[u8]) -> KeyRange<'_> {
+    KeyRange { key, end: &[] }
 }
 
 /// Lease IDs from this one on are encoded as if etcd had generated them.
@@ -238,7 +238,7 @@ fn encode(request: &Request<'_>) -> Vec<u8> {
 }
 
 fn encode_put(put: Put<'_>) -> Vec<u8> {
-    let flags = [(5, put.keeps_value), (6, put.keeps_lease)];
+    let flags = [(5, put.ignore_value), (6, put.ignore_lease)];
     let flags = flags.map(|(field, flag)| number(field, flag.into()));
     let lease = number(3, put.lease);
     [
@@ -250,19 +250,19 @@ fn encode_put(put: Put<'_>) -> Vec<u8> {
     .concat()
 }
 
-fn encode_range(range: Span<'_>) -> Vec<u8> {
+fn encode_range(range: KeyRange<'_>) -> Vec<u8> {
     [bytes(1, range.key), bytes(2, range.end)].concat()
 }
 
-fn encode_txn(txn: &Transaction<'_>) -> Vec<u8> {
+fn encode_txn(txn: &Txn<'_>) -> Vec<u8> {
     let mut out = Vec::new();
     for compare in &txn.comparisons {
         let (target, operand) = match compare.with {
-            Side::Version(operand) => (0, number(4, operand)),
-            Side::Created(operand) => (1, number(5, operand)),
-            Side::Modified(operand) => (2, number(6, operand)),
-            Side::Value(operand) => (3, bytes(7, operand)),
-            Side::Lease(operand) => (4, number(8, operand)),
+            CompareTarget::Version(operand) => (0, number(4, operand)),
+            CompareTarget::Created(operand) => (1, number(5, operand)),
+            CompareTarget::Modified(operand) => (2, number(6, operand)),
+            CompareTarget::Value(operand) => (3, bytes(7, operand)),
+            CompareTarget::Lease(operand) => (4, number(8, operand)),
         };
         let (key, end) = (bytes(3, compare.keys.key), bytes(64, compare.keys.end));
         let result = number(1, compare.result as i64);

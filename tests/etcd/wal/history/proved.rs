@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use boltfs::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
 use boltfs::etcd::mvcc::record::{KeyValue, Record};
 use boltfs::etcd::wal::history::{RebuiltRevisions, Requests};
-use boltfs::etcd::wal::request::{Operation, Span};
+use boltfs::etcd::wal::request::{KeyRange, Operation};
 
 use super::clients::{Clients, Words};
 use super::model::{Model, one, state_at};
@@ -102,7 +102,7 @@ fn check_state(
     }
     for kv in real.values() {
         let mut ranges = gaps.incomplete_ranges(revision);
-        let is_announced = ranges.any(|(key, end)| Span { key, end }.contains(kv.key))
+        let is_announced = ranges.any(|(key, end)| KeyRange { key, end }.contains(kv.key))
             || kv.lease != 0 && gaps.may_lack_leased_keys(revision);
         let is_excused = is_announced && kv.mod_revision <= start;
         assert!(is_excused, "at {revision}: {kv:?} is missing");
