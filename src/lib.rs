@@ -5,7 +5,7 @@
 //! files, damaged ones among them. It is all there is without the default features:
 //!
 //! ```toml
-//! boltfs = { version = "0.1", default-features = false }
+//! boltfs = { version = "0.2", default-features = false }
 //! ```
 //!
 //! The other modules are the program. They are public for its tests alone, and change without
