@@ -147,7 +147,7 @@ impl NewMember {
         let (name, content) = cluster.snapshot();
         let file = write(&snap.join(name), &content, 0o666, 0)?;
         inherit(&file, any_file(&old_snap, "snap").as_deref(), owner)?;
-        let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.log(), 0o600, SEGMENT)?;
+        let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.wal(), 0o600, SEGMENT)?;
         inherit(&file, any_file(&old_wal, "wal").as_deref(), owner)?;
         inherit(self.new.file(), Some(&old_snap.join("db")), owner)?;
         self.new.put(Replace::Nothing).map_err(|e| match e {

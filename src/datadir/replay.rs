@@ -51,7 +51,7 @@ pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -
 /// etcd does not flush the WAL for a new commit index alone, so the database can be ahead of it.
 fn committed_index(log: &Wal<'_>, options: ReplayOptions) -> u64 {
     let applied = options.applied_beside_wal.unwrap_or(0);
-    log.state.commit.max(applied)
+    log.hard_state.commit.max(applied)
 }
 
 /// Warns of the entries that replay has left out although etcd may have applied them.

@@ -31,7 +31,7 @@ impl DataDir {
     /// Returns the received database that etcd renames to `db` at its start: that of the newest
     /// committed snapshot in `wal`, if `db` ends before it, at `consistent_index`.
     pub fn waiting_database(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
-        let newest = wal.snapshot.min(wal.state.commit);
+        let newest = wal.snapshot.min(wal.hard_state.commit);
         let mut received = self.received_databases().into_iter();
         let found = received.find(|&(index, _)| consistent_index < index && index <= newest);
         found.map(|(_, path)| path)

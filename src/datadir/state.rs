@@ -93,7 +93,7 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
     let revision = last_revision(base).unwrap_or(0);
     Some(WalSummary {
         entries: wal.range()?,
-        committed: wal.state.commit,
+        committed: wal.hard_state.commit,
         applied: Cluster::read(base).consistent_index.unwrap_or(0),
         revisions: (revision, revision),
         writes: 0,

@@ -135,7 +135,7 @@ impl NewCluster {
     }
 
     /// The records of the log's first file. The file is [`SEGMENT`] bytes long, the rest zeros.
-    pub fn log(&self) -> Vec<u8> {
+    pub fn wal(&self) -> Vec<u8> {
         let mut writer = WalWriter::after(0);
         writer.record(RecordType::Metadata, &numbers([self.own, self.id()]));
         writer.record(RecordType::Snapshot, &numbers([0, 0]));
@@ -149,7 +149,7 @@ impl NewCluster {
         }
         let vote = self.members.first().map_or(0, |member| member.id);
         writer.record(
-            RecordType::State,
+            RecordType::HardState,
             &numbers([FIRST_TERM, vote, self.last_entry()]),
         );
         let mut snapshot = numbers([self.last_entry(), FIRST_TERM]);

@@ -128,7 +128,7 @@ fn has_same_members(cluster: &Cluster, log: &Wal<'_>, applied: u64) -> bool {
         Some(members) => members.iter().any(|member| is_known(member.id)),
         // The member has joined after the snapshot.
         None => log.after(applied).any(|entry| {
-            matches!(entry.content, EntryData::Members(data)
+            matches!(entry.content, EntryData::ConfChange(data)
                 if added_member(data) == Some(log.metadata.member))
         }),
     }

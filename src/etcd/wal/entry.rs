@@ -39,7 +39,7 @@ pub enum EntryData<'a> {
     /// A request of a client; empty after an election.
     Request(&'a [u8]),
     /// A change of the members.
-    Members(&'a [u8]),
+    ConfChange(&'a [u8]),
 }
 
 impl Metadata {
@@ -74,7 +74,7 @@ impl<'a> RaftEntry<'a> {
             term,
             content: match kind {
                 0 => EntryData::Request(content),
-                _ => EntryData::Members(content),
+                _ => EntryData::ConfChange(content),
             },
         })
     }

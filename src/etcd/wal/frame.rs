@@ -26,7 +26,7 @@ pub enum RecordType {
     /// A part of the log.
     Entry,
     /// Term, vote, and how far entries are committed.
-    State,
+    HardState,
     /// The checksum so far.
     Checksum,
     /// The log up to an entry is in a snapshot.
@@ -37,7 +37,7 @@ impl RecordType {
     const ALL: [RecordType; 5] = [
         RecordType::Metadata,
         RecordType::Entry,
-        RecordType::State,
+        RecordType::HardState,
         RecordType::Checksum,
         RecordType::Snapshot,
     ];

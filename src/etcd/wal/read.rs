@@ -22,7 +22,7 @@ pub struct Wal<'a> {
     /// Which member wrote it.
     pub metadata: Metadata,
     /// The last state of the member.
-    pub state: HardState,
+    pub hard_state: HardState,
     /// The entry up to which the last snapshot goes.
     pub snapshot: u64,
     /// Places that cannot be read, in the order of the files. What follows one in the same file is
@@ -139,15 +139,15 @@ impl<'a> Wal<'a> {
     fn take(&mut self, record: &WalRecord<'a>, number: usize, at: usize) -> Result<(), WireError> {
         match record.kind {
             RecordType::Metadata => self.metadata = Metadata::read(record.data)?,
-            RecordType::State => {
+            RecordType::HardState => {
                 let state = HardState::read(record.data)?;
-                self.previous_commit = std::mem::replace(&mut self.state, state).commit;
+                self.previous_commit = std::mem::replace(&mut self.hard_state, state).commit;
             }
             RecordType::Snapshot => {
                 let [index, term] = RaftEntry::read_snapshot(record.data)?;
                 self.snapshot = self.snapshot.max(index);
                 // Releases differ in whether the HardState or the snapshot record comes first.
-                let commits = [self.state.commit, self.previous_commit];
+                let commits = [self.hard_state.commit, self.previous_commit];
                 let commit_before = commits.into_iter().find(|&commit| commit < index);
                 self.snapshots.push(SnapshotRecord {
                     index,
@@ -216,7 +216,7 @@ impl<'a> Wal<'a> {
         let received = records.find(|record| {
             let term = self.entry(record.index).map(|entry| entry.term);
             let is_relevant = record.index > applied && record.index >= self.first;
-            is_relevant && record.index <= self.state.commit && term != Some(record.term)
+            is_relevant && record.index <= self.hard_state.commit && term != Some(record.term)
         });
         received.map(|record| record.commit_before)
     }

@@ -156,7 +156,7 @@ pub fn replay_assuming<'a>(
 fn carries_request(entry: &RaftEntry<'_>) -> bool {
     match entry.content {
         EntryData::Request(data) => Request::read(data) != Ok(Request::Nothing),
-        EntryData::Members(_) => true,
+        EntryData::ConfChange(_) => true,
     }
 }
 

@@ -38,7 +38,7 @@ fn read(files: &[Vec<u8>]) -> Wal<'_> {
 fn entries(log: &Wal<'_>) -> Vec<(u64, u64)> {
     let number = |entry: RaftEntry<'_>| match entry.content {
         EntryData::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
-        EntryData::Members(_) => panic!("no members were written"),
+        EntryData::ConfChange(_) => panic!("no members were written"),
     };
     log.after(0)
         .map(|entry| (entry.index, number(entry)))
@@ -67,9 +67,9 @@ fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
         for index in 1..=6 {
             writer.record(RecordType::Entry, &[16, 1, 24, index]);
         }
-        writer.record(RecordType::State, &[8, 1, 24, 4]);
+        writer.record(RecordType::HardState, &[8, 1, 24, 4]);
         writer.record(RecordType::Snapshot, &[8, index, 16, term]);
-        writer.record(RecordType::State, &[8, term, 24, index]);
+        writer.record(RecordType::HardState, &[8, term, 24, index]);
         read(&[writer.into_bytes()]).superseded_after(applied)
     };
     assert_eq!(superseded(90, 2, 3), Some(4));
@@ -129,17 +129,17 @@ fn the_numbers_of_members_are_those_of_etcd() {
 fn a_new_cluster_has_a_log_that_can_be_read() {
     let members = ["a", "b", "c"].map(|name| (name.to_owned(), vec![format!("http://{name}:1")]));
     let cluster = NewCluster::new(members.to_vec(), "b", "token").unwrap();
-    let files = [cluster.log()];
+    let files = [cluster.wal()];
     let log = read(&files);
     assert_eq!(
-        (log.range(), log.state.commit, log.snapshot),
+        (log.range(), log.hard_state.commit, log.snapshot),
         (Some((1, 3)), 3, 3)
     );
     assert_eq!(log.metadata.member, cluster.own().unwrap().id);
     assert!(log.damage.is_empty());
     assert!(
         log.after(0)
-            .all(|entry| matches!(entry.content, EntryData::Members(_)))
+            .all(|entry| matches!(entry.content, EntryData::ConfChange(_)))
     );
     let (name, _) = cluster.snapshot();
     assert_eq!(name, "0000000000000001-0000000000000003.snap");

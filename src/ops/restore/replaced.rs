@@ -36,7 +36,7 @@ impl Replaced {
         let files = WalFiles::open(directory.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok());
         // A new WAL is in term 1 until the first election.
-        let is_new = wal.as_ref().is_some_and(|wal| wal.state.term == 1);
+        let is_new = wal.as_ref().is_some_and(|wal| wal.hard_state.term == 1);
         let has_run = directory.member().exists() && !is_new;
         let members = database.iter().flat_map(|db| Cluster::read(db).members);
         let ids = members.map(|member| member.id);

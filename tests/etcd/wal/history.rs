@@ -87,7 +87,7 @@ pub fn begin_later(data: &Path, first: u64) {
     for entry in log.after(first - 1) {
         let (kind, data) = match entry.content {
             EntryData::Request(data) => (0, data),
-            EntryData::Members(data) => (1, data),
+            EntryData::ConfChange(data) => (1, data),
         };
         let mut record = Vec::new();
         put_number(&mut record, 1, kind);
@@ -97,10 +97,10 @@ pub fn begin_later(data: &Path, first: u64) {
         writer.record(RecordType::Entry, &record);
     }
     let mut state = Vec::new();
-    put_number(&mut state, 1, log.state.term);
-    put_number(&mut state, 2, log.state.vote);
-    put_number(&mut state, 3, log.state.commit);
-    writer.record(RecordType::State, &state);
+    put_number(&mut state, 1, log.hard_state.term);
+    put_number(&mut state, 2, log.hard_state.vote);
+    put_number(&mut state, 3, log.hard_state.commit);
+    writer.record(RecordType::HardState, &state);
     files.iter().for_each(|file| fs::remove_file(file).unwrap());
     let name = format!("{:016x}-{first:016x}.wal", 1);
     fs::write(wal.join(name), writer.into_bytes()).unwrap();

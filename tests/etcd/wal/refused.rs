@@ -214,7 +214,7 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     put_bytes(&mut request, 11, &checkpoints);
     let last = RaftEntry {
         index: wal.range().unwrap().1 + 1,
-        term: wal.state.term,
+        term: wal.hard_state.term,
         content: EntryData::Request(&request),
     };
     let mut writer = WalWriter::after(0);
@@ -224,13 +224,13 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     for entry in wal.after(0).chain([last]) {
         let (kind, data) = match entry.content {
             EntryData::Request(data) => (0, data),
-            EntryData::Members(data) => (1, data),
+            EntryData::ConfChange(data) => (1, data),
         };
         let mut record = numbers(&[kind, entry.term, entry.index]);
         put_bytes(&mut record, 4, data);
         writer.record(RecordType::Entry, &record);
     }
-    let state = numbers(&[last.term, wal.state.vote, last.index]);
-    writer.record(RecordType::State, &state);
+    let state = numbers(&[last.term, wal.hard_state.vote, last.index]);
+    writer.record(RecordType::HardState, &state);
     fs::write(file, writer.into_bytes()).unwrap();
 }

@@ -89,7 +89,7 @@ pub fn corrects(database: &Cluster, log: &Wal<'_>) -> bool {
 fn apply_changes(members: &mut Membership, log: &Wal<'_>, range: (u64, u64), minor: Option<u32>) {
     let entries = log.after(range.0);
     for entry in entries.take_while(|entry| entry.index <= range.1) {
-        if let EntryData::Members(data) = entry.content {
+        if let EntryData::ConfChange(data) = entry.content {
             members.change(data, minor);
         }
     }

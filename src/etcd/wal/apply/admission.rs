@@ -16,7 +16,7 @@ impl<'a> Applier<'a> {
     pub fn apply(&mut self, entry: &RaftEntry<'a>) -> Result<(), ReplayError> {
         let data = match entry.content {
             EntryData::Request(data) => data,
-            EntryData::Members(data) => return self.change_members(entry.index, data),
+            EntryData::ConfChange(data) => return self.change_members(entry.index, data),
         };
         let request = Request::read(data);
         let mut request = request.map_err(|wrong| ReplayError::Entry(entry.index, wrong))?;

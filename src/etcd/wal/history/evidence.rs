@@ -76,7 +76,7 @@ impl<'a> Requests<'a> {
             .take_while(|entry| entry.index <= applied);
         let encoded = entries.filter_map(|entry| match entry.content {
             EntryData::Request(data) => Some(data),
-            EntryData::Members(_) => None,
+            EntryData::ConfChange(_) => None,
         });
         let (first, last) = wal.range().unwrap_or_default();
         Requests {
