@@ -99,7 +99,7 @@ impl JournalArgs {
             0 => None,
             _ => Some(read_keys(&self.keys.key_files)?),
         };
-        if keys.as_ref().is_some_and(|keys| !keys.can_seal()) {
+        if keys.as_ref().is_some_and(|keys| !keys.can_encrypt()) {
             return Err(Failure::new(
                 format!("the edits in {} are encrypted", self.journal.maybe_quote()),
                 "Give the cluster's key file with --encryption-config FILE.",

@@ -401,7 +401,10 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
 /// Returns why a value that is `shown` so could not be decrypted, if it is encrypted.
 fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
     let view = &vfs.options().view;
-    view.keyring.as_ref().filter(|_| !view.raw)?.closed(shown)
+    view.keyring
+        .as_ref()
+        .filter(|_| !view.raw)?
+        .undecryptable(shown)
 }
 
 /// Returns true if the whole value is text, so that a terminal can take it.

@@ -293,7 +293,7 @@ impl Redaction<'_> {
                 }
                 value
             }
-            Redacted::Closed(value, closed) => {
+            Redacted::Undecryptable(value, closed) => {
                 let has_key = !matches!(closed, DecryptError::Plugin(_));
                 self.leave(&closed, closed.advice().filter(|_| has_key));
                 value

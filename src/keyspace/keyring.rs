@@ -9,16 +9,16 @@ pub trait Keyring: Any + Debug + Send + Sync {
     fn is_empty(&self) -> bool;
 
     /// The bytes for a journal. Who has the keys can read them. `None` without keys.
-    fn seal_edit(&self, content: &[u8]) -> Option<Vec<u8>>;
+    fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>>;
 
     /// The content in the bytes of a journal; `None` if none of the keys has encrypted it.
-    fn open_edit(&self, bytes: &[u8]) -> Option<Vec<u8>>;
+    fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>>;
 
-    /// Whether [`seal_edit`](Self::seal_edit) has a key.
-    fn can_seal(&self) -> bool;
+    /// Whether [`encrypt_edit`](Self::encrypt_edit) has a key.
+    fn can_encrypt(&self) -> bool;
 
     /// Why a value stays closed that starts so; `None` if it is not encrypted, or can be read.
-    fn closed(&self, stored: &[u8]) -> Option<Undecryptable>;
+    fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable>;
 }
 
 /// They are the same if they were read at once.

@@ -100,7 +100,7 @@ pub trait Tree: Send + Sync {
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2];
 
     /// Why objects cannot be read, if some are encrypted, and what to do: whole sentences.
-    fn closed(&self, snapshot: &Snapshot) -> Option<String>;
+    fn undecryptable(&self, snapshot: &Snapshot) -> Option<String>;
 
     /// What is to be said of changes that are right one by one: the remarks on each key. `values`
     /// are the new ones.

@@ -109,7 +109,7 @@ impl EtcdReport {
         };
         let mut unknown = 0;
         for kv in index.iter(snapshot) {
-            let closed = match keys.open(kv.key, kv.value) {
+            let closed = match keys.decrypt(kv.key, kv.value) {
                 Ok(_) => continue,
                 Err(DecryptError::Plugin(_)) => {
                     unknown += 1;

@@ -187,8 +187,8 @@ fn shown(
     form: Form,
 ) -> std::result::Result<Vec<u8>, DecryptError> {
     let text = match &pair.key[..] {
-        b"" => keys.open_anywhere(&pair.value)?,
-        key => keys.open(key, &pair.value)?,
+        b"" => keys.decrypt_anywhere(&pair.value)?,
+        key => keys.decrypt(key, &pair.value)?,
     };
     Ok(match Shown::of(&text, form) {
         Shown::Object(text) => text,

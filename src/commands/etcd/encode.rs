@@ -68,10 +68,12 @@ impl EncodeArgs {
                 .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
         };
         verify_name(&object, &key)?;
-        let sealed = keys.seal(key.as_bytes(), &value, None).map_err(|closed| {
-            let next = closed.advice().unwrap_or_default();
-            Failure::new(format!("{shown} cannot be encrypted: {closed}"), next)
-        })?;
+        let sealed = keys
+            .encrypt(key.as_bytes(), &value, None)
+            .map_err(|closed| {
+                let next = closed.advice().unwrap_or_default();
+                Failure::new(format!("{shown} cannot be encrypted: {closed}"), next)
+            })?;
         let mut out = io::stdout().lock();
         printed(out.write_all(&sealed).and_then(|()| out.flush()))?;
         Ok(0)

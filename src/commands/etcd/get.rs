@@ -258,7 +258,7 @@ impl Selection {
 
 /// Why an encrypted value cannot be printed, if it is one.
 fn closed(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
-    let closed = index.keys().open(kv.key, kv.value).err()?;
+    let closed = index.keys().decrypt(kv.key, kv.value).err()?;
     let next = closed.advice().unwrap_or_default();
     Some(Failure::new(
         format!("{} is {closed}", visible::key(kv.key)),

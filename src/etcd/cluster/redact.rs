@@ -25,7 +25,7 @@ pub enum Redacted {
     /// The same object with other content, not encrypted.
     Object(Vec<u8>),
     /// An object that has nothing but its name, or bytes that say nothing: it could not be opened.
-    Closed(Vec<u8>, DecryptError),
+    Undecryptable(Vec<u8>, DecryptError),
     /// Bytes that say nothing: it is no object that can be read.
     Bytes(Vec<u8>),
 }
@@ -54,11 +54,11 @@ impl RedactionContext {
         if !is_secret && !wanted && !value.starts_with(ENCRYPTED) {
             return None;
         }
-        let opened = match self.keys.open(key, value) {
+        let opened = match self.keys.decrypt(key, value) {
             Ok(opened) => opened,
             Err(closed) => {
                 let named = place.and_then(|place| self.name_alone(&place));
-                return Some(Redacted::Closed(
+                return Some(Redacted::Undecryptable(
                     named.unwrap_or_else(|| all(value)),
                     closed,
                 ));

@@ -40,7 +40,7 @@ pub enum Concern {
     /// The value is plain, and all others of its kind are encrypted.
     NotEncrypted,
     /// The value cannot be encrypted, or not be read again.
-    Closed(DecryptError),
+    Undecryptable(DecryptError),
     /// The value is no object that a server could read, where one must be; why.
     Unreadable(String),
     /// The object is of another kind than those beside it.
@@ -83,7 +83,7 @@ impl Concern {
             self,
             Concern::EncryptedElsewhere
                 | Concern::NotEncrypted
-                | Concern::Closed(_)
+                | Concern::Undecryptable(_)
                 | Concern::Unreadable(_)
                 | Concern::OtherKind { .. }
                 | Concern::OtherVersion { .. }
@@ -103,7 +103,7 @@ impl fmt::Display for Concern {
                 "the value is not encrypted, as all others beside it are: kube-apiserver may not \
                  read it; give the cluster's key file: --encryption-config FILE",
             ),
-            Concern::Closed(closed) => closed.fmt(f),
+            Concern::Undecryptable(closed) => closed.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),
             Concern::OtherKind { says, others } => {
                 write!(
@@ -209,15 +209,15 @@ impl Look<'_> {
     ) -> Result<bool, Option<Concern>> {
         let keys = self.siblings.index.keys();
         if !value.starts_with(ENCRYPTED) {
-            let sealed = keys.seal(key, value, stored);
-            let sealed = sealed.map_err(|closed| Some(Concern::Closed(closed)))?;
+            let sealed = keys.encrypt(key, value, stored);
+            let sealed = sealed.map_err(|closed| Some(Concern::Undecryptable(closed)))?;
             return Ok(sealed.starts_with(ENCRYPTED));
         }
-        Err(match keys.open(key, value) {
+        Err(match keys.decrypt(key, value) {
             _ if self.own.contains_key(key) => None,
             Ok(_) => None,
             Err(_) if keys.is_empty() => Some(Concern::EncryptedElsewhere),
-            Err(closed) => Some(Concern::Closed(closed)),
+            Err(closed) => Some(Concern::Undecryptable(closed)),
         })
     }
 

@@ -42,7 +42,7 @@ impl PlaintextCache {
         };
         let open = || {
             self.keys
-                .open(kv.key, kv.value)
+                .decrypt(kv.key, kv.value)
                 .ok()
                 .map(|text| text.into())
         };

@@ -46,7 +46,7 @@ impl Appended {
             texts: HashMap::new(),
             has_mark,
         };
-        let text = |key: &Vec<u8>| match keys.open(key, appended.stored(key)??) {
+        let text = |key: &Vec<u8>| match keys.decrypt(key, appended.stored(key)??) {
             Ok(Cow::Owned(text)) => Some((key.clone(), text)),
             _ => None,
         };
@@ -163,5 +163,5 @@ fn sealed<'a>(
     let base = || index.get(snapshot, index.find(snapshot, key).ok()?);
     let before = earlier.and_then(|earlier| earlier.stored(key));
     let before = before.unwrap_or_else(|| base().map(|kv| kv.value));
-    index.keys().seal(key, text, before)
+    index.keys().encrypt(key, text, before)
 }

@@ -250,14 +250,14 @@ impl Tree for EtcdTree {
         [LEASES.to_vec(), lease.to_be_bytes().to_vec()]
     }
 
-    fn closed(&self, snapshot: &Snapshot) -> Option<String> {
+    fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {
         let first = ROOTS.into_iter().find_map(|root| {
             let keyring = self
                 .index
                 .range(snapshot, format!("{root}secrets/").as_bytes());
             self.index.get(snapshot, keyring.into_iter().next()?)
         })?;
-        let closed = self.index.keys().open(first.key, first.value).err()?;
+        let closed = self.index.keys().decrypt(first.key, first.value).err()?;
         let advice = closed.advice().unwrap_or_default();
         Some(format!(
             "Secrets are shown as they are stored: they are {closed}. {advice}"

@@ -67,14 +67,14 @@ impl Provider {
 
 /// Decrypts `data`, which was stored at `etcd_key`. `None` if it was encrypted with another secret
 /// or is damaged; for aesgcm, also if it belongs to another key of etcd.
-pub fn open(provider: Provider, secret: &[u8], etcd_key: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+pub fn decrypt(provider: Provider, secret: &[u8], etcd_key: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (provider, secret.len()) {
-        (Provider::AesCbc, 16) => open_cbc::<Aes128>(secret, data),
-        (Provider::AesCbc, 24) => open_cbc::<Aes192>(secret, data),
-        (Provider::AesCbc, _) => open_cbc::<Aes256>(secret, data),
-        (Provider::AesGcm, 16) => open_gcm::<Aes128>(secret, etcd_key, data),
-        (Provider::AesGcm, 24) => open_gcm::<Aes192>(secret, etcd_key, data),
-        (Provider::AesGcm, _) => open_gcm::<Aes256>(secret, etcd_key, data),
+        (Provider::AesCbc, 16) => decrypt_cbc::<Aes128>(secret, data),
+        (Provider::AesCbc, 24) => decrypt_cbc::<Aes192>(secret, data),
+        (Provider::AesCbc, _) => decrypt_cbc::<Aes256>(secret, data),
+        (Provider::AesGcm, 16) => decrypt_gcm::<Aes128>(secret, etcd_key, data),
+        (Provider::AesGcm, 24) => decrypt_gcm::<Aes192>(secret, etcd_key, data),
+        (Provider::AesGcm, _) => decrypt_gcm::<Aes256>(secret, etcd_key, data),
         (Provider::SecretBox, _) => {
             let (nonce, sealed) = data.split_at_checked(BOX_NONCE)?;
             let cipher = XSalsa20Poly1305::new_from_slice(secret).ok()?;
@@ -85,15 +85,15 @@ pub fn open(provider: Provider, secret: &[u8], etcd_key: &[u8], data: &[u8]) -> 
 
 /// Encrypts `text` to be stored at `etcd_key`. The same text gets the same bytes there. `None` only
 /// for a secret of a length that the provider does not have.
-pub fn seal(provider: Provider, secret: &[u8], etcd_key: &[u8], text: &[u8]) -> Option<Vec<u8>> {
+pub fn encrypt(provider: Provider, secret: &[u8], etcd_key: &[u8], text: &[u8]) -> Option<Vec<u8>> {
     let nonce = nonce(secret, etcd_key, text)?;
     match (provider, secret.len()) {
-        (Provider::AesCbc, 16) => seal_cbc::<Aes128>(secret, &nonce, text),
-        (Provider::AesCbc, 24) => seal_cbc::<Aes192>(secret, &nonce, text),
-        (Provider::AesCbc, _) => seal_cbc::<Aes256>(secret, &nonce, text),
-        (Provider::AesGcm, 16) => seal_gcm::<Aes128>(secret, &nonce, etcd_key, text),
-        (Provider::AesGcm, 24) => seal_gcm::<Aes192>(secret, &nonce, etcd_key, text),
-        (Provider::AesGcm, _) => seal_gcm::<Aes256>(secret, &nonce, etcd_key, text),
+        (Provider::AesCbc, 16) => encrypt_cbc::<Aes128>(secret, &nonce, text),
+        (Provider::AesCbc, 24) => encrypt_cbc::<Aes192>(secret, &nonce, text),
+        (Provider::AesCbc, _) => encrypt_cbc::<Aes256>(secret, &nonce, text),
+        (Provider::AesGcm, 16) => encrypt_gcm::<Aes128>(secret, &nonce, etcd_key, text),
+        (Provider::AesGcm, 24) => encrypt_gcm::<Aes192>(secret, &nonce, etcd_key, text),
+        (Provider::AesGcm, _) => encrypt_gcm::<Aes256>(secret, &nonce, etcd_key, text),
         (Provider::SecretBox, _) => {
             let nonce = nonce.get(..BOX_NONCE)?;
             let cipher = XSalsa20Poly1305::new_from_slice(secret).ok()?;
@@ -142,7 +142,7 @@ fn mac(secret: &[u8], parts: &[&[u8]]) -> Option<[u8; 32]> {
     Some(mac.finalize().into_bytes().into())
 }
 
-fn open_cbc<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
+fn decrypt_cbc<C>(secret: &[u8], data: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockDecryptMut + BlockCipher + KeyInit,
     cbc::Decryptor<C>: KeyIvInit,
@@ -152,7 +152,7 @@ where
     cipher.decrypt_padded_vec_mut::<Pkcs7>(sealed).ok()
 }
 
-fn seal_cbc<C>(secret: &[u8], nonce: &[u8], text: &[u8]) -> Option<Vec<u8>>
+fn encrypt_cbc<C>(secret: &[u8], nonce: &[u8], text: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockEncryptMut + BlockCipher + KeyInit,
     cbc::Encryptor<C>: KeyIvInit,
@@ -162,7 +162,7 @@ where
     Some([iv, &cipher.encrypt_padded_vec_mut::<Pkcs7>(text)].concat())
 }
 
-fn open_gcm<C>(secret: &[u8], etcd_key: &[u8], data: &[u8]) -> Option<Vec<u8>>
+fn decrypt_gcm<C>(secret: &[u8], etcd_key: &[u8], data: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockCipher<BlockSize = U16> + BlockEncrypt + KeyInit,
 {
@@ -172,7 +172,7 @@ where
     cipher.decrypt(Nonce::from_slice(nonce), payload).ok()
 }
 
-fn seal_gcm<C>(secret: &[u8], nonce: &[u8], etcd_key: &[u8], text: &[u8]) -> Option<Vec<u8>>
+fn encrypt_gcm<C>(secret: &[u8], nonce: &[u8], etcd_key: &[u8], text: &[u8]) -> Option<Vec<u8>>
 where
     C: BlockCipher<BlockSize = U16> + BlockEncrypt + KeyInit,
 {

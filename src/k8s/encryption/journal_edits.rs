@@ -27,30 +27,30 @@ impl Keyring for EncryptionKeys {
         self.is_empty()
     }
 
-    fn can_seal(&self) -> bool {
+    fn can_encrypt(&self) -> bool {
         !self.all().is_empty()
     }
 
-    fn closed(&self, stored: &[u8]) -> Option<Undecryptable> {
-        let closed = self.open_anywhere(stored).err()?;
+    fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable> {
+        let closed = self.decrypt_anywhere(stored).err()?;
         Some(Undecryptable {
             why: closed.to_string(),
             advice: closed.advice(),
         })
     }
 
-    fn seal_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
+    fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>> {
         let secret = cipher::derived(&self.all().first()?.secret, PURPOSE)?;
-        let sealed = cipher::seal(Provider::SecretBox, &secret, PURPOSE, content)?;
+        let sealed = cipher::encrypt(Provider::SecretBox, &secret, PURPOSE, content)?;
         Some([MARK, &sealed].concat())
     }
 
-    fn open_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+    fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let sealed = bytes.strip_prefix(MARK)?;
         let mut keyring = self.all().iter();
         keyring.find_map(|key| {
             let secret = cipher::derived(&key.secret, PURPOSE)?;
-            cipher::open(Provider::SecretBox, &secret, PURPOSE, sealed)
+            cipher::decrypt(Provider::SecretBox, &secret, PURPOSE, sealed)
         })
     }
 }

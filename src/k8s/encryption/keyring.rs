@@ -71,7 +71,7 @@ impl EncryptionKeys {
     ///
     /// # Errors
     /// Why it cannot be read.
-    pub fn open<'a>(
+    pub fn decrypt<'a>(
         &self,
         etcd_key: &[u8],
         stored: &'a [u8],
@@ -86,10 +86,10 @@ impl EncryptionKeys {
     /// The text of a value of which nobody knows where it is stored: the object in it tells.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
-    pub fn open_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, DecryptError> {
-        match self.open(b"/registry/-/-", stored) {
-            Err(DecryptError::Elsewhere(key)) => self.open(key.as_bytes(), stored),
+    /// As [`decrypt`](Self::decrypt).
+    pub fn decrypt_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, DecryptError> {
+        match self.decrypt(b"/registry/-/-", stored) {
+            Err(DecryptError::Elsewhere(key)) => self.decrypt(key.as_bytes(), stored),
             opened => opened,
         }
     }
@@ -107,7 +107,7 @@ impl EncryptionKeys {
                 continue;
             };
             // The padding of aescbc is right by chance now and then.
-            let text = cipher::open(key.provider, &key.secret, etcd_key, data);
+            let text = cipher::decrypt(key.provider, &key.secret, etcd_key, data);
             if let Some(text) = text.filter(|text| is_object(text)) {
                 return Ok((text, key));
             }
@@ -136,7 +136,7 @@ impl EncryptionKeys {
     ///
     /// # Errors
     /// Only a plugin could encrypt it.
-    pub fn seal<'a>(
+    pub fn encrypt<'a>(
         &self,
         etcd_key: &[u8],
         text: &'a [u8],
@@ -154,7 +154,7 @@ impl EncryptionKeys {
         // What was copied as it is stored.
         let key = key.filter(|_| !text.starts_with(ENCRYPTED));
         let sealed = key.and_then(|key| {
-            let data = cipher::seal(key.provider, &key.secret, etcd_key, text)?;
+            let data = cipher::encrypt(key.provider, &key.secret, etcd_key, text)?;
             let provider = key.provider.name().as_bytes();
             let name = key.name.as_bytes();
             Some([ENCRYPTED, provider, VERSION, name, b":", &data].concat())

@@ -15,7 +15,7 @@
 //! | [`error`] | why a value stays closed, and where its key is |
 //!
 //! The text is what would be stored otherwise. A value that was not changed is never sealed anew,
-//! for it would be another one: [`EncryptionKeys::seal`] gives back the bytes that are stored. It
+//! for it would be another one: [`EncryptionKeys::encrypt`] gives back the bytes that are stored. It
 //! takes no random numbers, so whoever asks twice gets the same answer.
 
 pub mod cipher;

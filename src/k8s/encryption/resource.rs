@@ -52,7 +52,8 @@ pub(super) fn of_copy(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Opti
     ]
     .into_iter();
     let key_in = |directory: String| format!("{}{directory}/{name}", place.root);
-    let fits =
-        |other: &String| cipher::open(key.provider, &key.secret, other.as_bytes(), data).is_some();
+    let fits = |other: &String| {
+        cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
+    };
     keys.find_map(|directory| Some(key_in(directory)).filter(fits))
 }

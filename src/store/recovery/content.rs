@@ -146,7 +146,7 @@ fn write(path: &Path, edits: &Edits<'_>, keyring: Option<&dyn Keyring>) -> io::R
             (Op::Write { offset, data, .. }, None) => file.write_all_at(data, *offset)?,
             (Op::Write { offset, data, .. }, Some(keyring)) => {
                 let unknown = || io::Error::other("no key of --encryption-config decrypts it");
-                file.write_all_at(&keyring.open_edit(data).ok_or_else(unknown)?, *offset)?;
+                file.write_all_at(&keyring.decrypt_edit(data).ok_or_else(unknown)?, *offset)?;
             }
             (Op::Resize { size, .. }, _) => file.set_len(*size)?,
             _ => {}

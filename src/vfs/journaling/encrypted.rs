@@ -18,7 +18,7 @@ impl Vfs {
     /// What edits are encrypted with in the journal.
     fn sealing(&self) -> Option<Arc<dyn Keyring>> {
         let keyring = self.options.view.opening();
-        keyring.filter(|keyring| keyring.can_seal())
+        keyring.filter(|keyring| keyring.can_encrypt())
     }
 
     /// [`ENCRYPTS`] if this mount encrypts what is written.
@@ -39,7 +39,7 @@ impl Vfs {
             return;
         };
         let tell = || {
-            if let Some(closed) = tree.closed(self.snapshot()) {
+            if let Some(closed) = tree.undecryptable(self.snapshot()) {
                 log::warn!("{closed}");
             }
         };
@@ -57,7 +57,7 @@ impl Vfs {
     /// What the journal gets of `data`, which is written to the file `ino`.
     pub(in crate::vfs) fn encrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Cow<'d, [u8]> {
         let keyring = self.sealing().filter(|_| ino.is_in_tree());
-        let sealed = keyring.and_then(|keyring| keyring.seal_edit(data));
+        let sealed = keyring.and_then(|keyring| keyring.encrypt_edit(data));
         sealed.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
@@ -69,7 +69,7 @@ impl Vfs {
         let Some(keyring) = self.sealing().filter(|_| ino.is_in_tree()) else {
             return self.write(ino, offset, data, false);
         };
-        let opened = keyring.open_edit(data);
+        let opened = keyring.decrypt_edit(data);
         let opened = opened.ok_or_else(|| {
             Error::LostEdit(io::Error::other(
                 "it was encrypted with keys that --encryption-config does not give",

@@ -95,21 +95,21 @@ fn every_value_is_what_the_server_had_encrypted() {
         let keys = keys(file);
         for value in values(name) {
             let key = value.key.as_bytes();
-            let text = keys.open(key, &value.stored).expect(&value.key);
+            let text = keys.decrypt(key, &value.stored).expect(&value.key);
             assert_eq!(hash(&text), value.text, "{}", value.key);
             if value.provider == "identity" {
                 continue;
             }
             // Not changed: the same bytes. Changed: the same key.
             assert_eq!(
-                keys.seal(key, &text, Some(&value.stored)).as_deref(),
+                keys.encrypt(key, &text, Some(&value.stored)).as_deref(),
                 Ok(&value.stored[..])
             );
             let changed = [&text[..], b" "].concat();
             let sealed = keys
-                .seal(key, &changed, Some(&value.stored))
+                .encrypt(key, &changed, Some(&value.stored))
                 .expect(&value.key);
-            assert_eq!(keys.open(key, &sealed).as_deref(), Ok(&changed[..]));
+            assert_eq!(keys.decrypt(key, &sealed).as_deref(), Ok(&changed[..]));
             let prefix = format!("k8s:enc:{}:v1:{}:", value.provider, value.name);
             assert!(sealed.starts_with(prefix.as_bytes()), "{}", value.key);
             opened += 1;
@@ -123,7 +123,7 @@ fn every_value_is_what_the_server_had_encrypted() {
 fn what_cannot_be_read_is_told_apart() {
     let keys = keys("providers.keys.yaml");
     for value in values("damaged") {
-        let opened = keys.open(value.key.as_bytes(), &value.stored);
+        let opened = keys.decrypt(value.key.as_bytes(), &value.stored);
         let tell = match &opened {
             Ok(text) => {
                 assert_eq!(hash(text), value.text, "{}", value.key);
@@ -159,7 +159,9 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
             if value.provider == "identity" {
                 continue;
             }
-            let closed = none.open(value.key.as_bytes(), &value.stored).unwrap_err();
+            let closed = none
+                .decrypt(value.key.as_bytes(), &value.stored)
+                .unwrap_err();
             let told = closed.to_string();
             assert!(told.contains(&value.provider), "{told}");
             assert!(told.contains(&format!("{:?}", value.name)), "{told}");
@@ -170,7 +172,9 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
                 assert!(!advice.contains("kube-apiserver.yaml"), "{advice}");
             }
             if name == "providers" {
-                let closed = wrong.open(value.key.as_bytes(), &value.stored).unwrap_err();
+                let closed = wrong
+                    .decrypt(value.key.as_bytes(), &value.stored)
+                    .unwrap_err();
                 assert!(
                     matches!(closed, DecryptError::OtherSecret { .. }),
                     "{closed}"
@@ -180,7 +184,7 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
         }
     }
     for value in values("kms").iter().filter(|value| value.provider == "kms") {
-        let closed = keys("kms.keys.yaml").open(value.key.as_bytes(), &value.stored);
+        let closed = keys("kms.keys.yaml").decrypt(value.key.as_bytes(), &value.stored);
         let plugin = ["vault-kms", "old-kms"].into_iter();
         let plugins: Vec<_> = plugin
             .map(|name| Err(DecryptError::Plugin(name.to_owned())))
@@ -195,12 +199,12 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
     let custom = br#"{"apiVersion":"crypt.example.com/v1","kind":"Widget","metadata":{}}"#;
     let starts = |keys: &EncryptionKeys, key: &str, start: &str| {
         let sealed = keys
-            .seal(key.as_bytes(), custom, None)
+            .encrypt(key.as_bytes(), custom, None)
             .expect("it can be stored");
         assert!(sealed.starts_with(start.as_bytes()), "{key}");
         if start.starts_with("k8s") {
             assert_eq!(
-                keys.open(key.as_bytes(), &sealed).as_deref(),
+                keys.decrypt(key.as_bytes(), &sealed).as_deref(),
                 Ok(&custom[..])
             );
         }
@@ -245,7 +249,7 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
         "/registry/deployments/shop/web",
         "k8s:enc:secretbox:v1:a:",
     );
-    let sealed = all.seal(b"/registry/leases/shop/one", custom, None);
+    let sealed = all.encrypt(b"/registry/leases/shop/one", custom, None);
     assert_eq!(sealed, Err(DecryptError::Plugin("vault".to_owned())));
     // What was copied as it is stored, and what a server without keys has.
     starts(
@@ -256,7 +260,7 @@ fn a_new_object_gets_the_key_that_the_server_would_take() {
     let copied = b"k8s:enc:aescbc:v1:one:two";
     assert_eq!(
         providers
-            .seal(b"/registry/secrets/a/b", copied, None)
+            .encrypt(b"/registry/secrets/a/b", copied, None)
             .as_deref(),
         Ok(&copied[..])
     );
@@ -277,9 +281,9 @@ fn no_bytes_make_it_panic_and_no_change_goes_unseen() {
                 (_, len) => bytes[rng.below(len)] ^= 1 << rng.below(8),
             }
         }
-        let opened = keys.open(value.key.as_bytes(), &bytes);
+        let opened = keys.decrypt(value.key.as_bytes(), &bytes);
         if let Ok(text) = &opened {
-            let sealed = keys.seal(value.key.as_bytes(), text, Some(&bytes));
+            let sealed = keys.encrypt(value.key.as_bytes(), text, Some(&bytes));
             assert_eq!(sealed.as_deref(), Ok(&bytes[..]), "{}", value.key);
         }
         // Nothing proves that what aescbc has encrypted is whole.

@@ -79,7 +79,7 @@ fn they_are_edited_as_others_are_and_stored_under_their_keys() {
     let keys = keys("providers.keys.yaml");
     let text = |key: &str| {
         let text = keys
-            .open(key.as_bytes(), &after[key])
+            .decrypt(key.as_bytes(), &after[key])
             .expect("it is opened");
         String::from_utf8_lossy(&text).into_owned()
     };

@@ -14,16 +14,16 @@ pub fn run(input: &[u8]) {
         // What is read can be used.
         if let Ok(keys) = EncryptionKeys::read(rest) {
             let text = b"{\"kind\":\"ConfigMap\"}";
-            if let Ok(sealed) = keys.seal(KEY, text, None) {
-                assert_eq!(keys.open(KEY, &sealed).as_deref(), Ok(&text[..]));
+            if let Ok(sealed) = keys.encrypt(KEY, text, None) {
+                assert_eq!(keys.decrypt(KEY, &sealed).as_deref(), Ok(&text[..]));
             }
         }
         return;
     }
     let keys = EncryptionKeys::read(KEYS).expect("a key file");
-    match keys.open(KEY, rest) {
-        Ok(text) => assert_eq!(keys.seal(KEY, &text, Some(rest)).as_deref(), Ok(rest)),
+    match keys.decrypt(KEY, rest) {
+        Ok(text) => assert_eq!(keys.encrypt(KEY, &text, Some(rest)).as_deref(), Ok(rest)),
         Err(closed) => assert!(!closed.to_string().is_empty()),
     }
-    let _ = keys.open_anywhere(rest);
+    let _ = keys.decrypt_anywhere(rest);
 }
