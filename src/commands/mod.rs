@@ -1,6 +1,8 @@
 //! The commands that are not the mount, one file each: its arguments, and what it does.
 
+mod apply;
 pub mod args;
+mod cat;
 pub mod check;
 mod commit;
 pub mod compact;
@@ -8,17 +10,20 @@ pub mod diff;
 mod discard;
 pub mod etcd;
 pub mod exit;
+mod export;
 mod journal;
-pub mod ls;
+mod ls;
 #[cfg(mounts)]
 pub mod mounted;
+mod mv;
 mod names;
-pub mod put;
+mod put;
 mod redact;
 pub mod repair;
+mod rm;
 mod rows;
 mod salvage;
-pub mod sequence;
+mod sequence;
 mod size;
 mod snapshot;
 pub mod source_args;
@@ -38,7 +43,7 @@ use without_mounts as mounted;
 table::commands!(Command {
     "Look" {
         Ls(ls::LsArgs),
-        Cat(ls::CatArgs),
+        Cat(cat::CatArgs),
         Diff(diff::DiffArgs) or_trouble,
         Stats(stats::StatsArgs) or_trouble,
         Status(status::StatusArgs),
@@ -46,11 +51,11 @@ table::commands!(Command {
     }
     "Change" {
         Put(put::PutArgs),
-        Mv(put::MvArgs),
-        Rm(put::RmArgs),
+        Mv(mv::MvArgs),
+        Rm(rm::RmArgs),
         Sequence(sequence::SequenceArgs),
-        Export(crate::ops::worktree::export::ExportArgs),
-        Apply(crate::ops::worktree::apply::ApplyArgs),
+        Export(export::ExportArgs),
+        Apply(apply::ApplyArgs),
         Commit(commit::CommitArgs),
         Discard(discard::DiscardArgs),
         Umount(umount::UmountArgs),

@@ -5,8 +5,12 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::commands::args::{LockArgs, ViewArgs, destination};
+use crate::commands::exit::reported;
+use crate::host::failure::Result;
 use crate::ops::direct::Source;
+use crate::ops::direct::commit::edit_and_commit;
 use crate::store::commit::destination::Destination;
+use crate::store::open_store::Store;
 
 // Doc comments of these types would become the help of the commands.
 
@@ -58,5 +62,13 @@ impl EditArgs {
     /// Where the commit goes.
     pub fn destination(&self) -> Destination {
         destination(self.output.clone(), self.backup.clone(), self.dry_run)
+    }
+
+    /// Commits the edits of `stage`, and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// The database cannot be opened, or `stage` fails.
+    pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
+        edit_and_commit(&source.source(), &self.destination(), self.force, stage).map(reported)
     }
 }

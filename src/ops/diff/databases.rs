@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::commands::ls::content;
 use crate::control::change::ShownChange;
 use crate::control::change_values::ChangeValue;
 use crate::etcd::directory::DataDir;
@@ -17,14 +16,13 @@ use crate::ops::diff::Printer;
 use crate::ops::direct::Source;
 use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
+use crate::ops::direct::value::content;
 use crate::overlay::ViewOptions;
+use crate::programs;
 use crate::store::database;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
-
-/// Where a mount shows etcd's keys, and the bucket that has their records.
-const KEYS: [&str; 2] = [".etcd", "key"];
 
 /// Prints what is in `new` and not in `old`, and the other way round; `stat`: only how much it
 /// is. Of two databases of etcd it prints keys and objects, not their records. Returns the exit
@@ -71,19 +69,21 @@ pub fn run_diff_of(
     let mut compared = counter(&progress, &new);
     let trees = stores.each_ref().map(|store| as_objects(store, view));
     let trees = trees.each_ref();
-    let keys = trees.map(|vfs| lookup(vfs, KEYS[0].as_ref()));
-    let [a, b] = keys;
+    let names = programs::of(new.snapshot()).map(|program| program.names());
+    let [a, b] = trees.map(|vfs| names.map_or(Ok(None), |names| lookup(vfs, names.tree.as_ref())));
     let keys = [a.map_err(damaged)?, b.map_err(damaged)?];
     let has_keys = keys.iter().all(Option::is_some);
     if has_keys {
         print_keys(trees, keys, &mut compared, &mut printer).map_err(damaged)?;
     }
+    let records = names
+        .filter(|_| has_keys)
+        .map(|names| names.records.as_bytes());
     let mut buckets: BTreeMap<Vec<u8>, [Option<PathEntry>; 2]> = BTreeMap::new();
     for (side, vfs) in [&old, &new].into_iter().enumerate() {
         let root = root(&stores[side])?;
         let listed = each_inside(vfs, &root, &mut |entry| {
-            let is_left_out = has_keys && entry.name == KEYS[1].as_bytes();
-            if !is_left_out
+            if records != Some(&entry.name[..])
                 && let Some(there) = buckets.entry(entry.name.clone()).or_default().get_mut(side)
             {
                 *there = Some(entry);

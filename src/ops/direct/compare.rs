@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::path::{PathEntry, each_inside};
-use crate::commands::ls::{PIECE, each_piece};
+use super::value::{PIECE, each_piece};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::vfs::{self, Attr, Error, Vfs};
 

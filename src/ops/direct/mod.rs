@@ -4,9 +4,13 @@
 //! The file system works without the kernel too. So paths, values, remarks and reports are those of
 //! a mount. There is no journal: a command that fails or is killed has changed nothing.
 
+pub mod commit;
 pub mod compare;
+pub mod edit;
 pub mod path;
+pub mod sequence;
 pub mod steps;
+pub mod value;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -11,12 +11,10 @@ use os_display::Quotable;
 use super::refused;
 use crate::host::failure::{Failure, Result};
 use crate::overlay::{Ino, Kind};
+use crate::programs;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
 use crate::view::visible::line;
-
-/// Where a mount has etcd's keys.
-pub const TREE: &str = ".etcd";
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
@@ -88,14 +86,19 @@ pub fn names(path: &OsStr) -> Vec<&[u8]> {
         .collect()
 }
 
+/// Returns the name of the application's key tree (`.etcd`), if the database has one.
+pub fn tree_name(store: &Store) -> Option<&'static str> {
+    programs::of(store.vfs().snapshot()).map(|program| program.names().tree)
+}
+
 /// The path that `given` means: one of etcd's keys, `/registry/…`, is in the tree of keys.
 pub fn meant<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
     let is_there = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
     let has_slash = given.as_encoded_bytes().starts_with(b"/");
-    match names(given).first() {
-        Some(first) if has_slash && !is_there(first) && is_there(TREE.as_bytes()) => {
-            let mut path = OsString::from(TREE);
+    match (names(given).first(), tree_name(store)) {
+        (Some(first), Some(tree)) if has_slash && !is_there(first) && is_there(tree.as_bytes()) => {
+            let mut path = OsString::from(tree);
             path.push(given);
             Cow::Owned(path)
         }
@@ -273,8 +276,8 @@ fn missing(store: &Store, given: &OsStr) -> Failure {
     let path = given.to_string_lossy();
     let database = store.path().maybe_quote();
     let below = path.trim_start_matches('/');
-    let in_tree = format!("{TREE}/{below}");
-    if !below.starts_with(TREE)
+    if let Some(tree) = tree_name(store).filter(|tree| !below.starts_with(tree))
+        && let in_tree = format!("{tree}/{below}")
         && matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
     {
         return Failure::new(

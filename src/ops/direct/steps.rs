@@ -17,8 +17,8 @@ use rustix::{
 
 use super::path::{PathEntry, each_inside, find_exact, names};
 use super::refused;
+use super::value::content;
 use crate::bolt::limits::MAX_VALUE;
-use crate::commands::ls::content;
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::overlay::{Content, Ino};

@@ -4,71 +4,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
 use os_display::Quotable;
 
 use super::exported::Worktree;
 use super::intent::CommitIntent;
 use super::interrupted::complete;
 use super::merge::{Merge, conflict};
-use crate::commands::args::{LockArgs, WalArgs};
-use crate::commands::put::commit;
-use crate::commands::source_args::EditArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
+use crate::ops::direct::commit::commit;
 use crate::store::commit::destination::Destination;
 use crate::store::database;
 use crate::store::open_store::Store;
 use crate::view::plural;
-
-/// Commit what was edited in an exported directory
-///
-/// In one transaction. It is refused if the database was changed since the export. Exit status:
-/// 0 done, or nothing to do; 1 nothing was changed.
-#[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs apply files")]
-pub struct ApplyArgs {
-    /// A directory that boltfs export has made
-    #[arg(value_name = "DIRECTORY")]
-    directory: PathBuf,
-
-    /// Commit also if the database was changed since, but not in the same places
-    #[arg(long)]
-    merge: bool,
-
-    /// Where the database is now, if it was moved or renamed since
-    #[arg(long, value_name = "DB")]
-    database: Option<PathBuf>,
-
-    #[command(flatten)]
-    edit: EditArgs,
-
-    #[command(flatten)]
-    wal: WalArgs,
-
-    #[command(flatten)]
-    lock: LockArgs,
-}
-
-impl ApplyArgs {
-    /// Commits what was changed in the directory since its export, and says so. Returns the exit
-    /// status.
-    ///
-    /// # Errors
-    /// Those of [`run_apply`].
-    pub fn run(self) -> Result<u8> {
-        let request = ApplyRequest {
-            destination: self.edit.destination(),
-            force: self.edit.force,
-            merge: self.merge,
-            database: self.database,
-            wait: self.lock.wait,
-            wal: self.wal.options(),
-        };
-        run_apply(&self.directory, &request)
-    }
-}
 
 /// How `boltfs apply` commits.
 #[derive(Debug, Clone)]

@@ -5,9 +5,8 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::Args;
 use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, openat};
 
@@ -18,76 +17,22 @@ use super::stat_cache::StatCache;
 use crate::bolt::compact::compact_some;
 use crate::bolt::{DbFile, Error};
 use crate::codec::hex;
-use crate::commands::exit::SUCCESS;
-use crate::commands::ls::each_piece;
-use crate::commands::source_args::SourceArgs;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::directory_to_fill;
 use crate::host::process::signals::Interrupt;
-use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, each_inside, find, lookup, root};
+use crate::ops::direct::value::each_piece;
 use crate::ops::direct::{Source, refused};
 use crate::store::commit::progress_disk::ProgressDisk;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
-use crate::view::plural;
 use crate::view::side_file;
 use crate::view::visible::line;
 
 /// Ending of the name that a directory has until it is complete.
 const PARTIAL: &str = ".boltfs-partial";
-
-/// Write all buckets and keys as plain files
-///
-/// Without a mount, and as a mount would show them. Edit the files, and commit with `boltfs
-/// apply`. Exit status: 0 done; 1 there is no new directory.
-#[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs export db files")]
-pub struct ExportArgs {
-    #[command(flatten)]
-    source: SourceArgs,
-
-    /// The new directory (never over another one)
-    #[arg(value_name = "DIRECTORY")]
-    directory: PathBuf,
-
-    /// Only these buckets, as a mount names them
-    #[arg(value_name = "BUCKET")]
-    buckets: Vec<OsString>,
-
-    /// Export etcd's keys alone, as a mount with --etcd shows them
-    #[arg(long, conflicts_with = "buckets")]
-    etcd: bool,
-}
-
-impl ExportArgs {
-    /// Writes these buckets, or everything if there are none, below the new directory, and says
-    /// so.
-    ///
-    /// # Errors
-    /// There is no such directory.
-    pub fn run(self) -> Result<u8> {
-        let mut source = self.source.source();
-        source.view.keys_alone = self.etcd;
-        run_export(&source, &self.directory, &self.buckets).map(|()| SUCCESS)
-    }
-}
-
-fn run_export(source: &Source, directory: &Path, buckets: &[OsString]) -> Result<()> {
-    let ([written, keys], _) = export_to(source, directory, buckets)?;
-    let shown = directory.maybe_quote();
-    let what = if buckets.is_empty() { "all" } else { "a part" };
-    say(&format!(
-        "{shown} has {what} of {}: {}, {}. Edit it with any tool, and commit with: \
-         boltfs apply {shown}",
-        source.database.maybe_quote(),
-        plural::count(written, "bucket"),
-        plural::count(keys, "key"),
-    ));
-    Ok(())
-}
 
 /// Writes these `buckets`, or everything if there are none, below `directory`. If `source` is shown
 /// read-only, its owner cannot write to the files. Returns the numbers of buckets and keys, and

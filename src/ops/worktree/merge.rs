@@ -8,7 +8,7 @@ use os_display::Quotable;
 use super::exported::Worktree;
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::compare::{differences, is_same, is_same_entry, sequence};
-use crate::ops::direct::path::{PathEntry, lookup};
+use crate::ops::direct::path::{PathEntry, lookup, tree_name};
 use crate::ops::direct::refused;
 use crate::overlay::{PendingKind, Selection, naming};
 use crate::store::open_store::Store;
@@ -263,9 +263,9 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     let first = first.map_or("", |first| &first.path);
     let places: Vec<_> = conflicts.iter().map(|one| one.path.clone()).collect();
     let keys_alone = store.vfs().options().view.keys_alone;
-    let shown = match keys_alone {
-        true => format!(".etcd/{first}"),
-        false => first.to_owned(),
+    let shown = match tree_name(store).filter(|_| keys_alone) {
+        Some(tree) => format!("{tree}/{first}"),
+        None => first.to_owned(),
     };
     let shown = shown.maybe_quote();
     let is_there = lookup(&store.vfs(), first.as_ref()).is_ok_and(|found| found.is_some());

@@ -1,0 +1,64 @@
+//! `boltfs export`: writes a database as a directory of plain files.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::exit::SUCCESS;
+use super::source_args::SourceArgs;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+use crate::ops::worktree::export::export_to;
+use crate::view::plural;
+
+/// Write all buckets and keys as plain files
+///
+/// Without a mount, and as a mount would show them. Edit the files, and commit with `boltfs
+/// apply`. Exit status: 0 done; 1 there is no new directory.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs export db files")]
+pub struct ExportArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    /// The new directory (never over another one)
+    #[arg(value_name = "DIRECTORY")]
+    directory: PathBuf,
+
+    /// Only these buckets, as a mount names them
+    #[arg(value_name = "BUCKET")]
+    buckets: Vec<OsString>,
+
+    /// Export etcd's keys alone, as a mount with --etcd shows them
+    #[arg(long, conflicts_with = "buckets")]
+    etcd: bool,
+}
+
+impl ExportArgs {
+    /// Writes these buckets, or everything if there are none, below the new directory, and says
+    /// so.
+    ///
+    /// # Errors
+    /// There is no such directory.
+    pub fn run(self) -> Result<u8> {
+        let mut source = self.source.source();
+        source.view.keys_alone = self.etcd;
+        let ([written, keys], _) = export_to(&source, &self.directory, &self.buckets)?;
+        let shown = self.directory.maybe_quote();
+        let what = if self.buckets.is_empty() {
+            "all"
+        } else {
+            "a part"
+        };
+        say(&format!(
+            "{shown} has {what} of {}: {}, {}. Edit it with any tool, and commit with: \
+         boltfs apply {shown}",
+            source.database.maybe_quote(),
+            plural::count(written, "bucket"),
+            plural::count(keys, "key"),
+        ));
+        Ok(SUCCESS)
+    }
+}

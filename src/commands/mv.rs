@@ -1,0 +1,42 @@
+//! `boltfs mv`: renames a key or bucket in one transaction.
+
+use std::ffi::OsString;
+
+use clap::Args;
+
+use super::source_args::{EditArgs, SourceArgs};
+use crate::host::failure::Result;
+use crate::ops::direct::edit::rename;
+
+/// Rename or move a key or bucket
+///
+/// Without a mount, in one transaction. What has the new name is replaced. Exit status: 0 done;
+/// 1 nothing was changed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs mv db cluster/note cluster/old-note")]
+pub struct MvArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+
+    /// The key or bucket, as a mount names it
+    #[arg(value_name = "FROM")]
+    from: OsString,
+
+    /// Its new path, or the bucket that it is to be in
+    #[arg(value_name = "TO")]
+    to: OsString,
+
+    #[command(flatten)]
+    edit: EditArgs,
+}
+
+impl MvArgs {
+    /// Renames or moves a key or bucket, and says so. Returns the exit status.
+    ///
+    /// # Errors
+    /// Nothing was changed.
+    pub fn run(self) -> Result<u8> {
+        self.edit
+            .run(&self.source, |store| rename(store, &self.from, &self.to))
+    }
+}

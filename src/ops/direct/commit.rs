@@ -1,0 +1,65 @@
+//! Stages and commits edits without a mount, with progress on the terminal.
+
+use super::{Source, refused};
+use crate::control::report::Report;
+use crate::host::failure::Result;
+use crate::host::process::timeout::{self, SlowNotice};
+use crate::host::terminal::stdout::print;
+use crate::overlay::Selection;
+use crate::store::commit::destination::Destination;
+use crate::store::commit::finish::{self, FinalAction};
+use crate::store::damage;
+use crate::store::open_store::Store;
+use crate::view::visible::line;
+
+/// Opens the database, lets `stage` edit it, and commits the edits to `destination`.
+///
+/// # Errors
+/// The database cannot be opened, or `stage` fails. A failed commit is in the report.
+pub fn edit_and_commit(
+    source: &Source,
+    destination: &Destination,
+    force: bool,
+    stage: impl FnOnce(&Store) -> Result<()>,
+) -> Result<Report> {
+    let store = source.open_to_edit(destination)?;
+    damage::look_at_once(&store);
+    let waiting = SlowNotice::new();
+    let listener = waiting.listener(store.path());
+    store.progress.during(listener, || stage(&store))?;
+    drop(waiting);
+    commit(&store, force)
+}
+
+/// Commits what was staged; with `force` even if the program that the database belongs to could
+/// not read it.
+///
+/// # Errors
+/// What a dry run would do cannot be printed.
+pub fn commit(store: &Store, force: bool) -> Result<Report> {
+    if *store.destination() == Destination::DryRun {
+        print_changes(store)?;
+    }
+    let waiting = SlowNotice::new();
+    let target = store.target().to_owned();
+    let reads_all = damage::first_commit_reads_all(store);
+    waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
+    let listener = waiting.listener(store.target());
+    let report = store.progress.during(listener, || {
+        finish::finish(store, FinalAction::Once { force })
+    });
+    drop(waiting);
+    Ok(report)
+}
+
+/// Prints what a dry run would change.
+fn print_changes(store: &Store) -> Result<()> {
+    let mut lines = String::new();
+    let listed = store.vfs().pending(Selection::All, &mut |change| {
+        let pending = &change.pending;
+        let path = pending.shown_path();
+        lines.push_str(&format!("{} {}\n", pending.kind.name(), line(&path)));
+    });
+    listed.map_err(|e| refused(store, "the changes", &e.into()))?;
+    print(&lines)
+}

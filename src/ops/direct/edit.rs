@@ -1,0 +1,148 @@
+//! Stages the edits of `boltfs put`, `mv` and `rm`.
+
+use std::ffi::{OsStr, OsString};
+use std::sync::Arc;
+
+use super::path::{
+    PathEntry, cannot_create, find, find_one, matches, meant, names, root, see_all, stored_as,
+    tree_name,
+};
+use super::refused;
+use super::steps::{copy_all, make_bucket, remove_all, store_value};
+use crate::host::failure::{Failure, Result};
+use crate::store::open_store::Store;
+use crate::vfs::{Error, RenameMode};
+use crate::view::visible::line;
+
+/// Stages `value` under `path`. With `parents`, creates missing buckets.
+///
+/// # Errors
+/// A bucket is missing or damaged, or `path` cannot be the path of a key.
+pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, parents: bool) -> Result<()> {
+    let vfs = store.vfs();
+    let path = meant(store, path);
+    let shown = path.to_string_lossy();
+    let cannot = |e: Error| cannot_create(store, &shown, &e);
+    let names = names(&path);
+    let parents = parents || is_in_tree(store, &names);
+    let Some((name, above)) = names.split_last() else {
+        return Err(cannot(Error::IsDirectory));
+    };
+    let bucket = walk(store, above, Some(parents));
+    let bucket = bucket.map_err(|failure| match stored_as(store, &path) {
+        Some(next) => Failure::new(failure.what(), next),
+        None => failure,
+    })?;
+    store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(cannot)
+}
+
+/// Whether this is one of etcd's keys: its directories are no buckets, and need not be made.
+fn is_in_tree(store: &Store, names: &[&[u8]]) -> bool {
+    tree_name(store).is_some_and(|tree| names.first() == Some(&tree.as_bytes()))
+}
+
+/// The bucket with this path. With `parents` it is made if it is missing; `None`: the command has
+/// no such option.
+fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEntry> {
+    let vfs = store.vfs();
+    let mut bucket = root(store)?;
+    for name in names {
+        let at = bucket.attr.ino;
+        let found = match vfs.lookup(at, name) {
+            Err(Error::NotFound) if parents == Some(true) => make_bucket(&vfs, at, name),
+            found => found,
+        };
+        let shown = bucket.path_of(name);
+        bucket = match found {
+            Ok(attr) => bucket.inside(name, attr),
+            Err(Error::NotFound) => {
+                let what = format!("there is no bucket {}", line(&shown));
+                let next = match parents {
+                    Some(_) => "Make it with the option --parents.".to_owned(),
+                    None => see_all(store),
+                };
+                return Err(Failure::new(what, next));
+            }
+            Err(e) => return Err(cannot_create(store, &shown, &e)),
+        };
+        if !bucket.is_bucket() {
+            return Err(refused(store, &shown, &Error::NotDirectory));
+        }
+    }
+    Ok(bucket)
+}
+
+/// Stages the move of a key or bucket, with the rules of mv(1): an existing key `to` is replaced.
+///
+/// # Errors
+/// `from` does not match exactly one entry, or that entry cannot be moved to `to`.
+pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
+    let vfs = store.vfs();
+    let entry = find_one(store, from)?;
+    let to = meant(store, to);
+    let names = names(&to);
+    let cannot = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
+    // Into a bucket that is there, as mv(1) does.
+    let (bucket, name) = match names.split_last() {
+        None => (root(store)?, &entry.name[..]),
+        Some((name, above)) => {
+            let above = walk(store, above, is_in_tree(store, &names).then_some(true))?;
+            match vfs.lookup(above.attr.ino, name) {
+                Ok(attr) if above.inside(name, attr).is_bucket() => {
+                    (above.inside(name, attr), &entry.name[..])
+                }
+                Ok(_) | Err(Error::NotFound) => (above, *name),
+                Err(e) => return Err(cannot(e)),
+            }
+        }
+    };
+    let is_root = entry.name.is_empty();
+    if is_root || entry.is_bucket() && bucket.shown().starts_with(&entry.shown()) {
+        let shown = entry.shown();
+        let what = format!("{} cannot be moved into itself", line(&shown));
+        return Err(Failure::new(what, "Give another place."));
+    }
+    let dir = bucket.attr.ino;
+    match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
+        // As mv(1) does between file systems.
+        Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
+            .and_then(|()| remove_all(store, entry))
+            .map_err(cannot),
+        renamed => renamed.map_err(cannot),
+    }
+}
+
+/// Stages the deletion of all entries that `paths` match. With `missing`, a path may match nothing.
+///
+/// # Errors
+/// A path matches nothing, the root, damaged content, or a bucket without `recursive`.
+pub fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool) -> Result<()> {
+    let mut found: Vec<PathEntry> = Vec::new();
+    for path in paths {
+        found.extend(match missing {
+            true => matches(store, path)?,
+            false => find(store, path)?,
+        });
+    }
+    for entry in found {
+        let shown = entry.shown();
+        let shown = line(&shown);
+        if entry.name.is_empty() {
+            return Err(Failure::new(
+                "the root cannot be deleted",
+                "Name the buckets: '*' is all of them.",
+            ));
+        }
+        if entry.is_bucket() && !recursive {
+            let what = format!("{shown} is a bucket");
+            let next = "Delete it, with all that is in it, with the option --recursive.";
+            return Err(Failure::new(what, next));
+        }
+        match remove_all(store, entry) {
+            // Two of the paths have named it.
+            Ok(()) | Err(Error::NotFound | Error::Stale) => {}
+            Err(e) => return Err(refused(store, &shown, &e)),
+        }
+    }
+    Ok(())
+}

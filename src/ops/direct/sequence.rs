@@ -1,0 +1,69 @@
+//! Reads and sets the sequence of a bucket, the counter behind bbolt's `NextSequence`.
+
+use os_display::Quotable;
+
+use super::path::{PathEntry, each_inside};
+use super::refused;
+use crate::host::failure::{Failure, Result};
+use crate::ops::worktree::sequence_xattr::SEQUENCE;
+use crate::store::open_store::Store;
+use crate::vfs::{Error, SetXattr};
+use crate::view::ids;
+use crate::view::name::{self, Decoded};
+
+/// Returns the sequence of `bucket`.
+///
+/// # Errors
+/// The entry is a key, the root, or damaged.
+pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
+    let digits = store.vfs().getxattr(bucket.attr.ino, SEQUENCE.as_bytes());
+    let number = digits.and_then(|digits| {
+        let number = String::from_utf8_lossy(&digits).parse();
+        number.map_err(|_| Error::Invalid)
+    });
+    number.map_err(|e| match e {
+        Error::NoAttribute => Failure::new(
+            format!("{} has no sequence", bucket.shown().maybe_quote()),
+            "Name a bucket other than the root.",
+        ),
+        e => refused(store, &bucket.shown(), &e),
+    })
+}
+
+/// Stages `number` as the sequence of `bucket`.
+///
+/// # Errors
+/// As [`get`]. Without `force`, also if the application would assign an ID twice.
+pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Result<()> {
+    let current = get(store, bucket)?;
+    if !force {
+        refuse_reuse(store, bucket, current, number)?;
+    }
+    let (name, digits) = (SEQUENCE.as_bytes(), number.to_string());
+    let vfs = store.vfs();
+    let set = vfs.setxattr(bucket.attr.ino, name, digits.as_bytes(), SetXattr::Any);
+    set.map_err(|e| refused(store, &bucket.shown(), &e))
+}
+
+/// Refuses a new sequence `number` from which the application would assign an ID a second time.
+fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) -> Result<()> {
+    let mut highest = current;
+    let listed = each_inside(&store.vfs(), bucket, &mut |entry| {
+        if let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) {
+            highest = highest.max(ids::ahead_of(number, &key).unwrap_or(0));
+        }
+        true
+    });
+    listed.map_err(|e| refused(store, &bucket.shown(), &e))?;
+    if highest <= number {
+        return Ok(());
+    }
+    Err(Failure::new(
+        format!(
+            "{} has used IDs up to {highest}: from {number} the application would assign them \
+             again",
+            bucket.shown().maybe_quote()
+        ),
+        format!("Give {highest}, or add --force."),
+    ))
+}

@@ -1,0 +1,39 @@
+//! Reads the value of a key, whole or in pieces.
+
+use std::io;
+
+use super::path::PathEntry;
+use crate::vfs::{self, Vfs};
+
+/// Bytes that are read at once.
+pub const PIECE: usize = 1 << 20;
+
+/// The value of a key; `None` for a bucket.
+pub fn content(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
+    if entry.is_bucket() {
+        return Ok(None);
+    }
+    let mut content = Vec::new();
+    each_piece(vfs, entry, &mut |piece| {
+        content.extend_from_slice(piece);
+        Ok(())
+    })
+    .map(|_| Some(content))
+}
+
+/// Calls `each` with all pieces of a value, until it fails.
+pub fn each_piece(
+    vfs: &Vfs,
+    entry: &PathEntry,
+    each: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> vfs::Result<io::Result<()>> {
+    let mut offset = 0;
+    loop {
+        let read = |piece: &[u8]| each(piece).map(|()| piece.len());
+        match vfs.read(entry.attr.ino, offset, PIECE, read)? {
+            Ok(len) if len < PIECE => return Ok(Ok(())),
+            Ok(len) => offset += len as u64,
+            Err(e) => return Ok(Err(e)),
+        }
+    }
+}
