@@ -88,9 +88,12 @@ pub fn applying(place: &Place, runner: &mut Runner<'_>) {
 /// `redact` of buckets inside each other.
 pub fn redacting(place: &Place, runner: &mut Runner<'_>) {
     let (database, copy) = (place.shm("deep.db"), place.shm("redacted.db"));
-    let redact = |depth: u32| {
-        let spec = serde_json::json!({"depth": depth, "keys": 1, "value": 8});
+    let redact = |depth: usize| {
+        let spec = serde_json::json!({"keys": 1, "value": 8});
         place.oracle("create", &database, Some(spec));
+        // The oracle takes minutes for this depth.
+        let key = "a/".repeat(depth) + "k";
+        run(Command::new(BOLTFS).args(["put", "-p", &text(&database), &key, "/dev/null"]));
         let sample = time(None, || {
             let files = [&database, &copy];
             run(Command::new(BOLTFS).args(["redact", "--all"]).args(files));
