@@ -1,4 +1,4 @@
-//! What README.md and docs/ tell people to type, taken from their text and run in real mounts.
+//! Extracts the commands from README.md and docs/, and runs them with real mounts.
 
 use std::fs;
 use std::path::Path;
@@ -9,9 +9,18 @@ use crate::common::{Options, Oracle};
 
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
 
+/// The pages whose indented blocks must all be listed in [`BLOCKS`].
+const PAGES: [&str; 5] = [
+    "README.md",
+    "docs/use.md",
+    "docs/damage.md",
+    "docs/troubleshooting.md",
+    "docs/etcd.md",
+];
+
 /// Where a block of commands is run.
 enum Place {
-    /// In a directory with the sample as `db`, and with an empty `mnt`.
+    /// In a directory with the sample as `db` and an empty `mnt`.
     Sample,
     /// The same, after these lines.
     After(&'static str),
@@ -21,29 +30,80 @@ enum Place {
 
 use Place::{After, Elsewhere, Sample};
 
-/// Each block of commands: its page, the start of its first line, where it is run, and what holds
-/// afterwards.
+/// Each block of commands: its page, the start of its first line, where it is run, and the commands
+/// that check its result.
 const BLOCKS: &[(&str, &str, Place, &str)] = &[
+    // It builds and installs boltfs.
+    ("README.md", "cargo install --path .", Elsewhere, ""),
     (
         "README.md",
         "cp examples/cluster.db db",
         After("rm db; rmdir mnt; mkdir examples; cp \"$SAMPLE\" examples/cluster.db"),
-        "boltfs etcd get db /registry/configmaps/shop/app | grep 'database: 10.0.0.11'
-         not boltfs etcd get db /registry/validatingwebhookconfigurations/broken",
-    ),
-    (
-        "README.md",
-        "scripts/demo",
-        // It builds boltfs, as scripts/test-bare tries.
-        Elsewhere,
-        "",
+        "test \"$(boltfs ls db members | wc -l)\" = 1
+         boltfs cat db 'members/*' | grep control-plane-1",
     ),
     (
         "README.md",
         "boltfs db mnt",
         Sample,
-        "test \"$(boltfs ls db members | wc -l)\" = 1
-         boltfs cat db 'members/*' | grep control-plane-1",
+        "boltfs etcd get db /registry/configmaps/shop/app | grep 'database: 10.0.0.11'
+         not boltfs etcd get db /registry/validatingwebhookconfigurations/broken",
+    ),
+    // scripts/test-bare runs these scripts.
+    ("README.md", "scripts/demo", Elsewhere, ""),
+    (
+        "docs/troubleshooting.md",
+        "boltfs etcd restore DIR DIR",
+        After("boltfs etcd restore db DIR --name control-plane-1"),
+        "test -d DIR/member.old-*; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs etcd restore SNAPSHOT DIR --log DIR",
+        After(
+            "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
+             dd if=/dev/zero of=DIR/member/snap/db bs=4096 count=2 conv=notrunc",
+        ),
+        "boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs salvage DIR SAVED",
+        After(
+            "boltfs etcd restore db DIR --name control-plane-1
+             dd if=/dev/zero of=DIR/member/snap/db bs=4096 count=2 conv=notrunc",
+        ),
+        "boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs repair DB",
+        After("cp \"${SAMPLE%/*}/../tests/fixtures/freelist-live-page.db\" DB"),
+        "boltfs check DB; not boltfs check DB.before",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs etcd compact DIR",
+        After("boltfs etcd restore db DIR --name control-plane-1"),
+        "test \"$(stat -c %s DIR/member/snap/db)\" -lt \"$(stat -c %s db)\"",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs --recover DB mnt",
+        After(
+            "mv db DB; boltfs DB mnt; mkdir mnt/new; kill -9 $(jq .pid mnt/.boltfs/info)
+             flock DB true; not boltfs umount mnt",
+        ),
+        "test -d mnt/new; boltfs umount mnt",
+    ),
+    (
+        "docs/use.md",
+        "boltfs cat db 'members/*'",
+        After(
+            "boltfs db mnt; mkdir mnt/config; touch mnt/config/{'*',www}.example.org
+             boltfs umount mnt",
+        ),
+        "test \"$(boltfs ls db 'config/[*].example.*')\" = 'config/*.example.org'",
     ),
     (
         "docs/use.md",
@@ -116,7 +176,7 @@ fn page(name: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// The indented blocks of a page.
+/// Returns the indented blocks of a page.
 fn blocks(name: &str) -> Vec<String> {
     let page = page(name);
     let blocks = page.split("\n\n").filter(|block| block.starts_with("    "));
@@ -135,7 +195,7 @@ fn sample() -> Case {
 #[test]
 fn each_block_of_commands_does_what_it_says() {
     let mut left: Vec<_> = BLOCKS.iter().collect();
-    for name in ["README.md", "docs/use.md", "docs/damage.md", "docs/etcd.md"] {
+    for name in PAGES {
         for block in blocks(name) {
             let known = left
                 .iter()
@@ -155,7 +215,7 @@ fn each_block_of_commands_does_what_it_says() {
     assert!(left.is_empty(), "no page has {left:?} any more");
 }
 
-/// The rows of the table under a heading: what is to be done, and the pieces of code that do it.
+/// Returns the rows of the table under a heading, each as its task and its commands.
 fn rows(name: &str, heading: &str) -> Vec<(String, Vec<String>)> {
     let page = page(name);
     let (_, section) = page
@@ -308,20 +368,21 @@ fn bucket<const N: usize>(values: [(&[u8], &str); N]) -> Node {
 /// The rows of "Names and values": their purpose, what is run after their commands, and what all of
 /// them print.
 const NAMES: &[(&str, &str, &str)] = &[
-    ("read a key with a slash in it", "", "slash\n"),
-    ("read a key with a few other bytes in it", "", "chunk\n"),
+    ("read a key that contains a slash", "", "slash\n"),
+    ("read a text key with a few binary bytes", "", "chunk\n"),
     ("read a binary key", "", "binary\nfourteen\n"),
+    ("list IDs as numbers", "", "14\n"),
+    (
+        "decode binary keys",
+        "| grep ^0x00",
+        "0x000000000000000e\ta number: 14\n",
+    ),
     (
         "find keys too long for a file name",
         "| grep -c long",
         "1\n",
     ),
-    ("see what a binary value can be", "", "binary\n"),
-    (
-        "see what binary keys are",
-        "| grep ^0x00",
-        "0x000000000000000e\ta number: 14\n",
-    ),
+    ("decode a binary value", "", "binary\n"),
     (
         "store a binary number",
         "; cat mnt/b/count",
@@ -338,7 +399,7 @@ const NAMES: &[(&str, &str, &str)] = &[
         "{\"a\":1}\n",
     ),
     (
-        "make a key",
+        "create a key",
         "; cat mnt/new/KEY; not touch mnt/KEY 2> /dev/null",
         "VALUE",
     ),
