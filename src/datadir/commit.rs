@@ -5,7 +5,9 @@
 use std::fs;
 use std::io;
 
+use super::layer::state_of;
 use super::member::NewMember;
+use super::notices;
 use super::state::BUMP;
 use super::target::DataDirTarget;
 use crate::bolt::writer;
@@ -60,6 +62,10 @@ impl CommitTarget for DataDirTarget {
             }
             *self.committed.lock() = Some((kept, cluster));
         }
+        let alarm = state_of(&database)
+            .ok()
+            .and_then(|now| notices::alarms(&now));
+        *self.alarm.lock() = alarm;
         let file = database.file().try_clone();
         let file = file.map_err(|e| Error::io("open the new database", e))?;
         let path = self.facts.directory.database();

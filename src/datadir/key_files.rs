@@ -1,4 +1,4 @@
-//! The key files of a cluster: which are named, and what they hold.
+//! Reads the files with a cluster's encryption keys (`--encryption-config`).
 
 use std::env;
 use std::fs::File;
@@ -11,15 +11,15 @@ use os_display::Quotable;
 use crate::host::failure::{Failure, Result};
 use crate::k8s::encryption::EncryptionKeys;
 
-/// Names them where no option does, divided by colons.
+/// The environment variable with the colon-separated files, used if no option names any.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
-/// Far more than any has, in bytes.
+/// The most bytes that are read of a file; far more than any real one has.
 const LONGEST: u64 = 16 << 20;
 
-/// The keys in `files`; without any, those in the files that the [environment](VARIABLE) names.
+/// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names.
 ///
 /// # Errors
-/// One of them cannot be read, or has no keys.
+/// A file cannot be read, or has no keys.
 pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
     let named = match files {
         [] => env::var_os(VARIABLE).unwrap_or_default(),
@@ -38,7 +38,7 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
     let unreadable = |e: io::Error| {
         Failure::new(
             format!("cannot read the key file {shown}: {e}"),
-            "Give the cluster's own one, as root if it must be: --encryption-config FILE",
+            "Give the cluster's key file, and run boltfs as root if necessary: --encryption-config FILE",
         )
     };
     let file = File::open(path).map_err(unreadable)?;
@@ -48,7 +48,7 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
         .map_err(unreadable)?;
     EncryptionKeys::read(&bytes).map_err(|e| {
         Failure::new(
-            format!("{shown} gives no keys: {e}"),
+            format!("{shown} contains no keys: {e}"),
             "Give the file that --encryption-provider-config of kube-apiserver names, or the \
              machine configuration of Talos.",
         )

@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use nix::unistd::{AccessFlags, access};
 use os_display::Quotable;
@@ -12,8 +13,8 @@ use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 
-const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory, or \
-                         add --output FILE.";
+const ELSEWHERE: &str = "To look only, add -r. To edit, work on a copy of the data directory \
+                         (cp -aL), or add --output FILE.";
 
 /// The directories that a commit or a restore replaces.
 #[derive(Debug, Clone)]
@@ -58,17 +59,56 @@ impl Layout {
         for replaced in separate_wal.iter().chain([&member]) {
             verify_replaceable(replaced)?;
         }
-        if WalFiles::open(&wal).is_ok_and(|files| files.is_in_use) {
+        let files = WalFiles::open(&wal).ok();
+        if files.as_ref().is_some_and(|files| files.is_in_use) {
             let what = format!("the WAL in {} is in use by etcd", wal.maybe_quote());
             return Err(Failure::new(what, "Stop etcd first."));
         }
-        let wal_link = fs::read_link(member.join("wal")).ok();
+        if separate_wal.is_some() {
+            verify_not_shared(directory, &wal, files.and_then(|files| files.changed))?;
+        }
+        let link = member.join("wal");
+        let wal_link = fs::read_link(&link).ok().map(|content| {
+            let is_right = link.canonicalize().is_ok_and(|target| target == wal);
+            if is_right { content } else { wal }
+        });
         Ok(Layout {
             wal_link: wal_link.filter(|_| separate_wal.is_some()),
             member,
             separate_wal,
         })
     }
+}
+
+/// Protects the WAL of the original when a copy of a data directory is edited: `cp -a` copies the
+/// link `member/wal`, not its target. A `member` that was created after the last write to its WAL
+/// is a copy, or was moved to another disk.
+fn verify_not_shared(directory: &DataDir, wal: &Path, written: Option<SystemTime>) -> Result<()> {
+    let member = directory.member();
+    let created = fs::metadata(member).and_then(|metadata| metadata.created());
+    if created
+        .ok()
+        .zip(written)
+        .is_none_or(|(created, written)| created <= written)
+    {
+        return Ok(());
+    }
+    let (shown, wal) = (member.maybe_quote(), wal.maybe_quote());
+    let what = format!(
+        "{shown} looks like a copy, and the WAL in {wal}, which a commit replaces, may still be \
+         that of the original"
+    );
+    if directory.wal() != member.join("wal") {
+        log::warn!("{what}. If so, copy the WAL too, and give that copy as --wal-dir");
+        return Ok(());
+    }
+    Err(Failure::new(
+        what,
+        format!(
+            "Copy the data directory with its WAL: cp -aL. If no other directory uses that WAL, \
+             add --wal-dir {wal}"
+        ),
+    ))
 }
 
 /// Returns the WAL directory without symbolic links. Its last component need not exist.

@@ -7,8 +7,10 @@ use os_display::Quotable;
 
 use super::layout::Layout;
 use super::member::{Kept, backups_of};
+use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::meta::{AlarmKind, Cluster};
 use crate::host::failure::Failure;
 use crate::view::plural;
 use crate::view::visible::line;
@@ -17,8 +19,8 @@ use crate::view::visible::line;
 pub fn warn_of_split(source: &Path, members: usize) {
     if members > 1 {
         log::warn!(
-            "{} is from a cluster of {members} members. The result is a new one-member cluster, \
-             without the other members. If they still have quorum, do not use it: replace this \
+            "{} is from a cluster of {members} members. A commit or a restore creates a new one-member cluster, \
+             without the other members. If they still have quorum, do not do that: replace this \
              member with `etcdctl member remove` and `etcdctl member add` instead",
             source.maybe_quote()
         );
@@ -63,28 +65,80 @@ pub fn identity(cluster: &NewCluster) -> String {
     line(&text).into_owned()
 }
 
+/// Says how to clear the alarms that the new cluster has inherited from `state`, if any.
+pub fn alarms(state: &Snapshot) -> Option<String> {
+    let alarm = Cluster::read(state).alarms.first()?.kind;
+    let cure = match alarm {
+        AlarmKind::NoSpace => "`boltfs etcd compact` frees space and clears it, or else run",
+        _ => "When its cause is fixed, run",
+    };
+    Some(format!(
+        "the alarm {alarm} is still active, so etcd refuses writes. {cure} `etcdctl alarm disarm`"
+    ))
+}
+
+/// Says that `count` WAL entries are not in the new cluster, if there are any.
+pub fn skipped_entries(count: u64) -> Option<String> {
+    (count > 0).then(|| {
+        format!(
+            "the new cluster lacks the last {} of the WAL, whose clients may have had an answer. \
+             To include them, start again from the previous state with --include-uncommitted",
+            plural::count(count, "request")
+        )
+    })
+}
+
 /// Returns the notes on a replaced `member`. The old cluster had `members` members.
 pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(wal) = &layout.separate_wal {
-        let wal = wal.maybe_quote();
-        notes.push(format!(
-            "the new WAL is in {wal}, in place of the old one: leave etcd's --wal-dir as it is"
-        ));
+        let start = match layout.wal_link {
+            Some(_) => "member/wal links to it",
+            None => "start etcd with that --wal-dir",
+        };
+        notes.push(format!("the new WAL is in {}: {start}", wal.maybe_quote()));
     }
-    let paths = kept.member.iter().chain(&kept.wal);
-    let paths: Vec<_> = paths.map(|path| path.maybe_quote().to_string()).collect();
+    let places = [
+        (Some(&layout.member), &kept.member),
+        (layout.separate_wal.as_ref(), &kept.wal),
+    ];
+    let pairs = places.into_iter().filter_map(|(place, kept)| {
+        Some((
+            place?.maybe_quote().to_string(),
+            kept.as_ref()?.maybe_quote().to_string(),
+        ))
+    });
+    let (mut paths, mut undo) = (Vec::new(), Vec::new());
+    for (place, kept) in pairs {
+        undo.push(format!(
+            "mv -T {place} {kept}.undone && mv -T {kept} {place}"
+        ));
+        paths.push(kept);
+    }
     if !paths.is_empty() {
         notes.push(format!(
             "the previous state is kept in {}. Its WAL holds the only long history (boltfs etcd \
              log): remove it when etcd runs well and you no longer need that",
             paths.join(" and ")
         ));
+        if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
+            // The backup links to the old WAL under its backup name.
+            let link = layout.member.join("wal");
+            undo.push(format!(
+                "ln -sfn {} {}",
+                wal.maybe_quote(),
+                link.maybe_quote()
+            ));
+        }
+        notes.push(format!(
+            "to go back, stop etcd and run: {}",
+            undo.join(" && ")
+        ));
     }
     if members > 1 {
         notes.push(
             "the other members of the old cluster are turned away (\"cluster ID mismatch\"): stop \
-             each, empty its data directory, and let it join (etcdctl member add)"
+             each, move its data directory away, and let it join (etcdctl member add)"
                 .to_owned(),
         );
     }
@@ -101,10 +155,16 @@ pub fn deleted_values_remain(directory: &DataDir) -> String {
     let others: String = others
         .map(|path| format!(", and in {}", path.maybe_quote()))
         .collect();
+    let root = directory.root().maybe_quote();
+    let option = match directory.wal().starts_with(directory.member()) {
+        true => String::new(),
+        false => format!(" --wal-dir {}", wal.maybe_quote()),
+    };
     format!(
         "deleted and overwritten values are still in etcd's WAL, {}{others}. etcd purges old WAL \
-         segments as it writes new ones. To be rid of them now, start a new cluster with a new WAL \
-         (boltfs etcd restore DIR DIR), and remove the *.old-… directories",
+         segments as it writes new ones. To remove the values now, start a new one-member cluster \
+         with a new WAL, and then delete the *.old-… directories: boltfs etcd restore {root} \
+         {root} --include-uncommitted{option} && boltfs etcd compact {root}{option}",
         wal.maybe_quote()
     )
 }

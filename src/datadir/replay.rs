@@ -30,14 +30,14 @@ pub struct ReplayOptions {
 
 /// Returns where replay over `base` stops. A member of a larger cluster can hold entries that never
 /// reached a quorum; [`Replayed::uncommitted`] counts the requests among them.
-pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -> ReplayLimit {
+pub fn committed_limit(base: &Snapshot, wal: &Wal<'_>, options: ReplayOptions) -> ReplayLimit {
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
-    let committed = committed_index(log, options).max(applied);
+    let committed = committed_index(wal, options).max(applied);
     // A member records the commit index with the first entry after a membership change took effect.
     // So the quorum at the commit index is the one under which all later entries were appended.
-    let is_committed = || membership(&cluster, log, committed).is_only_voter(log.metadata.member);
-    let limit = match log.superseded_after(applied) {
+    let is_committed = || membership(&cluster, wal, committed).is_only_voter(wal.metadata.member);
+    let limit = match wal.superseded_after(applied) {
         Some(last_valid) => Some(last_valid),
         None if options.include_uncommitted || is_committed() => None,
         None => Some(committed),
@@ -49,9 +49,9 @@ pub fn committed_limit(base: &Snapshot, log: &Wal<'_>, options: ReplayOptions) -
 }
 
 /// etcd does not flush the WAL for a new commit index alone, so the database can be ahead of it.
-fn committed_index(log: &Wal<'_>, options: ReplayOptions) -> u64 {
+fn committed_index(wal: &Wal<'_>, options: ReplayOptions) -> u64 {
     let applied = options.applied_beside_wal.unwrap_or(0);
-    log.hard_state.commit.max(applied)
+    wal.hard_state.commit.max(applied)
 }
 
 /// Warns of the entries that replay has left out although etcd may have applied them.
@@ -66,7 +66,7 @@ pub fn warn_of_ambiguities(ambiguities: &[Ambiguity]) {
     }
 }
 
-/// Replays `log` over the snapshot `base`, which was read from `path`.
+/// Replays `wal` over the snapshot `base`, which was read from `path`.
 ///
 /// # Errors
 /// The WAL does not continue the snapshot, or does not reach the requested revision.
@@ -74,7 +74,7 @@ pub fn replay_over_snapshot<'a>(
     path: &Path,
     base: &'a Snapshot,
     index: &'a Index,
-    log: &Wal<'a>,
+    wal: &Wal<'a>,
     options: ReplayOptions,
 ) -> Result<Replayed<'a>> {
     let (shown, from) = (path.maybe_quote(), index.revision());
@@ -84,21 +84,22 @@ pub fn replay_over_snapshot<'a>(
             "Give an older snapshot, or a later revision.",
         ));
     }
-    let continuity = continuity::check(base, index, log).map_err(|mismatch| {
+    let continuity = continuity::check(base, index, wal).map_err(|mismatch| {
         Failure::new(
             format!("the WAL does not continue {shown}: {mismatch}"),
             "If the cluster was restored or edited since, give the directory that the snapshot was \
-             taken from, perhaps a member.old-…. Or leave out --log.",
+             taken from, perhaps a member.old-…. A salvaged database that lacks records does not \
+             match its WAL: give an older, intact snapshot. Or leave out --log.",
         )
     })?;
-    let verified = verify(path, base, index, log, options)?;
-    let until = committed_limit(base, log, options);
-    let replayed = replay_assuming(base, index, log, until, verified.unwrap_or_default());
+    let verified = verify(path, base, index, wal, options)?;
+    let until = committed_limit(base, wal, options);
+    let replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default());
     let mut replayed = replayed.map_err(|e| not_replayed(path, &e))?;
     let to = replayed.revisions.1;
     if let Some(asked) = options.revision.filter(|&asked| to < asked) {
         return Err(Failure::new(
-            format!("the log ends at revision {to}, before {asked}"),
+            format!("the WAL ends at revision {to}, before {asked}"),
             "Leave out --revision to go to its end.",
         ));
     }
@@ -112,7 +113,7 @@ pub fn replay_over_snapshot<'a>(
         );
     }
     warn_of_ambiguities(&replayed.ambiguities);
-    let (last, committed) = (replayed.entries.1, committed_index(log, options));
+    let (last, committed) = (replayed.entries.1, committed_index(wal, options));
     if options.revision.is_none() && last < committed {
         log::warn!(
             "the cluster had committed entry {committed}, but this WAL ends at entry {last}: later \
@@ -128,14 +129,14 @@ fn verify<'a>(
     path: &Path,
     base: &'a Snapshot,
     index: &'a Index,
-    log: &Wal<'a>,
+    wal: &Wal<'a>,
     options: ReplayOptions,
 ) -> Result<Option<Assumptions>> {
     let (Some(entry), Some(wanted)) = (options.applied_beside_wal, options.revision_beside_wal)
     else {
         return Ok(None);
     };
-    let valid = committed_limit(base, log, options).entry;
+    let valid = committed_limit(base, wal, options).entry;
     let until = ReplayLimit {
         entry: Some(valid.map_or(entry, |valid| valid.min(entry))),
         revision: None,
@@ -144,7 +145,7 @@ fn verify<'a>(
     for drops_reads in [false, true] {
         for patch in [None, Some(Patch::Latest), Some(Patch::First)] {
             let assumptions = Assumptions { patch, drops_reads };
-            match replay_assuming(base, index, log, until, assumptions) {
+            match replay_assuming(base, index, wal, until, assumptions) {
                 Ok(replayed) if replayed.entries.1 != entry => return Ok(None),
                 Ok(replayed) if replayed.revisions.1 == wanted => return Ok(Some(assumptions)),
                 Ok(replayed) => reached = reached.or(Some(replayed.revisions.1)),

@@ -30,6 +30,8 @@ pub struct MemberFacts {
     pub v2_keys: u64,
     /// The WAL has writes that the opened state lacks, because of `--ignore-wal`.
     pub lacks_writes: bool,
+    /// Number of requests that replay has skipped, because they are not known to be committed.
+    pub skipped: u64,
 }
 
 /// The data directory of a database that is edited.
@@ -41,6 +43,8 @@ pub struct DataDirTarget {
     members: usize,
     /// The backups of the first commit, and the cluster of the last one.
     pub(super) committed: Mutex<Option<(Kept, NewCluster)>>,
+    /// The note on an alarm that the last commit has left active.
+    pub(super) alarm: Mutex<Option<String>>,
 }
 
 /// Returns a cluster token that no earlier cluster had, so that member and cluster IDs are new.
@@ -64,8 +68,11 @@ impl DataDirTarget {
                     member.maybe_quote(),
                     facts.id
                 ),
-                "To look only, add -r. To edit, give the member a name first: boltfs etcd restore \
-                 DIR DIR --name NAME --peer-url URL",
+                format!(
+                    "To look only, add -r. To edit, give the member a name first: boltfs etcd \
+                     restore {0} {0} --name NAME --peer-url URL",
+                    facts.directory.root().maybe_quote()
+                ),
             ));
         };
         let layout = Layout::of(&facts.directory)?;
@@ -77,6 +84,7 @@ impl DataDirTarget {
             new_cluster,
             members,
             committed: Mutex::new(None),
+            alarm: Mutex::new(None),
         })
     }
 
@@ -140,6 +148,8 @@ impl DataDirTarget {
         if self.facts.v2_keys > 0 {
             notes.push("the keys of the v2 store are gone".to_owned());
         }
+        notes.extend(notices::skipped_entries(self.facts.skipped));
+        notes.extend(self.alarm.lock().clone());
         notes.extend(notices::after_replacement(
             &self.layout,
             &kept,

@@ -63,6 +63,16 @@ impl DataDir {
         &self.member
     }
 
+    /// Returns the path to give to etcd and to boltfs: the parent of `member`, unless that
+    /// directory has another name.
+    pub fn root(&self) -> &Path {
+        let parent = self
+            .member
+            .parent()
+            .filter(|_| self.member.ends_with("member"));
+        parent.unwrap_or(&self.member)
+    }
+
     /// Returns the directory with the database and the raft snapshots.
     pub fn snap(&self) -> PathBuf {
         self.member.join("snap")

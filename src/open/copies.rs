@@ -14,6 +14,7 @@ use crate::bolt::{DbFile, Meta};
 use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::state;
 use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::store::copy;
@@ -96,7 +97,7 @@ pub fn salvage(
         Ok(FromWal::Nothing) => return Ok(salvaged),
         Ok(FromWal::Included(meta, note)) => {
             salvaged.meta = meta;
-            note.inspect(|note| log::warn!("note: {note}"));
+            note.inspect(|note| say(&format!("note: {note}")));
             return Ok(salvaged);
         }
         Ok(FromWal::LeftOut(note)) => note,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use crate::bolt::{DbFile, Disk, OpenOptions, Snapshot};
+use crate::datadir::member::backups_of;
 use crate::datadir::notices;
 use crate::datadir::replay::ReplayOptions;
 use crate::datadir::state::{self, WalSummary};
@@ -77,16 +78,20 @@ pub(super) fn data_dir(
         "{} has no WAL, and etcd's last writes may be only there",
         directory.member().maybe_quote()
     );
-    let next = "If etcd runs with --wal-dir, give boltfs the same --wal-dir DIR";
+    let next = "If etcd runs with --wal-dir, give boltfs the same option";
     if access == Access::Edit {
-        let lost = "If the WAL is lost, make a new one first: boltfs etcd restore DIR DIR --force";
+        let shown = directory.root().maybe_quote();
+        let lost = format!(
+            "If the WAL is lost, create a new one first: boltfs etcd restore {shown} {shown} \
+ --force"
+        );
         return Err(Failure::new(what, format!("{next}. {lost}")));
     }
     log::warn!("{what}. {next}");
     Ok(None)
 }
 
-/// Maps the WAL of `directory`, and refuses a `--wal-dir` of another member than that of `base`.
+/// Maps the WAL of `directory`, and refuses a separate WAL directory of another member.
 pub(super) fn wal_files(
     directory: &DataDir,
     base: &Snapshot,
@@ -96,15 +101,28 @@ pub(super) fn wal_files(
     let id = files.metadata().member;
     // A member that has just joined has no members in its database yet.
     let is_foreign = || !Cluster::read(base).members.is_empty() && !state::is_member(base, id);
-    if options.dir.is_some() && (files.is_empty() || is_foreign()) {
-        let (wal, member) = (directory.wal(), directory.member().maybe_quote());
-        let what = match files.is_empty() {
-            true => "has no *.wal file".to_owned(),
-            false => format!("is the WAL of member {id:x}, which the database in {member} lacks"),
+    let (wal, member) = (directory.wal(), directory.member().maybe_quote());
+    let give = "Give the --wal-dir that etcd was started with.";
+    if options.dir.is_some() && files.is_empty() {
+        let what = format!("{} has no *.wal file", wal.maybe_quote());
+        return Err(Failure::new(what, give));
+    }
+    if (options.dir.is_some() || wal.is_symlink()) && !files.is_empty() && is_foreign() {
+        let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
+        let is_own = |old: &PathBuf| {
+            WalFiles::open(old).is_ok_and(|old| state::is_member(base, old.metadata().member))
         };
+        let own = backups_of(&wal).into_iter().rfind(is_own);
+        let wal = wal.maybe_quote();
         return Err(Failure::new(
-            format!("{} {what}", wal.maybe_quote()),
-            "Give the --wal-dir that etcd was started with.",
+            format!("{wal} is the WAL of member {id:x}, which the database in {member} lacks"),
+            own.map_or(give.to_owned(), |own| {
+                let own = own.maybe_quote();
+                format!(
+                    "Its own WAL is {own}. Put that back before etcd starts: mv -T {wal} \
+                     {wal}.undone && mv -T {own} {wal}"
+                )
+            }),
         ));
     }
     Ok(files)
@@ -147,7 +165,7 @@ pub(super) fn unapplied(
 pub(super) fn included(wal: &WalSummary) -> Option<String> {
     (wal.writes > 0).then(|| {
         format!(
-            "it includes {} that only etcd's WAL had, up to revision {}",
+            "the copy includes {} that only etcd's WAL had, up to revision {}",
             plural::count(wal.writes, "write"),
             wal.revisions.1
         )

@@ -193,6 +193,7 @@ impl Opened {
             id,
             v2_keys,
             lacks_writes,
+            skipped: summary.map_or(0, |summary| summary.left_out),
         });
         self.wal = summary;
         if let (Some(summary), WalMode::Replay) = (summary, mode) {

@@ -33,7 +33,7 @@ macro_rules! files {
 }
 
 files!(
-    apply cat check command commit compact discard export killed mount mv put repair rm salvage
+    apply cat check command commit compact discard etcd export killed mount mv put repair rm salvage
     snapshot status umount usage wipe
 );
 

@@ -1,4 +1,4 @@
-//! The layout is the architecture: imports run downward from room to room, and no files of `src`
+//! The layout is the architecture: imports run downward from module to module, and no files of `src`
 //! import each other in a circle.
 //!
 //! The sources are parsed, and each path in them is followed to the file that defines what it
@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use syn::visit::{self, Visit};
 
-/// The rooms from the lowest to the highest. Those of one line do not know each other.
-const ROOMS: &[&[&str]] = &[
+/// The top-level modules, from the lowest to the highest. Those of one line do not know each other.
+const LAYERS: &[&[&str]] = &[
     &["codec", "panic_message", "sync"],
     &["bolt"],
     &["view"],
@@ -301,12 +301,14 @@ impl<'ast> Visit<'ast> for Paths<'_> {
     }
 }
 
-fn room(file: &str) -> &str {
+fn top_module(file: &str) -> &str {
     file.split(['/', '.']).next().unwrap_or(file)
 }
 
-fn floor(file: &str) -> Option<usize> {
-    ROOMS.iter().position(|rooms| rooms.contains(&room(file)))
+fn layer(file: &str) -> Option<usize> {
+    LAYERS
+        .iter()
+        .position(|modules| modules.contains(&top_module(file)))
 }
 
 #[test]
@@ -317,10 +319,11 @@ fn imports_run_downward() {
         if file == "lib.rs" {
             continue;
         }
-        let from = floor(file).unwrap_or_else(|| panic!("{file} is in no room: add it to ROOMS"));
+        let from = layer(file)
+            .unwrap_or_else(|| panic!("{file} is in no module of the list: add it to LAYERS"));
         for import in imports {
-            let same_room = room(import) == room(file);
-            if !same_room && floor(import).is_none_or(|to| to >= from) {
+            let same_module = top_module(import) == top_module(file);
+            if !same_module && layer(import).is_none_or(|to| to >= from) {
                 upward.push(format!("{file} imports from {import}"));
             }
         }
@@ -375,18 +378,18 @@ fn no_files_import_each_other_in_a_circle() {
     );
 }
 
-/// The rooms that edit a database know its program by `keyspace` and `programs` alone.
+/// The modules that edit a database know its application through `keyspace` and `programs` alone.
 const WITHOUT_PROGRAMS: [&str; 4] = ["keyspace", "overlay", "vfs", "store"];
 
 #[test]
-fn who_edits_a_database_does_not_know_its_program() {
+fn the_editing_modules_import_no_application() {
     let sources = Crate::read();
     let mut known = Vec::new();
     for (file, imports) in sources.imports() {
         let of_program = imports
             .iter()
-            .filter(|import| ["etcd", "k8s"].contains(&room(import)));
-        if WITHOUT_PROGRAMS.contains(&room(file)) {
+            .filter(|import| ["etcd", "k8s"].contains(&top_module(import)));
+        if WITHOUT_PROGRAMS.contains(&top_module(file)) {
             known.extend(of_program.map(|import| format!("{file} imports from {import}")));
         }
     }
@@ -427,7 +430,7 @@ fn databases_are_opened_in_one_place() {
             let Some(opener) = RAW_OPENERS.into_iter().find(is_opener) else {
                 continue;
             };
-            match room(&source.file) {
+            match top_module(&source.file) {
                 "open" => drop(used.insert(opener)),
                 "bolt" => {}
                 _ if MAY_OPEN.contains(&&*source.file) => {}

@@ -121,8 +121,8 @@ impl Restore {
         notices::warn_of_split(&self.source, left_out);
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster));
-        let member = target.member();
-        let shown = member.parent().unwrap_or(member).maybe_quote();
+        notes.extend(notices::alarms(state));
+        let shown = target.root().maybe_quote();
         let identity = notices::identity(&cluster);
         if self.dry_run {
             let text = format!("dry run: {shown} would be the data directory of {identity}");
@@ -184,10 +184,13 @@ impl Restore {
         if let Some(member) = &opened.member {
             self.refuse_v2_keys(&member.directory, member.v2_keys)?;
         }
+        let skipped = opened
+            .wal
+            .and_then(|wal| notices::skipped_entries(wal.left_out));
         let mut source = Source {
             len: snapshot_hash::is_there(base).then(|| base.file_len() - snapshot_hash::LEN as u64),
             own: opened.member.as_ref().map(|member| member.id),
-            notes: opened.note_on_copy().into_iter().collect(),
+            notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
             opened,
         };
         if let Some(log) = &log {
@@ -368,7 +371,7 @@ fn notes_on_revision(
         });
         notes.push(format!(
             "restore the other members from the same source, with {option}: each must print the \
-             same cluster ID"
+             same cluster ID. If they print different options, restore all with the greatest"
         ));
     }
     notes

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ALL, Dead, assert_says, keys};
+use super::{ALL, Dead, advised, assert_says, keys};
 use crate::common::case::signal;
 
 /// What a command must do about the three writes in the WAL.
@@ -218,7 +218,9 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
         assert_says(&said, backup.to_str().unwrap());
     }
     // The advice, followed, removes it.
-    dead.sh("grep -rq hunter2 d; boltfs etcd restore d d; rm -r d/*.old-*; not grep -r hunter2 d");
+    let said = dead.sh("grep -rq hunter2 d; boltfs wipe d");
+    dead.sh(advised(&said, "directories: "));
+    dead.sh("rm -r d/*.old-*; not grep -r hunter2 d");
     assert!(keys(&dead.start("d")).is_empty());
 }
 

@@ -1,6 +1,6 @@
 //! The cure for `mvcc: database space exceeded`.
 
-use super::{Dead, assert_says};
+use super::{Dead, assert_says, recipe};
 use crate::common::Etcd;
 use crate::common::process::needs_root;
 use crate::store::served;
@@ -20,12 +20,7 @@ pub fn fill(etcd: &Etcd) {
 // Proves K5.
 #[test]
 fn the_documented_command_alone_cures_a_full_etcd() {
-    let page = include_str!("../../../docs/etcd.md");
-    let (_, section) = page.split_once("\n## etcd is full").expect("the section");
-    let recipe = section
-        .split("\n\n")
-        .find(|block| block.starts_with("    "));
-    let recipe = recipe.expect("a recipe").replace("/var/lib/etcd", "d");
+    let recipe = recipe("etcd is full");
     let dead = Dead::after(&[QUOTA], |_| {});
     for is_killed in [false, true] {
         let etcd = dead.start("d");
@@ -71,4 +66,15 @@ fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
         .expect(&said);
     let (needed, _) = needed.split_once(" of free room").expect(&said);
     assert_says(&said, &format!(" before, {needed} after"));
+}
+
+// Proves K19, K20.
+#[test]
+fn a_new_cluster_that_inherits_the_alarm_says_so() {
+    let dead = Dead::after(&[QUOTA], fill);
+    for line in ["boltfs etcd restore d new", "boltfs rm d .etcd/large"] {
+        assert_says(&dead.sh(line), "the alarm NOSPACE is still active");
+    }
+    dead.sh("boltfs etcd compact d");
+    dead.start("d").ask(&["put", "/after", "1"]);
 }

@@ -1,6 +1,6 @@
 //! A WAL or a `member` on another disk stays there, and owners and modes are kept.
 
-use super::{ALL, Dead, assert_says, keys};
+use super::{ALL, Dead, advised, assert_says, keys};
 use crate::common::process::needs_root;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
@@ -141,4 +141,44 @@ fn a_mount_point_is_refused_before_any_edit_as_root() {
         assert_eq!(said.matches("is a mount point").count(), 2, "{said}");
     }
     assert!(dead.backups().is_empty());
+}
+
+// Proves K19, K34.
+#[test]
+fn the_printed_command_goes_back_to_the_previous_state() {
+    let link = "mv d/member/wal wal; ln -s ../../wal d/member/wal";
+    for (flags, before, option) in [
+        (&[][..], ":", ""),
+        (&[], link, ""),
+        (WAL_DIR, ":", "--wal-dir wal"),
+    ] {
+        let dead = Dead::killed(flags);
+        let said = dead.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
+        dead.start("d").stop();
+        dead.sh(advised(&said, "to go back, stop etcd and run: "));
+        assert_eq!(keys(&dead.start("d")), ALL);
+    }
+}
+
+// Proves K34.
+#[test]
+fn a_member_that_was_put_back_without_its_wal_is_told_where_that_is() {
+    let dead = Dead::killed(WAL_DIR);
+    dead.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
+    let said = dead.sh("boltfs etcd status d --wal-dir wal");
+    dead.sh(advised(&said, "before etcd starts: "));
+    assert_eq!(keys(&dead.start("d")), ALL);
+}
+
+// Proves K34.
+#[test]
+fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
+    let dead = Dead::killed(&[]);
+    dead.sh("mv d/member/wal wal; ln -s $PWD/wal d/member/wal; cp -a d copy; cp -aL d whole");
+    assert_says(
+        &dead.refused("boltfs rm copy .etcd/old/1"),
+        "looks like a copy",
+    );
+    dead.sh("boltfs rm whole .etcd/old/1");
+    assert_eq!(keys(&dead.start("d")), ALL);
 }

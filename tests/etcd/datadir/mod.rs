@@ -121,3 +121,24 @@ fn keys(etcd: &Etcd) -> Vec<String> {
 fn assert_says(said: &str, words: &str) {
     assert!(said.contains(words), "{words:?} is not in:\n{said}");
 }
+
+/// Returns the first block of commands under a heading of docs/etcd.md, for the directory `d`.
+fn recipe(heading: &str) -> String {
+    let page = include_str!("../../../docs/etcd.md");
+    let (_, section) = page
+        .split_once(&format!("\n## {heading}\n"))
+        .expect("the section");
+    let block = section
+        .split("\n\n")
+        .find(|block| block.starts_with("    "));
+    block.expect("a recipe").replace("/var/lib/etcd", "d")
+}
+
+/// Returns the command that a report prints after `words`, up to the end of the line.
+#[track_caller]
+fn advised<'a>(said: &'a str, words: &str) -> &'a str {
+    let (_, rest) = said
+        .split_once(words)
+        .unwrap_or_else(|| panic!("no {words:?} in:\n{said}"));
+    rest.lines().next().unwrap_or_default()
+}

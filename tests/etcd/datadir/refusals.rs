@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use super::{Dead, assert_says, keys, put};
+use super::{Dead, assert_says, keys, put, recipe};
 use crate::common::Etcd;
 use crate::common::process::free_port;
 use crate::common::rng::seeded;
@@ -134,9 +134,9 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
         "boltfs etcd restore d new",
     ] {
         let said = dead.sh(line);
-        let warning = "is from a cluster of 2 members. The result is a new one-member cluster, \
-                       without the other members. If they still have quorum, do not use it: \
-                       replace this member with `etcdctl member remove` and `etcdctl member add`";
+        let warning = "is from a cluster of 2 members. A commit or a restore creates a new \
+                       one-member cluster, without the other members. If they still have quorum, \
+                       do not do that: replace this member with `etcdctl member remove`";
         assert_says(said.lines().next().unwrap_or_default(), warning);
         assert!(dead.backups().is_empty(), "{line}");
     }
@@ -164,4 +164,14 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
         outcomes.push(is_replaced);
     }
     assert!(outcomes.contains(&true) && outcomes.contains(&false));
+}
+
+// Proves K20.
+#[test]
+fn the_documented_command_restores_quorum_without_an_edit() {
+    let dead = without_quorum();
+    dead.sh(&recipe("Lost quorum"));
+    let etcd = dead.start("d");
+    etcd.ask(&["put", "/after", "1"]);
+    assert_eq!(keys(&etcd), ["/a/1", "/a/2", "/after"]);
 }
