@@ -1,5 +1,5 @@
-//! The man pages: boltfs(1) has the options as clap knows them and the text of `manual.md`,
-//! boltfs-semantics(7) the statements of docs/semantics.md.
+//! Generates the man pages: boltfs(1) from clap's definition and `manual.md`, and
+//! boltfs-semantics(7) from docs/semantics.md.
 //!
 //! The texts are Markdown with headings, paragraphs, lists, indented code and tables.
 
@@ -18,23 +18,22 @@ const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";
 /// Writes boltfs(1).
 ///
 /// # Errors
-/// Those of `out`.
+/// Writing to `out` fails.
 pub fn write(command: Command, out: &mut dyn Write) -> io::Result<()> {
     let mut page = Vec::new();
     write_page(command, &mut page)?;
-    // No hyphenation at the end of a line: a person who copies an option would copy the hyphen.
+    // Prevent hyphenation of options: a user who copies one would copy the hyphen too.
     let page = String::from_utf8_lossy(&page).replace(r"\fB\-\-", r"\%\fB\-\-");
     out.write_all(page.as_bytes())
 }
 
 fn write_page(command: Command, out: &mut dyn Write) -> io::Result<()> {
-    // The page has room for what the short help leaves out.
+    // The man page includes the options that the short help hides.
     let mut command = command.mut_args(|arg| arg.hide_short_help(false));
     command.build();
     let man = Man::new(command.clone())
         .title("BOLTFS")
-        // No date, so that the same source always makes the same page. An empty word would be
-        // dropped.
+        // No date, so that the output is reproducible. An empty argument would be dropped.
         .date("\"\"")
         .manual("boltfs manual");
     man.render_title(out)?;
@@ -50,7 +49,7 @@ fn write_page(command: Command, out: &mut dyn Write) -> io::Result<()> {
 /// Writes boltfs-semantics(7).
 ///
 /// # Errors
-/// Those of `out`.
+/// Writing to `out` fails.
 pub fn write_semantics(version: &str, out: &mut dyn Write) -> io::Result<()> {
     let mut head = Roff::new();
     let version = format!("boltfs {version}");
@@ -63,8 +62,8 @@ pub fn write_semantics(version: &str, out: &mut dyn Write) -> io::Result<()> {
         "boltfs-semantics - what a mounted database does and does not do",
     )]);
     head.to_writer(out)?;
-    // Its sections are one level higher than in the document, which has a title.
-    let sections = split_before(SEMANTICS, "\n## ").1.replace("\n## ", "\n# ");
+    // Skip the title and the table of contents, and raise each heading by one level.
+    let sections = split_before(SEMANTICS, "\n## ").1.replace("\n##", "\n#");
     write_markdown(&sections, out)
 }
 
@@ -77,7 +76,7 @@ fn write_commands(command: &Command, out: &mut dyn Write) -> io::Result<()> {
     let mut roff = Roff::new();
     roff.control("SH", ["COMMANDS"]);
     roff.to_writer(out)?;
-    // All of them: those that the help has no room for are hidden there.
+    // Every command, including those that the help hides.
     let subs = command.get_subcommands();
     // A group of commands is replaced by its commands.
     let subs = subs.flat_map(|sub| {
@@ -98,7 +97,7 @@ fn write_commands(command: &Command, out: &mut dyn Write) -> io::Result<()> {
         roff.to_writer(out)?;
         // clap removes the full stop only from a single line.
         write_markdown(&format!("{}.", about.trim_end_matches('.')), out)?;
-        // Options that every command has are listed before.
+        // Global options were already listed under OPTIONS.
         let sub = sub.mut_args(|arg| {
             let everywhere = arg.is_global_set() || matches!(arg.get_action(), ArgAction::Help);
             let is_hidden = everywhere || arg.is_hide_set();
@@ -175,14 +174,15 @@ impl Blocks<'_> {
             self.close();
             let labelled = item
                 .strip_prefix("**")
-                .and_then(|item| item.split_once("** "));
-            let (label, width, item) = match labelled {
-                Some((label, item)) => (label, "4", item),
-                None => ("\\(bu", "2", item),
+                .and_then(|item| item.split_once(' '));
+            // `**LABEL Title.** Text`: the label becomes the tag, and the title stays bold.
+            let (label, width, words) = match labelled {
+                Some((label, rest)) => (label, "4", format!("**{rest}")),
+                None => ("\\(bu", "2", item.to_owned()),
             };
             self.roff.control("IP", [label, width]);
             self.open = Open::Item;
-            self.words = item.to_owned();
+            self.words = words;
         } else {
             if !matches!(self.open, Open::Paragraph | Open::Item) {
                 self.close();
@@ -199,7 +199,7 @@ impl Blocks<'_> {
     /// Writes a row of a table: the first cell as a term, the others as its description.
     fn row(&mut self, cells: &str) {
         match self.open {
-            // The line below the heads of the columns.
+            // The separator below the header row.
             Open::Table if cells.starts_with(" ---") => {}
             Open::Table => {
                 let (term, meaning) = cells.split_once(" | ").unwrap_or((cells, ""));
@@ -281,7 +281,10 @@ mod tests {
             ".SH A\n.PP\none two\n.IP \\(bu 2\nx y\n.IP \\(bu 2\nz\n.PP\n.RS 4\n.EX\ncode\n  more\n\
              .EE\n.RE\n.PP\nend\n"
         );
-        assert_eq!(roff("- **N1** x\n  [y](z)\n"), ".IP N1 4\nx y\n");
+        assert_eq!(
+            roff("- **N1 A title.** x\n  [y](z)\n"),
+            ".IP N1 4\n\\fBA title.\\fR x y\n"
+        );
         assert_eq!(
             roff("| a | b |\n| --- | --- |\n| `x` | is *y* |\n"),
             ".TP\n\\fBx\\fR\nis \\fIy\\fR\n"

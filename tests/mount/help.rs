@@ -1,13 +1,13 @@
-//! The help: the example of each command can be typed as it stands.
+//! Tests that the example in each command's help works exactly as printed.
 
 use std::fs;
 
 use crate::common::case::Case;
 
-/// On a copy of the sample in `examples`, which is mounted where an example needs a mount.
+/// Runs each example on a copy of `examples/cluster.db`, mounted if the example needs a mount.
 // Proves U1.
 #[test]
-fn the_example_of_each_command_does_what_it_says() {
+fn the_example_of_each_command_succeeds() {
     let words = Case::new().boltfs(&["--help"]).expect_success().text();
     let (_, groups) = words.split_once("\nLook:\n").expect("commands in groups");
     let (groups, _) = groups
@@ -41,7 +41,7 @@ fn the_example_of_each_command_does_what_it_says() {
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
              exit $status"
         ));
-        // What there is to see in a difference makes its status 1.
+        // `diff` exits with 1 if there are differences.
         let status = output.status.and_then(|status| status.code());
         let is_done = status == Some(0) || command == "diff" && status == Some(1);
         assert!(is_done, "{example}: {output}");

@@ -1,5 +1,5 @@
-//! docs/semantics.md: each statement is proved by tests, which name it in a line above them: `//
-//! Proves V4, T12.`
+//! Checks that each statement of docs/semantics.md is proved by a test. A test names its statements
+//! in a comment above it: `// Proves V4, T12.`
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -9,24 +9,22 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The labels of the statements, in their order.
+/// Returns the labels of the statements, each of which starts with `- **LABEL Title.** `.
 fn labels() -> Vec<String> {
     let text = fs::read_to_string(root().join("docs/semantics.md")).unwrap();
-    let items = text.lines().filter_map(|line| line.strip_prefix("- "));
+    let (_contents, sections) = text.split_once("\n## ").unwrap();
+    let items = sections.lines().filter_map(|line| line.strip_prefix("- "));
+    let label = |item: &str| {
+        let (heading, _) = item.strip_prefix("**")?.split_once(".** ")?;
+        let (label, _title) = heading.split_once(' ')?;
+        Some(label.to_owned())
+    };
     items
-        .map(|item| {
-            let label = item
-                .strip_prefix("**")
-                .and_then(|item| item.split_once("** "));
-            label
-                .unwrap_or_else(|| panic!("no label: {item}"))
-                .0
-                .to_owned()
-        })
+        .map(|item| label(item).unwrap_or_else(|| panic!("no label and title: {item}")))
         .collect()
 }
 
-/// The tests of a source that name statements, each with the labels that it names.
+/// Returns the tests in `source` that name statements, each with its labels.
 fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
     let (mut found, mut named) = (Vec::new(), String::new());
     for line in source.lines().map(str::trim) {
@@ -54,7 +52,7 @@ fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
     found
 }
 
-/// All sources below a directory.
+/// Appends the text of every Rust file below `directory` to `found`.
 fn sources(directory: &Path, found: &mut Vec<String>) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -90,20 +88,37 @@ fn every_statement_is_proved_by_a_test() {
     );
 }
 
+/// The numbers of each letter run from 1 without gaps or duplicates, in any order.
 #[test]
 fn labels_count_up() {
-    let mut last = (String::new(), 0);
+    let mut by_letter = BTreeMap::<_, Vec<usize>>::new();
     for label in labels() {
         let (letter, number) = label.split_at(1);
-        let number: u32 = number.parse().expect("a letter and a number");
-        let expected = if letter == last.0 { last.1 + 1 } else { 1 };
-        assert_eq!(number, expected, "{label}");
-        last = (letter.to_owned(), number);
+        let number = number.parse().expect("a letter and a number");
+        by_letter.entry(letter.to_owned()).or_default().push(number);
+    }
+    for (letter, mut numbers) in by_letter {
+        numbers.sort_unstable();
+        assert_eq!(numbers, Vec::from_iter(1..=numbers.len()), "{letter}");
     }
 }
 
 #[test]
-fn the_readme_leads_to_it() {
+fn the_table_of_contents_lists_every_section_in_order() {
+    let text = fs::read_to_string(root().join("docs/semantics.md")).unwrap();
+    let listed: Vec<_> = text
+        .lines()
+        .filter_map(|line| Some(line.trim_start().strip_prefix("- [")?.split_once("](#")?.0))
+        .collect();
+    let headings: Vec<_> = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")))
+        .collect();
+    assert_eq!(listed, headings);
+}
+
+#[test]
+fn the_readme_links_to_the_semantics() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     assert!(readme.contains("(docs/semantics.md)"));
 }

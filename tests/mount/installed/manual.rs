@@ -1,4 +1,4 @@
-//! The man page.
+//! Tests of the generated man pages, as man(1) renders them.
 
 use std::fs;
 use std::process::Command;
@@ -7,8 +7,8 @@ use super::printed;
 use crate::common::TempDir;
 use crate::common::process::{Output, run};
 
-/// The page as a terminal shows it, without bold and underlined characters' marks, its words
-/// divided by single blanks.
+/// Renders a man page for an 80-column terminal. Returns man's output, and the text without the
+/// overstrikes for bold and underline.
 fn shown(page: &str) -> (Output, String) {
     let dir = TempDir::new("man");
     let file = dir.join(page);
@@ -32,7 +32,7 @@ fn shown(page: &str) -> (Output, String) {
 }
 
 #[test]
-fn it_is_set_without_a_warning() {
+fn the_man_pages_render_without_warnings() {
     for page in ["man", "semantics"] {
         let (output, text) = shown(page);
         assert_eq!(output.stderr, "");
@@ -45,7 +45,7 @@ fn it_is_set_without_a_warning() {
 }
 
 #[test]
-fn it_tells_the_story_and_explains_all() {
+fn the_man_page_has_its_sections_and_examples() {
     let (_, text) = shown("man");
     let at = |heading: &str| {
         let line = format!("\n{heading}\n");
@@ -88,7 +88,7 @@ fn it_tells_the_story_and_explains_all() {
     ] {
         assert!(text.contains(words), "no {words} in {text}");
     }
-    // Typed as they stand: no typographic hyphens or quotation marks.
+    // Examples can be pasted: no typographic hyphens or quotation marks.
     assert!(
         text.contains("boltfs db -- sh -c 'rm \"$BOLTFS_MOUNT\"/members"),
         "{text}"
@@ -100,12 +100,12 @@ fn it_tells_the_story_and_explains_all() {
 }
 
 #[test]
-fn it_has_what_can_be_relied_on() {
+fn the_semantics_page_has_every_statement() {
     let (_, text) = shown("semantics");
     let semantics = include_str!("../../../docs/semantics.md");
     let labels: Vec<_> = semantics
         .lines()
-        .filter_map(|line| Some(line.strip_prefix("- **")?.split_once("**")?.0))
+        .filter_map(|line| Some(line.strip_prefix("- **")?.split_once(' ')?.0))
         .collect();
     assert!(labels.len() > 50, "{labels:?}");
     for label in labels {
@@ -114,12 +114,18 @@ fn it_has_what_can_be_relied_on() {
             "no {label} in {text}"
         );
     }
-    assert!(text.contains("\nWhat there is not\n"), "{text}");
+    for part in [
+        "\nError codes\n",
+        "\n   Recovery after a crash\n",
+        " N1  Text keys.",
+    ] {
+        assert!(text.contains(part), "no {part} in {text}");
+    }
 }
 
-/// Every option that the help has stands in the page, and the page names none that does not exist.
+/// The man page has every option of the help, and no option that does not exist.
 #[test]
-fn it_has_every_option() {
+fn the_man_page_has_every_option() {
     let (_, text) = shown("man");
     let help = printed(&["--help"]);
     let options = |text: &str| -> Vec<String> {
@@ -143,7 +149,7 @@ fn it_has_every_option() {
     }
     for option in &in_page {
         let known = in_help.contains(option) || in_subs.contains(option);
-        // etcdctl's.
+        // An option of etcdctl.
         assert!(
             known || option == "--skip-hash-check",
             "{option} is in {text}"
