@@ -13,10 +13,10 @@ use crate::store::commit::destination::Destination;
 
 // Doc comments of these types would become the help of the commands.
 
-// How a database is shown. An option here is one of mounts and of the commands without a mount.
+// View options, shared by mounts and by the commands that work without a mount.
 #[derive(Debug, Args)]
 pub struct ViewArgs {
-    /// Values as they are stored (no JSON indenting)
+    /// Show values as stored (do not indent JSON)
     #[arg(long)]
     pub raw: bool,
 
@@ -28,7 +28,7 @@ pub struct ViewArgs {
 }
 
 impl ViewArgs {
-    /// Adds what these options say to `view`.
+    /// Adds these options to `view`.
     pub fn apply_to(&self, view: &mut ViewOptions) {
         view.raw |= self.raw;
         view.key_files.extend(self.keys.key_files.iter().cloned());
@@ -39,7 +39,7 @@ impl ViewArgs {
         };
     }
 
-    /// What these options say alone.
+    /// Returns the default view with these options applied.
     pub fn view(&self) -> ViewOptions {
         let mut view = ViewOptions::default();
         self.apply_to(&mut view);
@@ -47,15 +47,10 @@ impl ViewArgs {
     }
 }
 
-// What opens encrypted objects.
+// The keys for encrypted Kubernetes objects.
 #[derive(Debug, Args)]
 pub struct KeyFileArgs {
-    /// Read and write encrypted Kubernetes objects with the cluster's keys
-    ///
-    /// FILE is the one that --encryption-provider-config of kube-apiserver names
-    /// (k3s and RKE2: /var/lib/rancher/*/server/cred/encryption-config.json), or the
-    /// machine configuration of Talos. Give it again for more files. Without it, those that
-    /// BOLTFS_ENCRYPTION_CONFIG names, divided by colons.
+    /// Keys for encrypted objects: kube-apiserver's --encryption-provider-config file
     #[arg(
         long = "encryption-config",
         value_name = "FILE",
@@ -75,13 +70,13 @@ pub struct WalArgs {
     #[arg(long, hide_short_help = true)]
     include_uncommitted: bool,
 
-    /// Use etcd's database file alone, without the writes that only its WAL has
+    /// Use etcd's database file alone, without the writes that are only in the WAL
     #[arg(long, conflicts_with = "include_uncommitted", hide_short_help = true)]
     ignore_wal: bool,
 }
 
 impl WalArgs {
-    /// Returns the choices that these arguments make.
+    /// Returns the WAL options.
     pub fn options(&self) -> WalOptions {
         WalOptions {
             dir: self.wal_dir.clone(),
@@ -90,7 +85,7 @@ impl WalArgs {
         }
     }
 
-    /// Returns the options to open the current state of a database, waiting as `lock` says.
+    /// Returns the options to open the current state of a database, with the timeout of `lock`.
     pub fn opening(&self, lock: &LockArgs) -> open::Options {
         open::Options {
             wait: lock.wait,
@@ -108,10 +103,10 @@ pub struct ForceArgs {
     pub force: bool,
 }
 
-// What every command has that opens a database.
+// For every command that opens a database.
 #[derive(Debug, Args)]
 pub struct LockArgs {
-    /// Wait for the database's lock
+    /// Wait up to SECONDS for the database lock
     #[arg(
         long,
         value_name = "SECONDS",
@@ -122,7 +117,7 @@ pub struct LockArgs {
     pub wait: Duration,
 }
 
-/// Where a commit goes, as the options `--output`, `--backup` and `--dry-run` say.
+/// Returns the destination of a commit for `--output`, `--backup` and `--dry-run`.
 pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bool) -> Destination {
     match output {
         _ if dry_run => Destination::DryRun,
@@ -131,7 +126,7 @@ pub fn destination(output: Option<PathBuf>, backup: Option<PathBuf>, dry_run: bo
     }
 }
 
-/// Reads a number of seconds.
+/// Parses a number of seconds.
 pub fn seconds(text: &str) -> Result<Duration, ParseIntError> {
     text.parse().map(Duration::from_secs)
 }

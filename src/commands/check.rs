@@ -1,5 +1,4 @@
-//! `boltfs check DB`: tells whether a file is sound, and if not, which bucket is damaged and what
-//! to do.
+//! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
 
 mod json;
 
@@ -30,9 +29,9 @@ const NO_ERRORS: u8 = 0;
 /// Errors were found.
 const ERRORS: u8 = 1;
 
-/// Look for damage
+/// Check a database for corruption
 ///
-/// Exit status: 0 no errors (there may be warnings), 1 errors, 2 it could not be checked.
+/// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs check db")]
 pub struct CheckArgs {
@@ -49,7 +48,7 @@ pub struct CheckArgs {
     json: bool,
 
     #[command(flatten)]
-    opening: KeyFileArgs,
+    keys: KeyFileArgs,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -63,10 +62,10 @@ impl CheckArgs {
     /// held during the check.
     ///
     /// # Errors
-    /// Why the file cannot be checked.
+    /// The file cannot be opened or locked, or was truncated during the check.
     pub fn run(self) -> Result<u8> {
         let path = &*self.database;
-        let keys = read_keys(&self.opening.key_files)?;
+        let keys = read_keys(&self.keys.key_files)?;
         let mut options = self.wal.opening(&self.lock);
         options.state = OpenOptions {
             meta: self.meta,
@@ -85,7 +84,7 @@ impl CheckArgs {
         }
         let etcd = EtcdReport::of(&snapshot, &keys).unwrap_or_default();
         let mut advice = advice(path, &snapshot, &report);
-        // An etcd crashes where pages are damaged, whatever its records are.
+        // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
         if report.findings.count(Severity::Error) == 0 {
             advice.extend(etcd.advice(path));
         }
@@ -124,7 +123,7 @@ fn text(
         "{}: {}. {}",
         path.maybe_quote(),
         verdict(report, etcd),
-        facts(snapshot, report)
+        statistics(snapshot, report)
     ));
     lines.extend_from_slice(advice);
     lines.push(String::new());
@@ -146,7 +145,7 @@ fn verdict(report: &Report, etcd: &EtcdReport) -> String {
     }
 }
 
-fn facts(snapshot: &Snapshot, report: &Report) -> String {
+fn statistics(snapshot: &Snapshot, report: &Report) -> String {
     let counts = &report.counts;
     let meta = snapshot.meta();
     let inline = match counts.inline_buckets {
@@ -172,10 +171,10 @@ fn facts(snapshot: &Snapshot, report: &Report) -> String {
     )
 }
 
-/// What to do next, one sentence or two a line.
+/// Returns the next steps for the user, one per line.
 fn advice(path: &Path, snapshot: &Snapshot, report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
-    lines.extend(what_can_be_read(path, snapshot, report));
+    lines.extend(readability(path, snapshot, report));
     let plan = Plan::of(snapshot, report);
     if plan.as_ref().is_some_and(|plan| !plan.is_empty()) {
         let lost = match snapshot.newer() {
@@ -192,7 +191,7 @@ fn advice(path: &Path, snapshot: &Snapshot, report: &Report) -> Vec<String> {
             force = " --force";
         }
         lines.push(format!(
-            "Mend it, with no change of content: {}{force}{lost}",
+            "Repair it, with no change of content: {}{force}{lost}",
             command(path, older_slot(snapshot))
         ));
     }
@@ -204,13 +203,13 @@ fn advice(path: &Path, snapshot: &Snapshot, report: &Report) -> Vec<String> {
     lines
 }
 
-/// The meta page to name in a command about this state; `None` for the current state.
+/// Returns the `--meta` argument that selects this state; `None` for the current state.
 fn older_slot(snapshot: &Snapshot) -> Option<u8> {
     snapshot.newer().map(|_| snapshot.slot())
 }
 
-/// Says how much of the content can still be read; `None` for a sound database.
-fn what_can_be_read(path: &Path, snapshot: &Snapshot, report: &Report) -> Option<String> {
+/// Describes how much of the content is still readable; `None` for a sound database.
+fn readability(path: &Path, snapshot: &Snapshot, report: &Report) -> Option<String> {
     let has = |test: fn(Kind) -> bool| report.findings.iter().any(|f| test(f.kind));
     // If the other meta page is damaged, it may have had a later transaction.
     let of = if has(|kind| kind == Kind::Meta) {
@@ -220,7 +219,7 @@ fn what_can_be_read(path: &Path, snapshot: &Snapshot, report: &Report) -> Option
     };
     let content = if has(|kind| kind == Kind::Gaps) {
         format!(
-            "All keys{of} can be read; whether their values are whole, only a comparison can show"
+            "All keys{of} can be read; only a comparison can show whether their values are intact"
         )
     } else {
         format!("All content{of} can be read")
@@ -228,22 +227,22 @@ fn what_can_be_read(path: &Path, snapshot: &Snapshot, report: &Report) -> Option
     let look = look(path, older_slot(snapshot));
     Some(if has(|kind| kind == Kind::Truncated) {
         format!(
-            "{COPY_AGAIN} What is cut off cannot be brought back.\nSave what is left in a new \
+            "{COPY_AGAIN} The truncated part cannot be recovered.\nSave what is left in a new \
              database: boltfs salvage {} OUT\nOr look at it: {look}",
             path.maybe_quote()
         )
     } else if has(Kind::hides_pages) {
         format!(
-            "Keep this file as it is, and work on a copy. What is not named above can be read: \
-             {look}\nSave all of that in a new database: boltfs salvage {0} OUT\nOr copy it out of \
-             a mount where cp -a and tar take all that is there: boltfs -o salvage {0} MOUNTPOINT",
+            "Keep this file as it is, and work on a copy. Everything not listed above can be read: \
+             {look}\nSave it in a new database: boltfs salvage {0} OUT\nOr mount the readable \
+             part, for cp -a or tar: boltfs -o salvage {0} MOUNTPOINT",
             path.maybe_quote()
         )
     } else if report.findings.count(Severity::Error) > 0 {
         let shown = path.maybe_quote();
         format!("{content}. Let no other program write to {shown} before it is repaired.")
     } else if has(|kind| kind == Kind::SnapshotHash) {
-        "The tree is whole; whether the values are, only a comparison can show.".into()
+        "The B+tree is intact; only a comparison can show whether the values are.".into()
     } else if report.findings.count(Severity::Warning) > 0 {
         format!("{content}.")
     } else {
@@ -251,7 +250,7 @@ fn what_can_be_read(path: &Path, snapshot: &Snapshot, report: &Report) -> Option
     })
 }
 
-/// Says what the state of the other meta page is worth, for a database with errors.
+/// Describes the state of the other meta page, for a database with errors.
 fn other_state(path: &Path, other: &OtherMeta, can_be_repaired: bool) -> String {
     let slot = other.slot;
     match &other.state {

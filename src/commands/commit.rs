@@ -1,4 +1,4 @@
-//! `boltfs commit MOUNTPOINT`: commits what was edited; the mount goes on.
+//! `boltfs commit MOUNTPOINT`: commits the pending edits without unmounting.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::mounted;
 use crate::control::report::ControlRequest;
 use crate::host::failure::Result;
 
-/// Commit what was edited; the mount goes on
+/// Commit pending edits and stay mounted
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs commit mnt")]
 pub struct CommitArgs {
@@ -19,11 +19,10 @@ pub struct CommitArgs {
 }
 
 impl CommitArgs {
-    /// Has the process that serves the mount do it, and says what became of the edits. Returns the
-    /// exit status.
+    /// Asks the mount daemon to commit, and prints its report. Returns the exit status.
     ///
     /// # Errors
-    /// No database is mounted there, or the process cannot be asked.
+    /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         mounted::run_order(&self.point, ControlRequest::Commit).map(reported)
     }

@@ -1,4 +1,4 @@
-//! `boltfs compact DB OUT`: all content in a new file without free pages.
+//! `boltfs compact DB OUT`: defragments a database, into a new file or in place.
 
 use std::path::{Path, PathBuf};
 
@@ -27,11 +27,10 @@ use crate::store::proof::Proved;
 use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
 use crate::store::{copy, database};
 
-/// Make a smaller copy, without free pages
+/// Shrink a database by removing free pages (defragment)
 ///
-/// The new file has all content, in as few pages as it needs, and nothing that was deleted. A
-/// damaged database is refused. Exit status: 0 done; 1 refused or failed, and there is no new
-/// file.
+/// The result has the same content in as few pages as possible, and no deleted data. A damaged
+/// database is refused. Exit status: 0 done; 1 refused or failed, and no new file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs compact db smaller.db")]
 pub struct CompactArgs {
@@ -39,15 +38,15 @@ pub struct CompactArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// The new file (never over a file)
+    /// The new file (must not exist)
     #[arg(value_name = "OUT", required_unless_present = "in_place")]
     output: Option<PathBuf>,
 
-    /// Compact DB itself: whoever waits for its lock finds the new content
+    /// Compact DB in place (needs disk space for a second copy)
     #[arg(long, conflicts_with = "output")]
     in_place: bool,
 
-    /// How full to pack pages; less leaves room for keys between others
+    /// How full to pack pages; a lower value leaves space for inserts
     #[arg(
         long,
         value_name = "PERCENT",
@@ -67,10 +66,11 @@ pub struct CompactArgs {
 }
 
 impl CompactArgs {
-    /// Compacts the database, and says how large it was and is.
+    /// Compacts the database, and prints its old and new size.
     ///
     /// # Errors
-    /// Why there is no new file, with what to do. The database is as it was then.
+    /// The database is damaged or locked, or the result cannot be written. The content of the
+    /// database is unchanged.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.database, false)?;
@@ -92,7 +92,7 @@ impl CompactArgs {
         warn_of_edits(&path);
         let _claim = output.as_deref().map(output_lock::claim).transpose()?;
         if output.is_none() {
-            // What a process that was killed may have left. We have the lock.
+            // Remove the temporary file of a killed process. The lock proves that it is not in use.
             new_file::remove_stale(target)
                 .map_err(|e| failed(target, &Error::io("begin", e).into()))?;
         }
@@ -118,12 +118,12 @@ impl CompactArgs {
         };
         let (len, mut notes) = job.write(output.is_none(), &progress)?;
         notes.extend(opened.note_on_copy().into_iter().chain(names).chain(old));
-        say(&job.told(output.is_some(), len, notes));
+        say(&job.summary(output.is_some(), len, notes));
         Ok(SUCCESS)
     }
 }
 
-/// A part of the content cannot be read, so that the new file would not have it.
+/// Returns the refusal for a database with unreadable content, which the result would lack.
 fn refused(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
     let first = report.findings.iter().next();
@@ -144,12 +144,12 @@ fn failed(path: &Path, e: &CommitError) -> Failure {
         .unwrap_or("Try it on another disk: boltfs compact DB FILE");
     match e {
         CommitError::NotCommitted(why) => {
-            let what = format!("{} cannot be made: {why}", path.maybe_quote());
+            let what = format!("cannot create {}: {why}", path.maybe_quote());
             Failure::new(what, format!("The database is as it was. {next}"))
         }
         e if e.is_committed() => Failure::new(
             format!("{} has all of its content: {e}", path.maybe_quote()),
-            format!("It may be longer than before. Compact it again. {next}"),
+            format!("The file may be larger than before. Compact it again. {next}"),
         ),
         e => Failure::new(format!("{}: {e}", path.maybe_quote()), next),
     }
@@ -165,8 +165,7 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// Writes what is to be written; returns the length of the file, and what else there is to
-    /// know.
+    /// Writes the compacted database. Returns the file length and notes for the user.
     fn write(&self, replace: bool, progress: &Progress) -> Result<(u64, Vec<String>)> {
         let trailer = snapshot_hash::of(self.base, progress);
         let written = match (replace, trailer) {
@@ -183,10 +182,10 @@ impl Job<'_> {
         Ok((len, notes))
     }
 
-    /// Compacts the file where it is: whoever waits for its lock finds the new content.
+    /// Compacts the file in place, so that a process waiting for its lock sees the new content.
     fn rewrite(&self, progress: &Progress) -> std::result::Result<u64, CommitError> {
-        let is_right = |_: &Snapshot, now: &Report| self.verify_same(now);
-        let disk = Proved::over(self.file, (self.base, self.report), &is_right, progress);
+        let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
+        let disk = Proved::over(self.file, (self.base, self.report), &verify, progress);
         let each = progress.each(Phase::Compacting, 2 * self.elements());
         let meta = compact_in_place(&disk, self.base, self.fill, &mut || each());
         disk.judge(meta)?;
@@ -194,7 +193,7 @@ impl Job<'_> {
         len.map_err(|e| Error::io("read the length of the file", e).into())
     }
 
-    /// Makes a new file, which takes the place of the old one if `replace` says so.
+    /// Writes a new file. With `replace`, the new file replaces the database.
     fn write_new(
         &self,
         trailer: SnapshotHash,
@@ -202,8 +201,8 @@ impl Job<'_> {
         progress: &Progress,
     ) -> std::result::Result<u64, CommitError> {
         let (new, copy) = copy::start_empty(self.target)?;
-        let is_right = |_: &Snapshot, now: &Report| self.verify_same(now);
-        let disk = Proved::empty(&copy, &is_right, progress);
+        let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
+        let disk = Proved::empty(&copy, &verify, progress);
         let each = progress.each(Phase::Compacting, self.elements());
         let meta = compact(self.base, &disk, self.fill, &mut || each());
         let meta = disk.judge(meta.map_err(CommitError::from))?;
@@ -216,13 +215,13 @@ impl Job<'_> {
             .map_err(|e| Error::io("read the length of the new file", e).into())
     }
 
-    /// Number of keys and buckets.
+    /// Returns the number of keys and buckets.
     fn elements(&self) -> u64 {
         let counts = &self.report.counts;
         counts.keys + counts.buckets + counts.inline_buckets
     }
 
-    /// The new state has as many keys and buckets.
+    /// Checks that the new state has as many keys and buckets as the old one.
     fn verify_same(&self, now: &Report) -> std::result::Result<(), String> {
         let counted = |report: &Report| {
             let counts = report.counts;
@@ -235,7 +234,7 @@ impl Job<'_> {
         }
     }
 
-    fn told(&self, is_new: bool, len: u64, notes: Vec<String>) -> Message {
+    fn summary(&self, is_new: bool, len: u64, notes: Vec<String>) -> Message {
         let (path, before) = (self.file.path().maybe_quote(), self.base.file_len());
         let what = if is_new {
             format!("{} has all content of {path}", self.target.maybe_quote())

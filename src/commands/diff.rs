@@ -1,4 +1,4 @@
-//! `boltfs diff`: of a mount, of an exported directory, or of two databases.
+//! `boltfs diff`: compares two databases, or shows the pending changes of a mount or an export.
 
 use std::path::PathBuf;
 
@@ -10,24 +10,23 @@ use crate::host::failure::Result;
 use crate::ops::diff::databases::run_diff_of;
 use crate::ops::worktree::status;
 
-/// Show what is pending, or how two databases differ
+/// Show pending changes, or compare two databases
 ///
-/// Text values are compared by their lines (JSON as the mount shows it). Short values that are
-/// no text are shown in hex, long ones by length and SHA-256. Exit status: 0 nothing is
-/// pending or different, 1 something is, 2 trouble.
+/// Text values are compared line by line (JSON as a mount shows it). Short binary values are shown
+/// in hex, long ones by length and SHA-256. Exit status: 0 no differences, 1 differences, 2 error.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
 pub struct DiffArgs {
-    /// Where the database is mounted, a directory of boltfs export, or a database
+    /// Mount point, directory created by boltfs export, or database
     #[arg(value_name = "MOUNTPOINT")]
     old: PathBuf,
 
-    /// Another database: show what is different there
+    /// A second database, to compare with the first
     #[arg(value_name = "DB")]
     new: Option<PathBuf>,
 
-    /// Only tell how much is different, in lines and bytes
+    /// Show only the number of changed lines and bytes
     #[arg(long)]
     stat: bool,
 
@@ -39,10 +38,10 @@ pub struct DiffArgs {
 }
 
 impl DiffArgs {
-    /// Prints what is different. Returns the exit status.
+    /// Prints the differences. Returns the exit status.
     ///
     /// # Errors
-    /// Why nothing can be compared.
+    /// A database cannot be read, or the path is neither a mount nor an exported directory.
     pub fn run(self) -> Result<u8> {
         let (old, stat) = (&self.old, self.stat);
         match &self.new {

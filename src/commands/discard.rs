@@ -1,4 +1,4 @@
-//! `boltfs discard MOUNTPOINT`: drops what was edited; the mount goes on.
+//! `boltfs discard MOUNTPOINT`: discards the pending edits without unmounting.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::mounted;
 use crate::control::report::ControlRequest;
 use crate::host::failure::Result;
 
-/// Drop what was edited; the mount goes on
+/// Discard pending edits and stay mounted
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs discard mnt")]
 pub struct DiscardArgs {
@@ -19,11 +19,10 @@ pub struct DiscardArgs {
 }
 
 impl DiscardArgs {
-    /// Has the process that serves the mount do it, and says what became of the edits. Returns the
-    /// exit status.
+    /// Asks the mount daemon to discard the edits, and prints its report. Returns the exit status.
     ///
     /// # Errors
-    /// No database is mounted there, or the process cannot be asked.
+    /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         mounted::run_order(&self.point, ControlRequest::Discard).map(reported)
     }

@@ -6,19 +6,18 @@ use crate::control::report::Report;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 
-/// All is done. If there was anything to commit, it is committed.
+/// The command succeeded, and any edits are committed.
 pub const SUCCESS: u8 = 0;
 /// Nothing was mounted, the commit failed, or `check` found errors.
 pub const FAILURE: u8 = 1;
-/// The command line was not understood.
+/// The command line is invalid.
 pub const USAGE: u8 = 2;
 /// `diff` or `check` could not do their work, as with diff(1).
 pub const TROUBLE: u8 = 2;
-/// With a command: boltfs itself failed, before the command or when it committed.
+/// With `-- COMMAND`: boltfs itself failed, before the command ran or during the commit.
 pub const FAILURE_WITH_COMMAND: u8 = 125;
 
-/// Returns the exit status of a command that answers a question by it. A failure is neither yes nor
-/// no.
+/// Prints a failure and maps it to [`TROUBLE`], for commands whose statuses 0 and 1 are answers.
 pub fn or_trouble(answer: Result<u8>) -> u8 {
     answer.unwrap_or_else(|failure| {
         say(&failure);
@@ -26,15 +25,15 @@ pub fn or_trouble(answer: Result<u8>) -> u8 {
     })
 }
 
-/// Says what became of the edits. Returns the exit status that goes with it.
+/// Prints the report of a commit or discard, and returns its exit status.
 pub fn reported(report: Report) -> u8 {
     say(&report.message);
     report.exit_status()
 }
 
-/// Tells what clap did not understand, or was asked for. Returns the exit status.
+/// Prints clap's usage error, help or version, and returns the exit status.
 pub fn usage(mut e: clap::Error) -> u8 {
-    // "To pass it as a value, use --": what comes after that is a command here.
+    // Drop clap's tip "To pass it as a value, use --": in boltfs, `--` introduces a command.
     e.remove(ContextKind::Suggested);
     let _ = e.print();
     match e.kind() {

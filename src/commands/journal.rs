@@ -1,4 +1,4 @@
-//! `boltfs journal`: the edits that a killed mount has left.
+//! `boltfs journal`: lists or extracts the uncommitted edits in a journal.
 
 use std::fs::File;
 use std::io::{self, StdoutLock, Write};
@@ -23,10 +23,10 @@ use crate::view::name::Style;
 use crate::view::plural;
 use crate::view::visible::visible;
 
-/// Show the edits in a journal that a killed mount has left
+/// Show the uncommitted edits in a journal after a crash
 ///
-/// Those that are found behind damage are marked with ?, and are not recovered. Exit status: 1
-/// if there is damage.
+/// Edits found after a damaged part are marked with ? and are not recovered. Exit status: 1 if the
+/// journal is damaged.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs journal db.boltfs-journal")]
 pub struct JournalArgs {
@@ -47,7 +47,7 @@ pub struct JournalArgs {
 }
 
 impl JournalArgs {
-    /// Prints the operations of the journal, one a line, with the start of what was written.
+    /// Prints the operations of the journal, one per line, with the first bytes of each write.
     /// Returns the exit status: 1 if the journal is damaged.
     ///
     /// # Errors
@@ -74,8 +74,8 @@ impl JournalArgs {
         let shown = path.maybe_quote();
         if map.has_lost_since(0) {
             return Err(Failure::new(
-                format!("not all of {shown} can be read: it was cut, or its disk fails"),
-                "What was shown is not all of it.",
+                format!("not all of {shown} can be read: it was truncated, or its disk is failing"),
+                "The output is incomplete.",
             ));
         }
         status.ok_or_else(|| {
@@ -126,7 +126,7 @@ impl JournalArgs {
     }
 }
 
-/// Says where the journal of `path` would be, for a person who gave the database itself.
+/// Names the journal of `path`, for a user who passed the database instead.
 fn journal_of(path: &Path) -> String {
     let found = uncommitted::find(path).map(|found| found.journal);
     let journal = found.clone().unwrap_or_else(|| journal::path_of(path));
@@ -157,7 +157,7 @@ impl Printer<'_> {
             };
             writeln!(
                 self.out,
-                "DAMAGED at its start: which transaction these edits are of is not known"
+                "DAMAGED at its start: the transaction that these edits are based on is unknown"
             )?;
             self.after_damage(found)?;
             return Ok(Some(1));
@@ -194,7 +194,7 @@ impl Printer<'_> {
     fn after_damage(&mut self, mut found: Search<'_>) -> io::Result<()> {
         writeln!(
             self.out,
-            "What follows was found after it; there may have been more, and paths may be others:"
+            "Edits found after the damage (some may be missing, and paths may be wrong):"
         )?;
         for op in found.by_ref() {
             self.op("? ", &op)?;

@@ -1,4 +1,4 @@
-//! `boltfs name` and `boltfs key`: from keys to file names, and back.
+//! `boltfs name` and `boltfs key`: convert keys to file names, and back.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Read, Write};
@@ -16,40 +16,40 @@ use crate::view::plural::count;
 use crate::view::text::is_text;
 use crate::view::visible::{self, line};
 
-/// How keys are typed and printed.
+/// The notation of keys in input and output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// As they are.
+    /// Raw bytes.
     Bytes,
-    /// As hex digits.
+    /// Hex digits.
     Hex,
-    /// As a number, of which bbolt's programs store the eight bytes, the highest first.
+    /// A decimal number, stored as a big-endian uint64.
     Number,
 }
 
 impl Form {
-    fn read(self, typed: &[u8]) -> Result<Vec<u8>> {
+    fn parse(self, typed: &[u8]) -> Result<Vec<u8>> {
         let text = String::from_utf8_lossy(typed);
         let wrong = |what: &str, next: &str| {
-            Failure::new(format!("{} is no {what}", line(&text)), next.to_owned())
+            Failure::new(format!("{} is not {what}", line(&text)), next.to_owned())
         };
         match self {
             Form::Bytes => Ok(typed.to_vec()),
             Form::Hex => {
                 let digits = text.strip_prefix("0x").unwrap_or(&text);
                 hex::decode(digits.to_ascii_lowercase())
-                    .ok_or_else(|| wrong("key in hex", "Give pairs of digits, such as 0a1b."))
+                    .ok_or_else(|| wrong("a key in hex", "Give pairs of digits, such as 0a1b."))
             }
             Form::Number => {
                 let number: Result<u64, _> = text.parse();
                 let number =
-                    number.map_err(|_| wrong("number", "Give a whole one, such as 14."))?;
+                    number.map_err(|_| wrong("a number", "Give an integer, such as 14."))?;
                 Ok(number.to_be_bytes().to_vec())
             }
         }
     }
 
-    fn shown(self, key: Vec<u8>) -> Result<Vec<u8>> {
+    fn format(self, key: Vec<u8>) -> Result<Vec<u8>> {
         match self {
             Form::Bytes => Ok(key),
             Form::Hex => Ok(hex::encode(&key).into_bytes()),
@@ -70,11 +70,11 @@ impl Form {
 // Doc comments of this type would become the help of the commands.
 #[derive(Debug, Args)]
 pub struct FormArgs {
-    /// A key is a number of eight bytes, as bbolt's NextSequence gives them
+    /// Keys as decimal numbers (big-endian uint64, as from bbolt's NextSequence)
     #[arg(long)]
     int: bool,
 
-    /// A key is given in hex
+    /// Keys in hex
     #[arg(long, conflicts_with = "int")]
     hex: bool,
 }
@@ -89,8 +89,8 @@ impl FormArgs {
     }
 }
 
-/// What is typed; if that is nothing, the lines of standard input.
-fn given(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
+/// Returns the arguments, or the lines of standard input if there are none.
+fn inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
     if !words.is_empty() {
         return Ok(words.iter().map(|word| word.clone().into_vec()).collect());
     }
@@ -98,7 +98,7 @@ fn given(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
     let read = io::stdin().lock().read_to_end(&mut input);
     read.map_err(|e| {
         let what = format!("cannot read standard input: {e}");
-        Failure::new(what, "Name them on the command line.")
+        Failure::new(what, "Pass the input as arguments.")
     })?;
     let input = input.strip_suffix(b"\n").unwrap_or(&input);
     Ok(input
@@ -119,7 +119,7 @@ fn print_lines(lines: &[Vec<u8>]) -> Result<()> {
 
 /// Print the file name that a key has in a mount
 ///
-/// Exit status: 0 done; 1 one of them is no key.
+/// Exit status: 0 done; 1 a key is invalid.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs name a/b")]
 pub struct NameArgs {
@@ -132,13 +132,13 @@ pub struct NameArgs {
 }
 
 impl NameArgs {
-    /// Prints the file name of each key, a line for each.
+    /// Prints the file name of each key, one per line.
     ///
     /// # Errors
-    /// One of them is no key of this form.
+    /// A key is empty, or not in the selected notation.
     pub fn run(self) -> Result<u8> {
-        let names = given(&self.keys)?.into_iter().map(|typed| {
-            let key = self.form.form().read(&typed)?;
+        let names = inputs(&self.keys)?.into_iter().map(|typed| {
+            let key = self.form.form().parse(&typed)?;
             match key.is_empty() {
                 true => Err(Failure::new("a key has at least one byte", "Give a key.")),
                 false => Ok(encode(&key, false)),
@@ -151,7 +151,7 @@ impl NameArgs {
 
 /// Print the key that a file name stands for
 ///
-/// Exit status: 0 done; 1 one of them is the name of no key.
+/// Exit status: 0 done; 1 a name is invalid.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs key a%2Fb")]
 pub struct KeyArgs {
@@ -162,7 +162,7 @@ pub struct KeyArgs {
     #[command(flatten)]
     form: FormArgs,
 
-    /// Print each name with what its binary key can be: a number, a time, a UUID
+    /// Print each name with a guess at its binary key: a number, a time, a UUID
     #[arg(long, conflicts_with_all = ["int", "hex"])]
     decoded: bool,
 }
@@ -174,7 +174,7 @@ impl KeyArgs {
             let reading = decoded_key(&key).map(|reading| format!("\t{reading}"));
             return Ok(format!("{name}{}", reading.unwrap_or_default()).into_bytes());
         }
-        let shown = self.form.form().shown(key)?;
+        let shown = self.form.form().format(key)?;
         if !io::stdout().is_terminal() {
             return Ok(shown);
         }
@@ -187,18 +187,18 @@ impl KeyArgs {
         }
     }
 
-    /// Prints the key that each file name stands for, a line for each.
+    /// Prints the key of each file name, one per line.
     ///
     /// # Errors
-    /// One of them is the name of no key, or does not have all of it.
+    /// A name is invalid, or is the abbreviated name of a long key.
     pub fn run(self) -> Result<u8> {
-        let keys = given(&self.names)?.into_iter().map(|name| {
+        let keys = inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
             match decode(&name, false) {
                 Ok(Decoded::Key(key)) => self.shown(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(
-                    format!("{shown} does not have all of its key, which is too long"),
+                    format!("{shown} is the abbreviated name of a long key"),
                     "In a mount: getfattr -n user.bbolt.key FILE",
                 )),
                 Err(e) => Err(Failure::new(

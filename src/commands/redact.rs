@@ -1,4 +1,4 @@
-//! `boltfs redact DB OUT`: a copy that can be sent to others.
+//! `boltfs redact DB OUT`: creates a copy without secrets that can be shared.
 
 use std::borrow::Cow;
 use std::cell::{Cell, LazyCell, RefCell};
@@ -41,19 +41,19 @@ use crate::view::{name, plural};
 /// The bucket where etcd has its users.
 const USERS: &[u8] = b"authUsers";
 
-/// Make a copy without secrets, to send to others
+/// Create a copy without secrets, to share with others
 ///
-/// The copy has the same buckets, keys, revisions and lengths. Each byte of a secret value is an
-/// `x` there, in every revision; what was deleted is left out. In a database of etcd, these are
-/// the passwords of etcd's users, the Secrets of Kubernetes, and what kube-apiserver has encrypted.
-/// Each stays an object that kube-apiserver reads, with the same names in it.
+/// The copy has the same buckets, keys, revisions and value lengths. Every byte of a secret value
+/// is replaced by `x`, in every revision, and deleted data is left out. In an etcd database, the
+/// secrets are the passwords of etcd's users, Kubernetes Secrets, and everything that
+/// kube-apiserver has encrypted. Redacted objects keep their names, and kube-apiserver can still
+/// read them.
 ///
-/// With the cluster's key file (--encryption-config) encrypted objects are in the clear in the
-/// copy, redacted, so that whoever gets it needs no key. Without it, nothing is left of them but
-/// their names.
+/// With --encryption-config, encrypted objects are decrypted and redacted, so the recipient needs
+/// no key. Without it, only their names remain.
 ///
-/// Names of keys stay: look at them before you send the file. Exit status: 0 done; 1 refused or
-/// failed, and there is no new file.
+/// Key names are not redacted: review them before you send the file. Exit status: 0 done; 1 refused
+/// or failed, and no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs redact db to-send.db")]
 pub struct RedactArgs {
@@ -61,21 +61,21 @@ pub struct RedactArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// The new file (never over a file)
+    /// The new file (must not exist)
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// Replace these values, too: a bucket or BUCKET/KEY; in a database of etcd, what its keys
-    /// begin with, as /registry/configmaps/shop
+    /// Also redact these values: a bucket, BUCKET/KEY, or a prefix of etcd keys such as
+    /// /registry/configmaps/shop
     #[arg(value_name = "PATH")]
     paths: Vec<String>,
 
-    /// Replace all values, numbers by ones: kube-apiserver does not start on such a copy
+    /// Redact all values (numbers become ones); kube-apiserver cannot start from such a copy
     #[arg(long, conflicts_with = "paths")]
     all: bool,
 
     #[command(flatten)]
-    opening: KeyFileArgs,
+    encryption: KeyFileArgs,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -85,13 +85,14 @@ pub struct RedactArgs {
 }
 
 impl RedactArgs {
-    /// Makes the copy, and says how many values were replaced.
+    /// Creates the copy, and prints how many values were replaced.
     ///
     /// # Errors
-    /// Why there is no new file.
+    /// The database cannot be read, a path matches nothing, there is nothing to redact, or the copy
+    /// cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let keys = read_keys(&self.opening.key_files)?;
+        let keys = read_keys(&self.encryption.key_files)?;
         let path = database::find(&self.database, false)?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let options = self.wal.opening(&self.lock);
@@ -118,7 +119,7 @@ impl RedactArgs {
         let progress = Progress::shown(&path);
         let failed = |e: CommitError| {
             Failure::new(
-                format!("{} cannot be made: {e}", target.maybe_quote()),
+                format!("cannot create {}: {e}", target.maybe_quote()),
                 format!("See whether {shown} is damaged: boltfs check {shown}"),
             )
         };
@@ -143,8 +144,8 @@ impl RedactArgs {
         copy::finish((new, &copy), file.file(), &meta, hash, false, &progress).map_err(failed)?;
         redaction.say_left();
         say(&format!(
-            "{} is a copy of {shown} where {} replaced. Names of keys are as they were: look at \
-             them before you send it",
+            "{} is a copy of {shown} where {} replaced. Key names are unchanged: review them \
+             before you send it",
             target.maybe_quote(),
             plural::subject(redaction.replaced.get(), "value"),
         ));
@@ -152,12 +153,12 @@ impl RedactArgs {
     }
 }
 
-/// Values that nobody can look into, in the copy.
+/// Values that could not be decoded, and were therefore overwritten entirely.
 #[derive(Default)]
 struct Left {
-    /// How many there are, by the reason.
+    /// The number of values, by reason.
     values: BTreeMap<String, u64>,
-    /// What would help.
+    /// Advice for the user.
     advice: BTreeSet<String>,
 }
 
@@ -208,16 +209,16 @@ impl<'a> Place<'a> {
     }
 }
 
-/// What is replaced.
+/// The rules and counters of one redaction.
 struct Redaction<'p> {
     is_etcd: bool,
     known: RedactionContext,
     left: RefCell<Left>,
     all: bool,
     paths: &'p [String],
-    /// Whether there was anything by each of the paths.
+    /// For each path, true once it has matched.
     found: Vec<Cell<bool>>,
-    /// Values that were replaced.
+    /// Number of replaced values.
     replaced: Cell<u64>,
 }
 
@@ -258,7 +259,7 @@ impl Redaction<'_> {
         let value = match place.top_level {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
             Some(USERS) if self.is_etcd => Some(redact::user(element.value)),
-            // Without these etcd could not start.
+            // etcd could not start without its other buckets.
             _ if self.is_etcd && self.all => None,
             _ => {
                 let mut is_named = self.all;
@@ -278,10 +279,10 @@ impl Redaction<'_> {
         }
     }
 
-    /// A record of etcd.
+    /// Returns the redacted form of an MVCC record; `None` if it has no secret.
     fn record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         let Ok(Record { kv, .. }) = Record::read(element) else {
-            // Nobody knows whose value it is.
+            // The key is unknown, so the value may be a secret.
             return Some(redact::all(element.value));
         };
         let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
@@ -318,14 +319,14 @@ impl Redaction<'_> {
         is_named
     }
 
-    /// Notes a value that nobody can look into, in the copy.
+    /// Counts a value that could not be decoded.
     fn leave(&self, why: &impl Display, advice: Option<String>) {
         let mut left = self.left.borrow_mut();
         *left.values.entry(why.to_string()).or_default() += 1;
         left.advice.extend(advice);
     }
 
-    /// Says what nobody can look into.
+    /// Reports the values that could not be decoded.
     fn say_left(&self) {
         let Left { values, advice } = &*self.left.borrow();
         for (why, count) in values {
@@ -337,18 +338,18 @@ impl Redaction<'_> {
         advice.iter().for_each(say);
     }
 
-    /// Makes sure that what was asked for was replaced.
+    /// Checks that every path has matched, and that at least one value was replaced.
     fn verify(&self, database: &str) -> Result<()> {
         let mut paths = self.paths.iter().zip(&self.found);
         if let Some((path, _)) = paths.find(|(_, found)| !found.get()) {
             return Err(Failure::new(
                 format!("{database} has no {}", path.maybe_quote()),
-                "Nothing was written. Name a bucket, BUCKET/KEY, or what keys of etcd begin with.",
+                "Nothing was written. Name a bucket, BUCKET/KEY, or a prefix of etcd keys.",
             ));
         }
         if self.replaced.get() == 0 {
             return Err(Failure::new(
-                format!("{database} has no Secrets of Kubernetes, and no users of etcd"),
+                format!("{database} has no Kubernetes Secrets and no etcd users"),
                 "Nothing was written. Name what is secret: boltfs redact DB OUT PATH; or replace \
                  all values: --all",
             ));

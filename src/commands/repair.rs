@@ -1,5 +1,5 @@
-//! `boltfs repair DB`: one transaction that changes no content, after which bbolt opens, checks and
-//! writes the file.
+//! `boltfs repair DB`: rebuilds the freelist and the meta pages in one transaction that changes no
+//! content, so that bbolt can open, check and write the file again.
 
 use std::path::{Path, PathBuf};
 
@@ -22,18 +22,18 @@ use crate::store::commit::notes::unlisted_pages;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::view::plural::subject;
 
-/// Returns the command line that repairs the database at `path`. With `meta` it makes the state of
-/// that meta page the current one.
+/// Returns the command line that repairs the database at `path`. With `meta`, that command rolls
+/// back to the state of the given meta page.
 pub fn command(path: &Path, meta: Option<u8>) -> String {
     let meta = meta.map_or(String::new(), |slot| format!(" --meta {slot}"));
     format!("boltfs repair {}{meta}", path.maybe_quote())
 }
 
-/// Mend a wrong list of free pages or a damaged meta page
+/// Rebuild the freelist or a damaged meta page
 ///
-/// Content stays as it is: one transaction, after which bbolt opens, checks and writes the
-/// file. It is refused where content itself is damaged. Exit status: 0 repaired, or nothing to
-/// do; 1 refused or failed.
+/// Writes one transaction that changes no content, after which bbolt can open, check and write the
+/// file. A database with damaged content is refused. Exit status: 0 repaired, or nothing to do; 1
+/// refused or failed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs repair db --backup db.before")]
 pub struct RepairArgs {
@@ -41,19 +41,19 @@ pub struct RepairArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// Go back to the state of this meta page, 0 or 1
+    /// Roll back to the state of this meta page, 0 or 1
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
     meta: Option<u8>,
 
-    /// Keep a copy from before the repair (never over a file)
+    /// Copy DB to FILE before the repair (must not exist)
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
 
-    /// Repair a copy, not DB (never over a file)
+    /// Write the repaired database to FILE instead of DB (must not exist)
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    /// Only tell what would be done; make no file
+    /// Show what would be done, and write nothing
     #[arg(long)]
     dry_run: bool,
 
@@ -68,10 +68,11 @@ pub struct RepairArgs {
 }
 
 impl RepairArgs {
-    /// Repairs the database, and says what was done.
+    /// Repairs the database, and prints what was done.
     ///
     /// # Errors
-    /// Nothing was written, or, if the message says so, nobody knows whether it was.
+    /// The repair was refused or failed. Nothing was written, unless the message says that the
+    /// outcome is unknown.
     pub fn run(self) -> Result<u8> {
         let request = TransactionRequest {
             database: self.database,
@@ -102,7 +103,7 @@ fn run_repair(request: &TransactionRequest, wal: WalOptions) -> Result<()> {
     }
 }
 
-/// Content is damaged, which no repair can mend.
+/// Returns the refusal for damaged content, which a repair cannot restore.
 fn refused(path: &Path, report: &Report) -> Failure {
     let errors = report.findings.count(Severity::Error);
     let first = report.findings.iter().next();
@@ -120,15 +121,14 @@ fn refused(path: &Path, report: &Report) -> Failure {
     let other = other.map_or(String::new(), |(slot, txid)| {
         format!(
             " The file's other state, of transaction {txid}, has no such error: look at it with \
-             `{}`; go back to it, and give up what came after, with `{} --backup FILE`.",
+             `{}`; roll back to it, losing later changes, with `{} --backup FILE`.",
             look(path, Some(slot)),
             command(path, Some(slot))
         )
     });
     Failure::new(
         format!(
-            "content of {} is damaged, and a repair without an edit cannot bring it \
-             back{first}{more}",
+            "content of {} is damaged, and a repair cannot restore it{first}{more}",
             path.maybe_quote()
         ),
         format!(
@@ -146,28 +146,28 @@ struct Repair<'a> {
 }
 
 impl Repair<'_> {
-    /// Says that there is nothing to do. The file of `--output` is made all the same.
+    /// Reports that no repair is needed. The `--output` file is still created.
     fn nothing_to_do(&self) -> Result<()> {
         let transaction = self.transaction;
         transaction.copy_unchanged()?;
         let path = transaction.path().maybe_quote();
-        let mut said = format!("nothing to repair in {path}");
+        let mut text = format!("nothing to repair in {path}");
         if transaction.report.findings.count(Severity::Warning) > 0 {
-            said.push_str(&format!(
-                ": what `boltfs check {path}` warns of is no hindrance to bbolt"
+            text.push_str(&format!(
+                ": the warnings of `boltfs check {path}` do not affect bbolt"
             ));
         }
         let mut findings = transaction.report.findings.iter();
         if findings.any(|found| found.kind == Kind::NoFreelist) && !is_etcd(&transaction.base) {
-            said.push_str(&format!(
-                ". It stores no list of free pages, which programs built with boltdb/bolt 1.3.1 \
-                 need. To have one: boltfs compact --in-place {path}"
+            text.push_str(&format!(
+                ". The file has no freelist, which applications built with boltdb/bolt 1.3.1 need. \
+             To add one: boltfs compact --in-place {path}"
             ));
         }
         if let (Some(output), false) = (transaction.output(), transaction.is_dry_run()) {
-            said.push_str(&format!("; {} is a copy of it", output.maybe_quote()));
+            text.push_str(&format!("; {} is a copy of it", output.maybe_quote()));
         }
-        say(&said);
+        say(&text);
         Ok(())
     }
 
@@ -188,7 +188,7 @@ impl Repair<'_> {
             transaction.target().maybe_quote(),
         );
         let what = if transaction.is_dry_run() {
-            format!("dry run, nothing was written; what would be done to {path}")
+            format!("dry run, nothing was written; would repair {path}")
         } else if transaction.output().is_some() {
             format!("{target} is a repaired copy of {path}")
         } else {
@@ -208,14 +208,14 @@ impl Repair<'_> {
             what.push("this state is the current one again".to_owned());
         }
         if plan.freelist {
-            what.push("the list of free pages is made anew".to_owned());
+            what.push("the freelist is rebuilt".to_owned());
         }
         if plan.meta {
-            what.push("both meta pages are right".to_owned());
+            what.push("both meta pages are valid".to_owned());
         }
         if !plan.buckets.is_empty() {
             let buckets = subject(plan.buckets.len() as u64, "bucket");
-            what.push(format!("{buckets} written anew"));
+            what.push(format!("{buckets} rewritten"));
         }
         let text = format!(
             "transaction {} has all content of transaction {}; {}",
@@ -231,7 +231,7 @@ impl Repair<'_> {
         }
         notes.extend(unlisted_pages(done.pages_unlisted));
         if self.transaction.report.findings.dropped() > 0 {
-            notes.push("there is more to mend than one check lists: repair it again".to_owned());
+            notes.push("there are more errors than one check lists: repair it again".to_owned());
         }
         Message { text, notes }
     }

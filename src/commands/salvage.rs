@@ -1,5 +1,5 @@
-//! `boltfs salvage DB OUT`: all that can be read of a damaged database, in a new, sound one, and a
-//! list of what cannot.
+//! `boltfs salvage DB OUT`: copies the readable content of a damaged database into a new one, and
+//! lists the losses.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -29,31 +29,31 @@ use crate::store::{copy, database};
 use crate::view::name;
 use crate::view::plural::count;
 
-/// All of it is in the new file.
-const WHOLE: u8 = 0;
-/// Something is missing, or has lost its place.
-const IN_PART: u8 = 1;
+/// Exit status: the new file has all content.
+const COMPLETE: u8 = 0;
+/// Exit status: keys are missing or orphaned.
+const INCOMPLETE: u8 = 1;
 
-/// Most lines of each kind on the terminal; the report has all.
+/// Maximum number of printed lines of each kind. The `--report` file has all of them.
 const SHOWN: usize = 100;
 
-/// Save what is left of a damaged database in a new one
+/// Recover the readable data of a damaged database
 ///
-/// Everything that can be read is in OUT, a sound database, and what is missing is listed. What
-/// has lost its place is in the bucket lost+found, with keys that were deleted not long ago. DB
-/// is not changed. Exit status: 0 nothing is missing, 1 something is, 2 there is no new file.
+/// Copies everything readable into OUT, a sound database, and lists what is missing. Orphaned keys
+/// go into the bucket lost+found, which may also contain recently deleted keys. DB is not changed.
+/// Exit status: 0 nothing is missing, 1 something is missing, 2 no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
 pub struct SalvageArgs {
-    /// The corrupted database file, or etcd data directory
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// The new file (never over a file)
+    /// The new file (must not exist)
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// List what is missing in this file too, as JSON
+    /// Also write the list of losses to FILE, as JSON (must not exist)
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 
@@ -61,11 +61,11 @@ pub struct SalvageArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
     meta: Option<u8>,
 
-    /// Salvage the state with this root page: where no meta page leads to one, they are listed
+    /// Start from this root page; candidates are listed if no meta page is usable
     #[arg(long, value_name = "PAGE", conflicts_with = "meta")]
     root: Option<u64>,
 
-    /// Of etcd's keys put back what probably belongs there, too, not only what certainly does
+    /// Also restore etcd records that are probably, not certainly, live
     #[arg(long)]
     likely: bool,
 
@@ -80,7 +80,7 @@ impl SalvageArgs {
     /// Salvages the database, and prints what is missing. Returns the exit status.
     ///
     /// # Errors
-    /// Why there is no new file.
+    /// The database cannot be read at all, or the new file or the report cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.database, false)?;
@@ -131,8 +131,8 @@ impl SalvageArgs {
         if let Some(report) = &report {
             job.report(report)?;
         }
-        print(&job.told(len, report.as_deref()))?;
-        Ok(if lost.is_whole { WHOLE } else { IN_PART })
+        print(&job.summary(len, report.as_deref()))?;
+        Ok(if lost.is_whole { COMPLETE } else { INCOMPLETE })
     }
 }
 
@@ -146,8 +146,8 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// What is said of a new file of `len` bytes.
-    fn told(&self, len: u64, report: Option<&Path>) -> String {
+    /// Lists the losses, and describes the new file of `len` bytes.
+    fn summary(&self, len: u64, report: Option<&Path>) -> String {
         let lost = self.lost;
         let mut lines = Vec::new();
         add(&mut lines, &lost.missing, ToString::to_string);
@@ -166,13 +166,13 @@ impl Job<'_> {
             lost.verdict()
         ));
         if let Some(report) = report {
-            lines.push(format!("All of it as JSON: {}", report.maybe_quote()));
+            lines.push(format!("Full list as JSON: {}", report.maybe_quote()));
         }
         lines.push(String::new());
         lines.join("\n")
     }
 
-    /// What else could have been salvaged, where no meta leads to a state.
+    /// Lists the candidate root pages, for a file without a usable meta page.
     fn candidates(&self) -> Vec<String> {
         let lost = match self.start.doubt {
             Some(Doubt::NoMeta) => "both meta pages are lost",
@@ -223,7 +223,7 @@ impl Job<'_> {
             let (PutError::Not(e) | PutError::Unknown(e)) = e;
             Failure::new(
                 format!(
-                    "{} is made, and the report {} cannot be: {e}",
+                    "{} was created, but the report {} cannot be written: {e}",
                     self.target.maybe_quote(),
                     place.maybe_quote()
                 ),
@@ -233,7 +233,7 @@ impl Job<'_> {
     }
 }
 
-/// Adds a line for each of the first ones, and says how many there are more.
+/// Adds a line for each of the first [`SHOWN`] items, and one that counts the rest.
 fn add<T>(lines: &mut Vec<String>, all: &[T], line: impl Fn(&T) -> String) {
     lines.extend(all.iter().take(SHOWN).map(line));
     if let Some(more) = all.len().checked_sub(SHOWN).filter(|&more| more > 0) {
@@ -241,7 +241,7 @@ fn add<T>(lines: &mut Vec<String>, all: &[T], line: impl Fn(&T) -> String) {
     }
 }
 
-/// A key as the mount names it.
+/// Returns the file name of `key`.
 fn named(key: &[u8]) -> Value {
     String::from_utf8_lossy(&name::encode(key, false)).into()
 }

@@ -1,8 +1,8 @@
-//! Sizes for people.
+//! Human-readable sizes.
 
 use crate::view::plural;
 
-/// `bytes` in the unit that suits it, with three digits or more: "40 KiB", "1.21 GiB".
+/// Formats `bytes` in a binary unit with about three significant digits: "40 KiB", "1.21 GiB".
 pub fn size(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
     if bytes < 1024 {

@@ -1,5 +1,5 @@
-//! `boltfs snapshot DB OUT`: a consistent copy of a database, also while another program writes to
-//! it.
+//! `boltfs snapshot DB OUT`: creates a consistent copy of a database, even while an application
+//! writes to it.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,10 +26,10 @@ use crate::store::{copy, database};
 
 /// Copy a database that is in use
 ///
-/// The copy is the last committed state. It is made between two commits of the program that
-/// writes to DB, which both meta pages prove, or there is none. Where commits come faster than
-/// copies can be made, --freeze stops the program for that time; it always goes on. Exit
-/// status: 0 done; 1 refused or failed, and there is no new file.
+/// Copies the last committed state between two commits of the application, and uses both meta pages
+/// to verify that the copy is consistent. If the application commits too often for that, --freeze
+/// pauses it during the copy, and always resumes it. Exit status: 0 done; 1 refused or failed, and
+/// no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs snapshot db copy.db")]
 pub struct SnapshotArgs {
@@ -37,15 +37,15 @@ pub struct SnapshotArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// The new file (never over a file)
+    /// The new file (must not exist)
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// Try for so long to copy between two commits
+    /// Keep trying for up to SECONDS to copy between two commits
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     wait: Duration,
 
-    /// Stop the program that has DB open until it is copied
+    /// Pause the application that has DB open during the copy
     #[arg(long)]
     freeze: bool,
 
@@ -54,10 +54,10 @@ pub struct SnapshotArgs {
 }
 
 impl SnapshotArgs {
-    /// Copies the database, and says how.
+    /// Copies the database, and prints which state was copied and how.
     ///
     /// # Errors
-    /// Why there is no copy, with what to do.
+    /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.database, false)?;

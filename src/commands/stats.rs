@@ -1,4 +1,4 @@
-//! `boltfs stats DB [BUCKET]`: what takes the room in a database.
+//! `boltfs stats DB [BUCKET]`: shows the space usage of a database by bucket.
 
 use std::path::{Path, PathBuf};
 
@@ -25,18 +25,18 @@ use crate::view::name::{self, Decoded};
 use crate::view::plural::count;
 use crate::view::visible::line;
 
-/// All of it could be read.
-const WHOLE: u8 = 0;
-/// Something could not be read: the numbers are too low.
-const IN_PART: u8 = 1;
+/// Exit status: everything could be read.
+const COMPLETE: u8 = 0;
+/// Exit status: part of the database is unreadable, so the numbers are too low.
+const INCOMPLETE: u8 = 1;
 
-/// Most buckets in the table. JSON has all.
+/// Maximum number of buckets in the table. JSON output has all of them.
 const SHOWN: usize = 40;
 
-/// Tell what takes the room: buckets, pages, large values
+/// Show space usage: buckets, pages, large values
 ///
-/// One line for each bucket, the largest first, with all that is in it. Exit status: 0 done; 1
-/// something cannot be read, and is not counted; 2 there is nothing to tell.
+/// Prints one line per bucket, largest first, including its nested buckets. Exit status: 0 done; 1
+/// part of the database is unreadable and was not counted; 2 the database or bucket cannot be read.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs stats db members")]
 pub struct StatsArgs {
@@ -44,7 +44,7 @@ pub struct StatsArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// Only this bucket, by its path in a mount
+    /// Only this bucket (its path in a mount)
     #[arg(value_name = "BUCKET")]
     bucket: Option<PathBuf>,
 
@@ -60,10 +60,10 @@ pub struct StatsArgs {
 }
 
 impl StatsArgs {
-    /// Prints what takes the room in the database. Returns the exit status.
+    /// Prints the space usage. Returns the exit status.
     ///
     /// # Errors
-    /// Why there is nothing to tell.
+    /// The database cannot be read, or has no such bucket.
     pub fn run(self) -> Result<u8> {
         let path = database::find(&self.database, false)?;
         let mut options = self.wal.opening(&self.lock);
@@ -76,31 +76,31 @@ impl StatsArgs {
             None => (Vec::new(), snapshot.root()),
         };
         let progress = Progress::shown(&path);
-        let mut tell = progress.of(Phase::Reading);
-        let stats = stats(bucket, &mut |read| tell(read, snapshot.meta().hwm));
+        let mut advance = progress.of(Phase::Reading);
+        let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
             let what = format!("{} was made shorter by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
-        let told = Told {
+        let report = StatsReport {
             path: &path,
             snapshot: &snapshot,
             names,
             stats: &stats,
         };
         let text = match self.json {
-            true => format!("{:#}\n", told.json()),
-            false => told.text(),
+            true => format!("{:#}\n", report.json()),
+            false => report.text(),
         };
         print(&text)?;
         Ok(match stats.damaged {
-            0 => WHOLE,
-            _ => IN_PART,
+            0 => COMPLETE,
+            _ => INCOMPLETE,
         })
     }
 }
 
-/// Finds a bucket by its path in a mount. Returns the names on the way, too.
+/// Finds a bucket by its path in a mount. Also returns the keys along that path.
 fn find<'a>(
     database: &Path,
     snapshot: &'a Snapshot,
@@ -117,7 +117,7 @@ fn find<'a>(
         let key = key_of(at, name, names.is_empty()).ok_or_else(none)?;
         let element = at.get(&key).map_err(damaged)?.ok_or_else(none)?;
         if !element.is_bucket() {
-            return Err(no(&format!("has a key {shown}, which is no bucket")));
+            return Err(no(&format!("has a key {shown}, which is not a bucket")));
         }
         at = at.sub_bucket(&element).map_err(damaged)?;
         names.push(key);
@@ -125,7 +125,7 @@ fn find<'a>(
     Ok((names, at))
 }
 
-/// The key in `bucket` that a mount calls `name`.
+/// Returns the key in `bucket` whose file name is `name`.
 fn key_of(bucket: Bucket<'_>, name: &[u8], at_root: bool) -> Option<Vec<u8>> {
     match name::decode(name, at_root).ok()? {
         Decoded::Key(key) => Some(key),
@@ -138,40 +138,40 @@ fn key_of(bucket: Bucket<'_>, name: &[u8], at_root: bool) -> Option<Vec<u8>> {
     }
 }
 
-/// What there is to tell.
-struct Told<'a> {
+/// The statistics of a bucket or a whole database, ready to be formatted.
+struct StatsReport<'a> {
     path: &'a Path,
     snapshot: &'a Snapshot,
-    /// The bucket that was asked for.
+    /// The keys from the root to the selected bucket.
     names: Vec<Vec<u8>>,
     stats: &'a Stats<'a>,
 }
 
 /// The pages of a file that hold no content.
 struct Unused {
-    /// Nothing refers to them.
+    /// Number of unreferenced pages.
     free: u64,
-    /// Those of the stored list of free pages.
+    /// Number of pages of the stored freelist.
     list: u64,
 }
 
-impl Told<'_> {
+impl StatsReport<'_> {
     fn is_whole_file(&self) -> bool {
         self.names.is_empty()
     }
 
-    /// The keys from the root down to what lies in the bucket that was asked for.
+    /// Returns the keys from the root to `below`, which is relative to the selected bucket.
     fn keys<'k>(&'k self, below: &[&'k [u8]]) -> Vec<&'k [u8]> {
         let above = self.names.iter().map(|name| &name[..]);
         above.chain(below.iter().copied()).collect()
     }
 
-    /// The path of it in a mount.
+    /// Returns the path of `below` in a mount.
     fn name(&self, below: &[&[u8]]) -> String {
         name::path(self.keys(below).into_iter())
     }
 
-    /// etcd's key and the revision of what lies there, if it is one of its records.
+    /// Returns the etcd key and revision of `below`, if that element is an MVCC record.
     fn etcd_key(&self, below: &[&[u8]]) -> Option<(String, Revision)> {
         let [KEY_BUCKET, record] = self.keys(below)[..] else {
             return None;
@@ -194,7 +194,7 @@ impl Told<'_> {
         Unused { free, list }
     }
 
-    /// Length of the file after a compaction, in bytes.
+    /// Returns the length that the file would have after compaction, in bytes.
     fn compacted(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
         let trailer = match snapshot_hash::is_there(self.snapshot) {
@@ -204,7 +204,7 @@ impl Told<'_> {
         Some(len + trailer).filter(|_| self.is_whole_file())
     }
 
-    /// Pages, and then bytes, decide which bucket takes more.
+    /// Returns the buckets, largest first: by pages, then by bytes.
     fn rows(&self) -> Vec<&Row<'_>> {
         let mut rows: Vec<_> = self.stats.rows.iter().collect();
         let room = |totals: &Totals| (totals.pages(), totals.key_bytes + totals.value_bytes);
@@ -224,7 +224,7 @@ impl Told<'_> {
         if self.stats.own.keys > 0 && !rows.is_empty() {
             table.push((
                 self.cells(&self.stats.own, false),
-                "(in no bucket below)".to_owned(),
+                "(outside nested buckets)".to_owned(),
             ));
         }
         let all = match self.is_whole_file() {
@@ -271,7 +271,7 @@ impl Told<'_> {
         ]
     }
 
-    /// What the file as a whole consists of, and what a compaction would save.
+    /// Summarizes the pages of the whole file, and the space that compaction would save.
     fn file(&self) -> String {
         let (path, len) = (self.path.maybe_quote(), self.snapshot.file_len());
         let Unused { free, list } = self.unused();
@@ -282,7 +282,7 @@ impl Told<'_> {
         };
         let mut text = format!(
             "{path}: {} in {} pages of {page_size} bytes: {at_most}{free} free ({}), {list} for \
-             the list of free pages.",
+             the freelist.",
             size(len),
             self.snapshot.meta().hwm,
             size(free.saturating_mul(page_size as u64)),
@@ -304,7 +304,7 @@ impl Told<'_> {
             return String::new();
         }
         let mut text = format!(
-            "\nThis is not all: {} cannot be read, and what is there is not counted.\n",
+            "\nIncomplete: {} cannot be read; the data there is not counted.\n",
             count(stats.damaged, "place")
         );
         for e in &stats.damage {

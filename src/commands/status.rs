@@ -1,4 +1,4 @@
-//! `boltfs status`: of all mounts, of one, or of an exported directory.
+//! `boltfs status`: shows the state of all mounts, of one mount, or of an exported directory.
 
 use std::path::PathBuf;
 
@@ -8,11 +8,11 @@ use super::mounted;
 use crate::host::failure::Result;
 use crate::ops::worktree::status;
 
-/// Show what is mounted and what is pending
+/// Show mounts and their pending changes
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs status mnt")]
 pub struct StatusArgs {
-    /// Where the database is mounted, or a directory of boltfs export (default: all mounts)
+    /// Mount point, or directory created by boltfs export (default: all mounts)
     #[arg(value_name = "MOUNTPOINT")]
     point: Option<PathBuf>,
 
@@ -22,10 +22,10 @@ pub struct StatusArgs {
 }
 
 impl StatusArgs {
-    /// Prints what is pending. Returns the exit status.
+    /// Prints the status. Returns the exit status.
     ///
     /// # Errors
-    /// Nothing is mounted there, or not all can be told.
+    /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
         match &self.point {
             Some(point) if status::is_exported(point) => status::run_status(point, self.json),

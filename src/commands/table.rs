@@ -1,9 +1,9 @@
-//! The table of commands.
+//! The macro that declares a table of subcommands.
 
-/// Declares the commands of an enum, a line for each: its word, and the type that has its arguments
-/// and runs it. The comment of that type is the command's help. Commands may be in groups: what
-/// people want of them. `or_trouble` follows a command that answers a question by its exit status:
-/// a failure has another one.
+/// Declares an enum of subcommands, one per line: the name, and the type that holds the arguments
+/// and has a `run` method. That type's doc comment is the help text. Commands may be grouped under
+/// the headings of `--help`. Append `or_trouble` to a command whose exit statuses 0 and 1 are
+/// answers, so that a failure exits with 2.
 macro_rules! commands {
     ($name:ident { $($(#[$how:meta])* $word:ident($arguments:ty) $($failed:ident)?,)* }) => {
         // A doc comment here would become the help.
@@ -16,7 +16,7 @@ macro_rules! commands {
             /// Runs the command. Returns its exit status.
             ///
             /// # Errors
-            /// Why nothing, or not all, was done. The exit status is 1 then.
+            /// The command failed or was incomplete. The exit status is then 1.
             pub fn run(self) -> crate::host::failure::Result<u8> {
                 match self {
                     $($name::$word(arguments) => {
@@ -36,7 +36,7 @@ macro_rules! commands {
         });
 
         impl $name {
-            /// What people want, and how many of the commands do it, in this order.
+            /// The headings of `--help`, each with its number of commands, in order.
             pub const GROUPS: &[(&str, usize)] = &[
                 $(($group, [$(stringify!($word)),*].len()),)*
             ];

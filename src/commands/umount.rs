@@ -8,7 +8,7 @@ use super::exit::reported;
 use super::mounted;
 use crate::host::failure::Result;
 
-/// Commit what was edited and unmount (--discard: drop it)
+/// Commit pending edits and unmount (--discard: drop them)
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs umount mnt")]
 pub struct UmountArgs {
@@ -16,7 +16,7 @@ pub struct UmountArgs {
     #[arg(value_name = "MOUNTPOINT")]
     point: PathBuf,
 
-    /// Drop what was edited instead
+    /// Discard the edits instead of committing them
     #[arg(long)]
     discard: bool,
 
@@ -26,10 +26,10 @@ pub struct UmountArgs {
 }
 
 impl UmountArgs {
-    /// Unmounts, and says what became of the edits. Returns the exit status.
+    /// Unmounts, and prints the mount daemon's report. Returns the exit status.
     ///
     /// # Errors
-    /// It stays mounted, or nobody says what became of the edits.
+    /// The unmount was refused or failed, or the mount daemon exited without a report.
     pub fn run(self) -> Result<u8> {
         mounted::umount(&self.point, self.discard, self.force).map(reported)
     }

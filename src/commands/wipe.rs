@@ -1,4 +1,4 @@
-//! `boltfs wipe DB`: overwrites what was deleted, for secrets that must not stay in the file.
+//! `boltfs wipe DB`: overwrites deleted data, for secrets that must not stay in the file.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -25,11 +25,11 @@ use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy::snapshot_hash;
 use crate::view::plural::count;
 
-/// Overwrite what was deleted: free pages get zeros
+/// Erase deleted data: overwrite free pages with zeros
 ///
-/// For secrets that must not stay in the file. All content stays, at whatever moment the
-/// machine stops; the state before the last commit is gone. A damaged database is refused. Exit
-/// status: 0 done; 1 refused, or not all that was deleted is gone.
+/// Use this for secrets that must not stay in the file. The current content is safe even if the
+/// machine crashes; the state before the last commit is erased. A damaged database is refused. Exit
+/// status: 0 done; 1 refused, or some deleted data remains.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs wipe db --backup db.before")]
 pub struct WipeArgs {
@@ -37,11 +37,11 @@ pub struct WipeArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// Keep a copy from before, with all that is wiped (never over a file)
+    /// Copy DB to FILE first, including the deleted data (must not exist)
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     backup: Option<PathBuf>,
 
-    /// Only tell how much would be overwritten
+    /// Show how much would be overwritten, and write nothing
     #[arg(long)]
     dry_run: bool,
 
@@ -56,11 +56,10 @@ pub struct WipeArgs {
 }
 
 impl WipeArgs {
-    /// Overwrites what nothing in the database refers to, and says what was done.
+    /// Overwrites the unreferenced parts of the database, and prints what was done.
     ///
     /// # Errors
-    /// Nothing was written, or not everything could be overwritten. All content is there in any
-    /// case.
+    /// The wipe was refused or is incomplete. The current content is intact in either case.
     pub fn run(self) -> Result<u8> {
         let request = TransactionRequest {
             database: self.database,
@@ -89,8 +88,8 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
         false => 0,
     };
     let all = base.file_len().saturating_sub(trailer);
-    let mut tell = progress.of(Phase::Reading);
-    let mut tick = |done| tell(done, all);
+    let mut advance = progress.of(Phase::Reading);
+    let mut tick = |done| advance(done, all);
     let unused = Unused::find(transaction.file(), base, report, all, &mut tick);
     let unused = unused.map_err(|e| unreadable(path, &e))?;
     if base.map().has_lost_since(0) {
@@ -100,7 +99,7 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
         say(&match unused.free {
             0 => format!("nothing to wipe in {}", path.maybe_quote()),
             bytes => format!(
-                "dry run, nothing was written; {} of {} hold what was deleted or replaced",
+                "dry run, nothing was written; {} of {} hold deleted or replaced data",
                 size(bytes),
                 path.maybe_quote()
             ),
@@ -108,17 +107,17 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
         for note in remaining_values(path, base, Some(wal)) {
             say(&format!("note: {note}"));
         }
-        return slack(path, &unused);
+        return report_slack(path, &unused);
     }
-    // A new file takes the place of a snapshot.
+    // An etcd snapshot is replaced by a new file, so its hard links would keep the old data.
     if trailer > 0 && transaction.output().is_none() {
         refuse_other_names(path, new_file::other_names(transaction.file().file()))?;
     }
     let overwritten = RefCell::new(Ok(0));
     let write = |disk: &dyn Disk| {
         let done = renew(disk, base, report)?;
-        let mut tell = progress.of(Phase::Wiping);
-        let mut tick = |done| tell(done, unused.free);
+        let mut advance = progress.of(Phase::Wiping);
+        let mut tick = |done| advance(done, unused.free);
         *overwritten.borrow_mut() = overwrite(disk, base, report, &done, &mut tick);
         Ok(done)
     };
@@ -126,9 +125,9 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
         keys if keys == report.counts.keys => Ok(()),
         keys => Err(format!("it has {keys} keys, {} before", report.counts.keys)),
     })?;
-    let bytes = overwritten.into_inner().map_err(|e| in_part(path, &e))?;
+    let bytes = overwritten.into_inner().map_err(|e| incomplete(path, &e))?;
     let text = format!(
-        "wiped {}: {} that nothing refers to are zeros now; transaction {} has all content of \
+        "wiped {}: {} of unused space overwritten with zeros; transaction {} has all content of \
          transaction {}",
         path.maybe_quote(),
         size(bytes),
@@ -138,11 +137,11 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
     let mut notes = done.notes;
     notes.extend(remaining_values(path, base, Some(wal)));
     say(&Message { text, notes });
-    slack(path, &unused)
+    report_slack(path, &unused)
 }
 
-/// Removes the old or new version of the database that a killed command has left beside it under a
-/// hidden name. That file has deleted content too.
+/// Removes the hidden copy of the database that a killed command has left next to it. That file
+/// contains deleted data too.
 fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
     let hidden = new_file::hidden_name(path).ok();
     let Some(hidden) = hidden.filter(|hidden| hidden.symlink_metadata().is_ok()) else {
@@ -164,18 +163,18 @@ fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
     Ok(())
 }
 
-/// Something is damaged: what is lost may lie where zeros would go.
+/// Returns the refusal for a damaged database, whose lost data may be on pages that look free.
 fn refused(path: &Path, report: &Report) -> Failure {
     let shown = path.maybe_quote();
     let first = report.findings.iter().next();
     let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
     Failure::new(
-        format!("{shown} is damaged, and what is lost may lie on pages that look free{first}"),
+        format!("{shown} is damaged, and lost data may be on pages that look free{first}"),
         format!("Nothing was written. See what to do: boltfs check {shown}"),
     )
 }
 
-/// What was deleted would stay under the other names of an etcd snapshot.
+/// Refuses an etcd snapshot with hard links, which would keep the deleted data.
 fn refuse_other_names(path: &Path, others: u64) -> Result<()> {
     if others == 0 {
         return Ok(());
@@ -183,7 +182,7 @@ fn refuse_other_names(path: &Path, others: u64) -> Result<()> {
     let shown = path.maybe_quote();
     Err(Failure::new(
         format!(
-            "{shown} has {} (hard links), where what was deleted would stay",
+            "{shown} has {} (hard links), which would keep the deleted data",
             count(others, "other name")
         ),
         format!(
@@ -197,21 +196,21 @@ fn unreadable(path: &Path, e: &Error) -> Failure {
     Failure::new(what, "Nothing was written. Copy it to another disk first.")
 }
 
-fn in_part(path: &Path, e: &Error) -> Failure {
+fn incomplete(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     let room = match e {
         Error::Io { source, .. } => room_for(source),
         _ => None,
     };
     Failure::new(
-        format!("{shown} has all of its content, and what was deleted is not all gone: {e}"),
+        format!("{shown} has all of its content, but some deleted data remains: {e}"),
         room.map_or_else(|| format!("Try again: boltfs wipe {shown}"), str::to_owned),
     )
 }
 
-/// Says that pages in use have something behind their content. They cannot be overwritten where
-/// they are: a power cut might damage them.
-fn slack(path: &Path, unused: &Unused) -> Result<()> {
+/// Fails if pages in use have stale bytes after their content. Those bytes cannot be overwritten in
+/// place, because a power failure might damage the page.
+fn report_slack(path: &Path, unused: &Unused) -> Result<()> {
     let shown = path.maybe_quote();
     if unused.slack == 0 {
         return Ok(());
@@ -222,7 +221,7 @@ fn slack(path: &Path, unused: &Unused) -> Result<()> {
     };
     let pages = count(unused.slack, "page");
     Err(Failure::new(
-        format!("{pages} in use of {shown} {hold} something beside {their} content, which stays"),
-        format!("To write all pages anew: boltfs compact --in-place {shown}"),
+        format!("{pages} in use of {shown} still {hold} stale data after {their} content"),
+        format!("To rewrite all pages: boltfs compact --in-place {shown}"),
     ))
 }

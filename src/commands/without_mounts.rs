@@ -1,5 +1,5 @@
-//! What commands say of mounts in a program that cannot mount: one for another system than Linux,
-//! or one that was built without FUSE.
+//! Replaces `mounted` in a build that cannot mount: one for a system other than Linux, or one
+//! without FUSE. Every function fails with advice.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ pub fn umount(point: &Path, _discard: bool, _force: bool) -> Result<Report> {
     Err(no_mount_at(point))
 }
 
-/// Refuses to commit, and to drop edits.
+/// Refuses to commit or discard.
 ///
 /// # Errors
 /// Always.
@@ -25,7 +25,7 @@ pub fn run_order(point: &Path, _order: ControlRequest) -> Result<Report> {
     Err(no_mount_at(point))
 }
 
-/// Refuses to tell what is mounted.
+/// Refuses to list mounts.
 ///
 /// # Errors
 /// Always.
@@ -33,7 +33,7 @@ pub fn run_status(given: Option<&Path>, _as_json: bool) -> Result<u8> {
     Err(given.map_or_else(cannot_mount, no_mount_at))
 }
 
-/// Refuses to tell what is pending.
+/// Refuses to show pending changes.
 ///
 /// # Errors
 /// Always.
@@ -41,12 +41,12 @@ pub fn run_diff(given: &Path, _stat: bool) -> Result<u8> {
     Err(no_mount_at(given))
 }
 
-/// Why nothing can be mounted, with what to do.
+/// Explains why this build cannot mount, and which commands to use instead.
 pub fn cannot_mount() -> Failure {
     let why = if cfg!(target_os = "linux") {
         "this boltfs was built without FUSE, and cannot mount"
     } else {
-        "boltfs can mount on Linux alone"
+        "boltfs can only mount on Linux"
     };
     Failure::new(
         why,

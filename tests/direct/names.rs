@@ -20,7 +20,7 @@ fn keys_become_names_and_names_keys() {
     for (words, said) in [
         (
             &["name", "--int", "x"][..],
-            "x is no number. Give a whole one",
+            "x is not a number. Give an integer",
         ),
         (&["name", "--hex", "0"], "Give pairs of digits"),
         (&["name", ""], "a key has at least one byte"),

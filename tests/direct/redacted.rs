@@ -62,7 +62,7 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
 fn nothing_of_a_value_that_is_named_is_left_in_the_file() {
     let case = Case::rich();
     let refused = case.boltfs(&["redact", "db", "out"]);
-    assert_failed(&refused, 1, "has no Secrets of Kubernetes");
+    assert_failed(&refused, 1, "has no Kubernetes Secrets");
     assert_failed(
         &case.boltfs(&["redact", "db", "out", "b/no"]),
         1,

@@ -271,7 +271,7 @@ fn get_namespace_prints_what_kubectl_apply_takes() {
     assert!(objects.iter().any(|object| object["kind"] == "Pod"));
     let told = &stream.stderr;
     assert!(
-        told.contains("the cluster makes them again: Event (2), Service (1)"),
+        told.contains("the cluster recreates them: Event (2), Service (1)"),
         "{told}"
     );
     let all = boltfs(&["get", "--all", "--namespace", "default"], &file).expect_success();

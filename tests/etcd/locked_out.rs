@@ -22,7 +22,7 @@ fn a_cluster_whose_root_password_is_lost_is_opened() {
     std::fs::copy(database, &file).unwrap();
     let told = boltfs(&["status"], &file).expect_success().text();
     assert!(
-        told.contains("auth              on: clients must log in"),
+        told.contains("auth              on: clients must authenticate"),
         "{told}"
     );
 

@@ -103,10 +103,10 @@ fn a_full_disk_takes_removals_as_root() {
     let output = output.expect_success();
     let text = output.text();
     let expected = [
-        "  the disk it is written to is full, 0 bytes free: it takes no new content before there \
-         is room; rm and rmdir work, and a commit uses free pages of the database",
+        "  the disk is full, 0 bytes free: new content is refused until there is space; \
+         rm and rmdir work, and a commit uses free pages of the database",
         "  deleted  b/key001  100 bytes",
-        "No journal of them could be written: they are lost if boltfs is killed.",
+        "No journal could be written: these changes are lost if boltfs is killed.",
         "1",
         "0",
         "value",

@@ -144,7 +144,7 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     assert_said(
         &wipe,
         1,
-        "has 1 other name (hard links), where what was deleted",
+        "has 1 other name (hard links), which would keep the deleted data",
     );
 }
 

@@ -259,7 +259,7 @@ fn backup_output_and_dry_run() {
     assert_said(
         &dry,
         0,
-        "boltfs: dry run, nothing was written; what would be done to ",
+        "boltfs: dry run, nothing was written; would repair ",
     );
     assert!(bytes == fs::read(&path).unwrap());
 
@@ -306,7 +306,7 @@ fn an_etcd_snapshot_stays_one() {
         .write_all_at(&[1], meta)
         .unwrap();
     let done = repair(&path, &[]);
-    assert_said(&done, 0, "both meta pages are right");
+    assert_said(&done, 0, "both meta pages are valid");
     assert_said(
         &done,
         0,

@@ -154,7 +154,7 @@ fn one_bucket_can_be_looked_at() {
     assert_said(&text, 0, "18 pages of 1024 bytes: 4 free (4 KiB), 1 for");
     assert_said(&stats(&[&path, &"bad/no"]), 2, "has no bucket bad/no. See");
     assert_said(&stats(&[&path, &"bad/last"]), 2, "has no bucket bad/last");
-    assert_said(&stats(&[&path, &"good/last"]), 2, "which is no bucket");
+    assert_said(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
 }
 
 // Proves R8.
@@ -168,7 +168,7 @@ fn what_cannot_be_read_is_said_not_to_be_counted() {
         match output.code() {
             Some(0) => {}
             Some(1) => {
-                assert_said(&output, 1, "This is not all: ");
+                assert_said(&output, 1, "Incomplete: ");
                 in_part += 1;
             }
             Some(2) => refused += 1,
@@ -191,5 +191,5 @@ fn bad_input_is_refused_in_words() {
     assert_said(&refused, 2, "is in use by ");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_said(&stats(&[&path]), 1, "This is not all: ");
+    assert_said(&stats(&[&path]), 1, "Incomplete: ");
 }

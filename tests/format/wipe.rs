@@ -105,7 +105,7 @@ fn a_deleted_secret_is_gone() {
     with_deleted_secret(&path);
     let (content, before) = (read_all(&path), fs::metadata(&path).unwrap().len());
     assert!(secrets(&path) > 900);
-    assert_said(&wipe(&[&path]), 0, "that nothing refers to are zeros now");
+    assert_said(&wipe(&[&path]), 0, "of unused space overwritten with zeros");
     assert_eq!(secrets(&path), 0);
     assert_eq!(fs::metadata(&path).unwrap().len(), before);
     assert_bbolt_takes(&path, &content, "wiped");
@@ -247,8 +247,8 @@ fn what_lies_on_pages_in_use_is_told() {
     file.write_all_at(SECRET, end - SECRET.len() as u64)
         .unwrap();
     let next = format!(
-        "boltfs: 1 page in use of {0} holds something beside its content, which stays. To write \
-         all pages anew: boltfs compact --in-place {0}",
+        "boltfs: 1 page in use of {0} still holds stale data after its content. To rewrite \
+         all pages: boltfs compact --in-place {0}",
         path.display()
     );
     assert_said(&wipe(&[&path]), 1, &next);

@@ -266,7 +266,7 @@ fn umount_by_force_as_root() {
          fails umount -f mnt; type; kill -CONT $pid; await_free",
     );
     assert_eq!(output.text(), "status 32\n");
-    let said = "does not answer, and was cut off. It commits the edits if it comes back to life";
+    let said = "does not answer, and was cut off. If it resumes, it commits the edits";
     assert!(output.stderr.contains(said), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("forced"));
     assert_eq!(case.value("b", "hung").as_deref(), Some("hung\n"));

@@ -169,8 +169,7 @@ fn a_stopped_process_is_named_and_giving_up_changes_nothing() {
     ] {
         let output = impatient(&case, args, 10);
         let said = format!(
-            "boltfs: waiting for boltfs (pid {server}), which serves {} and is stopped. Let it go \
-             on: kill -CONT {server}. Ctrl-C gives up; nothing has been done yet\n",
+            "boltfs: waiting for boltfs (pid {server}), which serves {} and is stopped. Let it go on: kill -CONT {server}. Ctrl-C gives up; nothing has been done yet\n",
             case.join("mnt").display()
         );
         assert_eq!(output.stderr, said, "{output}");
@@ -178,7 +177,7 @@ fn a_stopped_process_is_named_and_giving_up_changes_nothing() {
     }
     // One that does not answer does not keep all from being listed.
     let output = case.boltfs(&["status"]);
-    let said = format!("boltfs (pid {server}), is stopped. Let it go on: kill -CONT {server}.");
+    let said = format!("boltfs (pid {server}), is stopped. Resume it: kill -CONT {server}.");
     assert!(output.text().contains(&said), "{output}");
     // Whoever unmounts now commits.
     // Another test may list all mounts, and has this one open until it gives up on the answer.
@@ -254,7 +253,7 @@ fn a_covered_mount_is_left_alone_as_root() {
             let output = case.boltfs(args);
             if by == "r/mnt" {
                 // What is seen there is not ours.
-                assert_failed(&output, 1, "is not boltfs's (type tmpfs)");
+                assert_failed(&output, 1, "is not boltfs (type tmpfs)");
             } else {
                 assert_failed(&output, 1, &covered);
             }
@@ -332,7 +331,7 @@ fn a_discard_of_a_dead_mount_is_obeyed() {
             .boltfs(&["umount", "--discard", "mnt"])
             .expect_success();
         let dropped = format!(
-            "The dead mount was removed. What it had not committed is dropped: {} was removed\n",
+            "The dead mount was removed. Its uncommitted edits are discarded: {} was removed\n",
             case.join(journal).display()
         );
         assert!(output.stderr.ends_with(&dropped), "{output}");

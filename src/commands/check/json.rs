@@ -9,7 +9,7 @@ use crate::bolt::check::{Finding, Place, Report, Severity};
 use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::view::name;
 
-/// Returns the result of a check. `advice` has the next steps, as the text output words them.
+/// Returns the result of a check. `advice` holds the same next steps as the text output.
 pub(super) fn json(
     path: &Path,
     snapshot: &Snapshot,
@@ -19,8 +19,8 @@ pub(super) fn json(
 ) -> Value {
     let (findings, counts) = (&report.findings, &report.counts);
     let errors = findings.count(Severity::Error) + etcd.errors;
-    let listed = findings.iter().map(of_file);
-    let listed = listed.chain(etcd.findings.iter().map(of_etcd));
+    let listed = findings.iter().map(bbolt_finding);
+    let listed = listed.chain(etcd.findings.iter().map(etcd_finding));
     json!({
         "database": path.to_string_lossy(),
         "txid": snapshot.meta().txid,
@@ -44,7 +44,7 @@ pub(super) fn json(
     })
 }
 
-fn of_file(finding: &Finding) -> Value {
+fn bbolt_finding(finding: &Finding) -> Value {
     let bucket = match &finding.place {
         Place::Bucket(path) => Some(name::path(path.iter().map(Vec::as_slice))),
         _ => None,
@@ -59,7 +59,7 @@ fn of_file(finding: &Finding) -> Value {
     })
 }
 
-fn of_etcd(finding: &EtcdFinding) -> Value {
+fn etcd_finding(finding: &EtcdFinding) -> Value {
     json!({
         "severity": finding.severity.to_string(),
         "layer": "etcd",

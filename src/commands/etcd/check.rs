@@ -1,4 +1,4 @@
-//! What `boltfs check` says of a database that is etcd's.
+//! The etcd part of `boltfs check`: findings about etcd's records, and advice.
 
 use std::fmt;
 use std::path::Path;
@@ -16,17 +16,17 @@ use crate::view::name;
 use crate::view::plural;
 use crate::view::visible;
 
-/// Findings that are printed; the others are counted only.
+/// Maximum number of listed findings. Further ones are only counted.
 const SHOWN: u64 = 100;
 
 /// One finding about etcd's records.
 #[derive(Debug)]
 pub struct EtcdFinding {
-    /// How bad it is.
+    /// The severity.
     pub severity: Format,
-    /// The element or key, if it is about one.
+    /// The affected element or key, if any.
     pub place: Option<String>,
-    /// What is wrong.
+    /// The description of the problem.
     pub text: String,
 }
 
@@ -39,24 +39,24 @@ impl fmt::Display for EtcdFinding {
     }
 }
 
-/// What is wrong with etcd's records.
+/// The result of checking etcd's records.
 #[derive(Debug, Default)]
 pub struct EtcdReport {
     /// The first findings.
     pub findings: Vec<EtcdFinding>,
-    /// Findings that end etcd or kube-apiserver when it starts.
+    /// Number of findings that keep etcd or kube-apiserver from starting.
     pub errors: u64,
-    /// Findings that etcd serves as they stand.
+    /// Number of findings in data that etcd still serves.
     pub warnings: u64,
-    /// Errors that etcd before 3.5 does not look at: who the members are.
+    /// Errors in the `members` bucket, which etcd before 3.5 does not read.
     of_members: u64,
-    /// Errors that etcd does not mind, and kube-apiserver does.
+    /// Errors that affect kube-apiserver but not etcd.
     of_kubernetes: u64,
 }
 
 impl EtcdReport {
-    /// Checks the records of etcd, and with `keys` the encrypted values; `None` if the database is
-    /// not etcd's.
+    /// Checks etcd's records, and the encrypted values that `keys` can decrypt. Returns `None` if
+    /// the database is not an etcd database.
     pub fn of(snapshot: &Snapshot, keys: &EncryptionKeys) -> Option<EtcdReport> {
         if !is_etcd(snapshot) {
             return None;
@@ -73,7 +73,7 @@ impl EtcdReport {
     }
 
     fn add(&mut self, finding: &Finding) {
-        // The check of the file has told of what cannot be read.
+        // The bbolt check has already reported unreadable pages.
         if finding.is_unreadable() {
             return;
         }
@@ -102,14 +102,15 @@ impl EtcdReport {
         }
     }
 
-    /// Adds what kube-apiserver cannot decrypt. One such Secret keeps it from getting ready.
+    /// Adds the values that kube-apiserver cannot decrypt. One such Secret keeps it from becoming
+    /// ready.
     fn add_encrypted(&mut self, snapshot: &Snapshot, keys: &EncryptionKeys) {
         let Ok(index) = Index::latest(snapshot) else {
             return;
         };
         let mut unknown = 0;
         for kv in index.iter(snapshot) {
-            let closed = match keys.decrypt(kv.key, kv.value) {
+            let error = match keys.decrypt(kv.key, kv.value) {
                 Ok(_) => continue,
                 Err(DecryptError::Plugin(_)) => {
                     unknown += 1;
@@ -119,7 +120,7 @@ impl EtcdReport {
                     unknown += 1;
                     continue;
                 }
-                Err(closed) => closed,
+                Err(error) => error,
             };
             self.errors += 1;
             self.of_kubernetes += 1;
@@ -127,15 +128,15 @@ impl EtcdReport {
                 self.findings.push(EtcdFinding {
                     severity: Format::Error,
                     place: Some(visible::key(kv.key)),
-                    text: closed.to_string(),
+                    text: error.to_string(),
                 });
             }
         }
         if unknown > 0 {
             let values = plural::subject(unknown, "value");
             let text = format!(
-                "{values} encrypted, and nobody has looked into them: give the cluster's key \
-                 file, --encryption-config FILE"
+                "{values} encrypted and not checked: give the cluster's key file with \
+                 --encryption-config FILE"
             );
             self.findings.push(EtcdFinding {
                 severity: Format::Note,
@@ -145,32 +146,32 @@ impl EtcdReport {
         }
     }
 
-    /// What to do next.
+    /// Returns the next step for the user, if there are findings.
     pub fn advice(&self, path: &Path) -> Option<String> {
         let shown = path.maybe_quote();
         match (self.errors, self.warnings) {
             (0, 0) => None,
             (0, _) => Some(format!(
-                "etcd starts from {shown}, and serves what is named above as it stands."
+                "etcd starts from {shown}, and serves the records listed above as they are."
             )),
             (errors, _) if errors == self.of_kubernetes => Some(format!(
                 "etcd starts from {shown}, and kube-apiserver does not get ready: mount a copy, \
-                 and remove the objects that are named above, or bring them back from an earlier \
-                 revision (.etcd@REVISION/)."
+                 and remove the objects listed above, or restore them from an earlier revision \
+                 (.etcd@REVISION/)."
             )),
             (errors, _) if errors == self.of_members => Some(format!(
                 "etcd 3.5 and newer do not start from {shown}, earlier ones may: mount a copy, and \
-                 remove or mend the elements that are named above."
+                  remove or fix the elements listed above."
             )),
             _ => Some(format!(
-                "etcd does not start from {shown}: mount a copy, and remove or mend the elements \
-                 that are named above."
+                "etcd does not start from {shown}: mount a copy, and remove or fix the elements \
+                 listed above."
             )),
         }
     }
 }
 
-/// The element as a mount names it, and etcd's key.
+/// Returns the element's path in a mount, with its etcd key and revision.
 fn place(finding: &Finding) -> String {
     let bucket = String::from_utf8_lossy(finding.bucket);
     if finding.element.is_empty() {

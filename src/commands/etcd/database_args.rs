@@ -1,4 +1,4 @@
-//! A database of etcd, opened to look.
+//! The `DB` argument of the read-only etcd commands, and the functions that open it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::store::recovery::warn_of_edits;
 // A doc comment here would become the help of the commands.
 #[derive(Debug, Args)]
 pub struct DatabaseArgs {
-    /// The database file, a snapshot, or etcd's data directory
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     pub database: PathBuf,
 
@@ -36,12 +36,12 @@ impl DatabaseArgs {
     }
 }
 
-/// Opens a database, which must be etcd's.
+/// Opens an etcd database and replays its WAL.
 pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
     Ok(open_with_wal(file)?.snapshot)
 }
 
-/// As [`open`], with what is known of its data directory.
+/// Opens like [`open`], and also returns the facts about the data directory.
 pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
     let path = database::find(&file.database, false)?;
     let opened = crate::open::open(&path, Access::Read, WalMode::Replay, &file.options())?;
@@ -59,8 +59,8 @@ fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)>
     })
 }
 
-/// As [`open`], to look at `revision`. If that is compacted, etcd's log may still tell of it: then
-/// also how far it does.
+/// Opens like [`open`], to read at `revision`. A compacted revision is rebuilt from the WAL if
+/// possible; the range of rebuilt revisions is then returned too.
 pub(super) fn open_at(
     file: &DatabaseArgs,
     revision: Option<i64>,
@@ -70,23 +70,25 @@ pub(super) fn open_at(
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
         return Ok((opened.snapshot, None));
     };
-    let (snapshot, reach) = with_history(opened)?;
-    let Some(reach) = reach.filter(|reach| reach.first <= asked) else {
+    let (snapshot, range) = with_history(opened)?;
+    let Some(range) = range.filter(|range| range.first <= asked) else {
         return Ok((snapshot, None));
     };
-    if let Some(failure) = reach.refusal(asked) {
+    if let Some(failure) = range.refusal(asked) {
         return Err(failure);
     }
     log::warn!("revision {asked} is compacted in the database: it was rebuilt from the WAL");
-    Ok((snapshot, Some(reach)))
+    Ok((snapshot, Some(range)))
 }
 
-/// As [`open`], with what etcd's log tells of revisions that are compacted, and how far that is.
-pub(super) fn open_past(file: &DatabaseArgs) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+/// Opens like [`open`], with the compacted revisions that the WAL can rebuild, and their range.
+pub(super) fn open_with_history(
+    file: &DatabaseArgs,
+) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     with_history(open_with_wal(file)?)
 }
 
-/// The keys at `revision`, or at the latest one.
+/// Builds the index of the keys at `revision`, or at the latest revision.
 pub(super) fn index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
     let index = match revision {
         Some(revision) => Index::at(snapshot, revision),
@@ -95,7 +97,7 @@ pub(super) fn index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index>
     index.map_err(|e| no_index(&e))
 }
 
-/// Says why there are no keys, and what to do.
+/// Adds advice to an error from building the index.
 pub(super) fn no_index(e: &IndexError) -> Failure {
     let next = match e {
         IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",

@@ -1,4 +1,4 @@
-//! `etcdctl get KEY | boltfs etcd decode`: what a living etcd holds, as text.
+//! `etcdctl get KEY | boltfs etcd decode`: decodes values from a running etcd.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -19,22 +19,22 @@ use crate::k8s::display::{Form, Shown};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::view::{text, visible};
 
-/// Longest input, in bytes.
+/// Maximum input size, in bytes.
 const LONGEST: u64 = 1 << 30;
 
-/// Print what `etcdctl get` has read, Kubernetes objects as YAML
+/// Decode the output of `etcdctl get`, Kubernetes objects as YAML
 ///
-/// As in: etcdctl get KEY | boltfs etcd decode. It takes what etcdctl prints: with
-/// --print-value-only, without it, and for many keys with -w json. Exit status: 0 done; 1 a value
-/// was not printed, as it is encrypted, damaged, or binary and meant for a terminal.
+/// Typical use: etcdctl get KEY | boltfs etcd decode. Accepts etcdctl's default output,
+/// --print-value-only and, for several keys, -w json. Exit status: 0 done; 1 a value was not
+/// printed because it is encrypted, damaged, or binary while the output is a terminal.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db -o raw cm/app -n shop | boltfs etcd decode")]
 pub struct DecodeArgs {
-    /// What etcdctl has printed (default: standard input)
+    /// The output of etcdctl (default: standard input)
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 
-    /// The key that the value has in etcd, where etcdctl did not print it
+    /// The value's key in etcd, if etcdctl did not print it
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 
@@ -43,16 +43,16 @@ pub struct DecodeArgs {
     json: bool,
 
     #[command(flatten)]
-    opening: KeyFileArgs,
+    encryption: KeyFileArgs,
 }
 
 impl DecodeArgs {
     /// Prints the values. Returns the exit status.
     ///
     /// # Errors
-    /// Why a value cannot be printed.
+    /// The input or a key file cannot be read, or the input has no value.
     pub fn run(self) -> Result<u8> {
-        let keys = read_keys(&self.opening.key_files)?;
+        let keys = read_keys(&self.encryption.key_files)?;
         let input = read(&self)?;
         let given = self.key.as_deref().unwrap_or_default();
         let pairs = pairs(&input, given.as_bytes());
@@ -88,9 +88,9 @@ impl DecodeArgs {
                     let written = io::Write::write_all(&mut out, head.as_bytes());
                     printed(written.and_then(|()| io::Write::write_all(&mut out, &text)))?;
                 }
-                Err(closed) => {
-                    let what = format!("{} is {closed}", pair.name());
-                    say(&Failure::new(what, closed.advice().unwrap_or_default()));
+                Err(e) => {
+                    let what = format!("{} is {e}", pair.name());
+                    say(&Failure::new(what, e.advice().unwrap_or_default()));
                     status = 1;
                 }
             }
@@ -99,9 +99,9 @@ impl DecodeArgs {
     }
 }
 
-/// A key and its value, as etcd has them.
+/// An etcd key and its stored value.
 struct Pair {
-    /// Empty if it is not known.
+    /// Empty if unknown.
     key: Vec<u8>,
     value: Vec<u8>,
 }
@@ -122,7 +122,7 @@ fn read(request: &DecodeArgs) -> Result<Vec<u8>> {
         Some(path) => File::open(path).and_then(|file| file.take(LONGEST).read_to_end(&mut input)),
         None if io::stdin().is_terminal() => {
             return Err(Failure::new(
-                "nothing is piped to it",
+                "no input: standard input is a terminal",
                 "Type: etcdctl get KEY | boltfs etcd decode",
             ));
         }
@@ -138,12 +138,12 @@ fn read(request: &DecodeArgs) -> Result<Vec<u8>> {
     Ok(input)
 }
 
-/// The keys and values in what etcdctl has printed.
+/// Parses the output of `etcdctl get` into keys and values.
 fn pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
     if let Some(pairs) = from_json(input) {
         return pairs;
     }
-    // It ends each line, that of a value too.
+    // etcdctl appends a newline to the value.
     let input = input.strip_suffix(b"\n").unwrap_or(input);
     let end = input.iter().position(|&byte| byte == b'\n');
     let first = end.and_then(|end| input.split_at_checked(end));
@@ -162,7 +162,7 @@ fn pairs(input: &[u8], key: &[u8]) -> Vec<Pair> {
     }]
 }
 
-/// What `etcdctl get -w json` prints: a header, and keys and values as base64.
+/// Parses the output of `etcdctl get -w json`: a header, and base64-encoded keys and values.
 fn from_json(input: &[u8]) -> Option<Vec<Pair>> {
     let answer: Value = serde_json::from_slice(input).ok()?;
     answer.get("header")?.get("revision")?;
@@ -180,7 +180,7 @@ fn from_json(input: &[u8]) -> Option<Vec<Pair>> {
     Some(kvs.into_iter().flatten().filter_map(pair).collect())
 }
 
-/// A value as a mount shows it.
+/// Decrypts a value, and formats it as a mount would.
 fn shown(
     keys: &EncryptionKeys,
     pair: &Pair,

@@ -1,4 +1,4 @@
-//! `boltfs etcd du DB [PREFIX]`: what fills etcd.
+//! `boltfs etcd du DB [PREFIX]`: shows the space usage of etcd's keys.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,24 +17,23 @@ use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
 use crate::view::visible::{self, line};
 
-/// Most resources and namespaces in a table. JSON has all.
+/// Maximum number of rows in a table. JSON output has all of them.
 const ROWS: usize = 25;
-/// Keys that are named in each list.
+/// Number of keys in each top list.
 const NAMED: usize = 10;
 
-/// Tell what fills etcd: resources, namespaces, old revisions
+/// Show space usage by resource, namespace and key
 ///
-/// For each resource and namespace the live keys and the old revisions, with their bytes, the
-/// largest first; the largest keys; those that were written most. PREFIX: only keys that start with
-/// it. Exit status: 0 done; 1 something cannot be read, and is not counted; 2 there is nothing to
-/// tell.
+/// Lists the live keys and old revisions of each resource and namespace with their sizes, largest
+/// first; then the largest keys, and the keys with the most revisions. Exit status: 0 done; 1 some
+/// records are unreadable and were not counted; 2 no key matches, or the database cannot be read.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd du db /registry/")]
 pub struct DuArgs {
     #[command(flatten)]
     file: DatabaseArgs,
 
-    /// Only keys that start with this, such as /registry/secrets
+    /// Only keys with this prefix, such as /registry/secrets
     #[arg(value_name = "PREFIX")]
     prefix: Option<OsString>,
 
@@ -44,10 +43,10 @@ pub struct DuArgs {
 }
 
 impl DuArgs {
-    /// Prints what takes the room. Returns the exit status.
+    /// Prints the space usage. Returns the exit status.
     ///
     /// # Errors
-    /// Why there is nothing to tell.
+    /// The database cannot be read, or no key has the prefix.
     pub fn run(self) -> Result<u8> {
         let snapshot = open(&self.file)?;
         let path = self.file.database.maybe_quote();
@@ -73,12 +72,12 @@ impl DuArgs {
         if !self.json && found.total.old > 0 {
             let saved = size(found.total.old_bytes);
             text.push_str(&format!(
-                "\nWithout the old revisions it is {saved} less: boltfs etcd compact {path}\n"
+                "\nCompacting the old revisions frees {saved}: boltfs etcd compact {path}\n"
             ));
         }
         if !self.json && found.damaged > 0 {
             text.push_str(&format!(
-                "\nThis is not all: {} cannot be read. See what to do: boltfs check {path}\n",
+                "\nIncomplete: {} cannot be read. See what to do: boltfs check {path}\n",
                 count(found.damaged, "place")
             ));
         }
@@ -137,7 +136,7 @@ fn usage_text(found: &Usage) -> String {
     text
 }
 
-/// What keys start with, for a person.
+/// Formats a key prefix for display.
 fn shown(directory: &str) -> String {
     match directory {
         "" => "(in no directory)".to_owned(),

@@ -1,4 +1,4 @@
-//! `boltfs etcd encode FILE | etcdctl put KEY`: an object for a living etcd.
+//! `boltfs etcd encode FILE | etcdctl put KEY`: encodes a Kubernetes object for a running etcd.
 
 use std::fs;
 use std::io::{self, IsTerminal, Read, Write};
@@ -18,11 +18,11 @@ use crate::k8s::resources::{self, directory_of};
 use crate::k8s::validation_error::{FieldPath, ValidationError};
 use crate::k8s::{apply_form, scalar};
 
-/// Make of YAML what etcd stores, for `etcdctl put`
+/// Encode YAML in etcd's storage format, for `etcdctl put`
 ///
-/// As in: boltfs etcd encode FILE | etcdctl put KEY. FILE holds one Kubernetes object, as YAML or
-/// JSON; `boltfs etcd decode` prints one. What kube-apiserver could not read is refused. Exit
-/// status: 0 done; 1 nothing was printed.
+/// Typical use: boltfs etcd encode FILE | etcdctl put KEY. FILE holds one Kubernetes object as YAML
+/// or JSON, as `boltfs etcd decode` prints it. An object that kube-apiserver could not read is
+/// refused. Exit status: 0 done; 1 nothing was printed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd encode f")]
 pub struct EncodeArgs {
@@ -30,52 +30,50 @@ pub struct EncodeArgs {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// The key that it will have in etcd (default: that of the object)
+    /// The object's key in etcd (default: derived from the object)
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 
     #[command(flatten)]
-    opening: KeyFileArgs,
+    encryption: KeyFileArgs,
 }
 
 impl EncodeArgs {
     /// Prints the bytes to be stored. Returns the exit status.
     ///
     /// # Errors
-    /// A server would not read them.
+    /// The object is invalid, does not match its key, or cannot be encrypted.
     pub fn run(self) -> Result<u8> {
         let shown = self.file.maybe_quote();
         if io::stdout().is_terminal() {
-            let what = "what etcd stores is no text for a terminal";
+            let what = "the output is binary, and standard output is a terminal";
             let next = format!("Type: boltfs etcd encode {shown} | etcdctl put KEY");
             return Err(Failure::new(what, next));
         }
-        let keys = read_keys(&self.opening.key_files)?;
+        let keys = read_keys(&self.encryption.key_files)?;
         let content = read(&self.file)
             .map_err(|e| Failure::new(format!("cannot read {shown}: {e}"), "Check the path."))?;
         let refused = |why: &dyn std::fmt::Display| {
-            let next = "Nothing was printed. Correct it; `boltfs etcd decode` prints the form.";
+            let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
             Failure::new(
                 format!("kube-apiserver could not read {shown}: {why}"),
                 next,
             )
         };
         let value = stored(&content).map_err(|e| refused(&e))?;
-        let object = apply_form::read(&value).ok_or_else(|| refused(&"it is no object"))?;
+        let object = apply_form::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
         let key = match self.key {
             Some(key) => key,
             None => key_of(&object)
                 .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
         };
         verify_name(&object, &key)?;
-        let sealed = keys
-            .encrypt(key.as_bytes(), &value, None)
-            .map_err(|closed| {
-                let next = closed.advice().unwrap_or_default();
-                Failure::new(format!("{shown} cannot be encrypted: {closed}"), next)
-            })?;
+        let encrypted = keys.encrypt(key.as_bytes(), &value, None).map_err(|e| {
+            let next = e.advice().unwrap_or_default();
+            Failure::new(format!("{shown} cannot be encrypted: {e}"), next)
+        })?;
         let mut out = io::stdout().lock();
-        printed(out.write_all(&sealed).and_then(|()| out.flush()))?;
+        printed(out.write_all(&encrypted).and_then(|()| out.flush()))?;
         Ok(0)
     }
 }
@@ -89,7 +87,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
-/// What a server would store for an object that is written as text.
+/// Encodes a YAML or JSON object as kube-apiserver would store it.
 fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, ValidationError> {
     if let Saved::Changed(value) = display::save(content, None)? {
         return Ok(value);
@@ -107,7 +105,7 @@ fn text<'n>(node: &'n Node, name: &str) -> Option<&'n str> {
     text.filter(|text| !text.is_empty())
 }
 
-/// The key that a server gives the object.
+/// Returns the etcd key under which kube-apiserver stores the object.
 fn key_of(object: &Node) -> Option<String> {
     let (api_version, kind) = (text(object, "apiVersion")?, text(object, "kind")?);
     let directory = directory_of(api_version, kind);
@@ -119,7 +117,8 @@ fn key_of(object: &Node) -> Option<String> {
     })
 }
 
-/// An object under another name could be read, and never changed.
+/// Checks that the object's name matches its key. Otherwise kube-apiserver could read the object,
+/// but never update it.
 fn verify_name(object: &Node, key: &str) -> Result<()> {
     let metadata = object.get("metadata");
     let says = |name| metadata.and_then(|metadata| text(metadata, name));
@@ -131,7 +130,7 @@ fn verify_name(object: &Node, key: &str) -> Result<()> {
         return Ok(());
     }
     Err(Failure::new(
-        format!("metadata.name and metadata.namespace are not what the key {key} says"),
+        format!("metadata.name and metadata.namespace do not match the key {key}"),
         "Nothing was printed. Correct one of them.",
     ))
 }

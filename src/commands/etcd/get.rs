@@ -1,4 +1,4 @@
-//! `boltfs etcd get DB [KEY…]`: etcd's keys and what they hold, Kubernetes objects as YAML.
+//! `boltfs etcd get DB [KEY…]`: prints etcd's keys and values, with Kubernetes objects as YAML.
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -9,7 +9,7 @@ use clap::Args;
 use jiff::Timestamp;
 use os_display::Quotable;
 
-use super::database_args::{DatabaseArgs, index, open_at, open_past};
+use super::database_args::{DatabaseArgs, index, open_at, open_with_history};
 use super::not_found::{below, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::commands::args::KeyFileArgs;
@@ -31,7 +31,7 @@ use crate::view::plural;
 use crate::view::text::{self, is_text};
 use crate::view::visible::{self, line};
 
-/// How values are printed.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Output {
     /// Kubernetes objects as YAML
@@ -41,9 +41,9 @@ pub enum Output {
     Json,
     /// One value, byte for byte
     Raw,
-    /// The keys alone
+    /// Keys only
     Keys,
-    /// Kubernetes objects in rows, as kubectl get prints them
+    /// Kubernetes objects as a table, like kubectl get
     Table,
 }
 
@@ -58,19 +58,22 @@ impl Output {
 
 /// Print etcd's keys, Kubernetes objects as YAML
 ///
-/// A KEY that does not exist stands for all keys below it, as a directory does. Objects can be
-/// asked for as with kubectl, too: pods, deploy/web, nodes, -n shop secrets. With --namespace and
-/// without a kind, or with --apply, print the objects of a namespace or of the whole cluster as
-/// `kubectl apply -f -` takes them: without what the server sets, and without what the cluster
-/// makes again. What is left out is said. Exit status: 0 all was found, 1 a key was not or an
-/// object could not be applied as it is, 2 the database cannot be read.
+/// A KEY that does not exist selects all keys below it, like a directory. Objects can also be named
+/// as in kubectl: pods, deploy/web, nodes, -n shop secrets.
+///
+/// With --namespace and no kind, or with --apply, prints the objects of a namespace or of the whole
+/// cluster as manifests for `kubectl apply -f -`. Fields set by the server are removed; objects
+/// that the cluster recreates are omitted and listed.
+///
+/// Exit status: 0 everything was found; 1 a key was not found, or an object cannot be applied as it
+/// is; 2 the database cannot be read.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db /registry/configmaps/shop/app")]
 pub struct GetArgs {
     #[command(flatten)]
     file: DatabaseArgs,
 
-    /// Which keys (default: all)
+    /// Keys, directories of keys, or kubectl-style names (default: all)
     #[arg(value_name = "KEY")]
     keys: Vec<OsString>,
 
@@ -78,44 +81,45 @@ pub struct GetArgs {
     #[arg(long, requires = "keys")]
     prefix: bool,
 
-    /// Objects of this namespace, to be applied to another cluster
+    /// Select a namespace; without a kind, print its objects as manifests
     #[arg(short, long, value_name = "NAME")]
     namespace: Option<String>,
 
-    /// All objects, to be applied to another cluster
+    /// Print all objects as manifests, for kubectl apply
     #[arg(long, conflicts_with = "keys")]
     apply: bool,
 
-    /// With --namespace and --apply: also what the cluster makes again, as the Pods of a Deployment
+    /// Include objects that the cluster recreates, such as the Pods of a Deployment
     #[arg(long)]
     all: bool,
 
-    /// How to print values
+    /// Output format
     #[arg(short, long, value_name = "FORM", value_enum, default_value_t)]
     output: Output,
 
     #[command(flatten)]
-    opening: KeyFileArgs,
+    encryption: KeyFileArgs,
 
-    /// As it was at this revision
+    /// Read at this revision
     #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
 }
 
 impl GetArgs {
-    /// Prints keys and values. Returns the exit status: 1 if a key is not there.
+    /// Prints keys and values. Returns the exit status: 1 if a key is missing.
     ///
     /// # Errors
-    /// Why the database cannot be read as etcd's, or not at that revision.
+    /// The file is not a readable etcd database, or does not have that revision.
     pub fn run(self) -> Result<u8> {
-        let (snapshot, reach) = open_at(&self.file, self.revision)?;
+        let (snapshot, rebuilt) = open_at(&self.file, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let index = match self.output {
             Output::Raw => index,
-            _ => index.with_keys(&snapshot, &read_keys(&self.opening.key_files)?),
+            _ => index.with_keys(&snapshot, &read_keys(&self.encryption.key_files)?),
         };
         let selection = Selection::of(&self, &snapshot, &index);
-        let is_unknown = reach.is_some_and(|reach| say_unknown(&self, &reach, index.revision()));
+        let is_unknown =
+            rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         let is_namespace = self.namespace.is_some() && !selection.has_kinds;
         if self.apply || is_namespace && self.output != Output::Table {
             let status = print_manifests(&self, &snapshot, &index)?;
@@ -126,7 +130,7 @@ impl GetArgs {
             say(&incomplete(&self.file.database, index.damaged()));
         }
         let past = (!selection.missing.is_empty())
-            .then(|| look_back(&self))
+            .then(|| history(&self))
             .flatten();
         for key in &selection.missing {
             let past = past.as_ref().unwrap_or(&snapshot);
@@ -145,8 +149,9 @@ impl GetArgs {
                 out.write_all(text.as_bytes())
             }
             [kv] if selection.is_one => {
-                if let Some(closed) = closed(&index, kv).filter(|_| self.output != Output::Raw) {
-                    return Err(closed);
+                let failure = undecryptable(&index, kv);
+                if let Some(failure) = failure.filter(|_| self.output != Output::Raw) {
+                    return Err(failure);
                 }
                 print_one(&mut out, kv, self.output)?
             }
@@ -162,57 +167,55 @@ impl GetArgs {
     }
 }
 
-/// The database with the revisions that only etcd's log tells of, to say what became of a key.
-fn look_back(get: &GetArgs) -> Option<Snapshot> {
-    let past = get.revision.is_none().then(|| open_past(&get.file));
+/// Returns the database with the revisions rebuilt from the WAL, to explain a missing key.
+fn history(get: &GetArgs) -> Option<Snapshot> {
+    let past = get.revision.is_none().then(|| open_with_history(&get.file));
     past?.ok().map(|(past, _)| past)
 }
 
-/// Says of which keys it is open what they held. Returns false if there are none among those that
-/// are asked for.
-fn say_unknown(get: &GetArgs, reach: &HistoryRange, revision: i64) -> bool {
+/// Warns about selected keys whose value at `revision` is unknown. Returns true if there are any.
+fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
     let is_asked = |key: &[u8]| {
         let mut asked = get.keys.iter().map(|asked| asked.as_bytes());
-        // Kinds of objects do not start so.
+        // An argument without a leading slash may be a kind, which can match any key.
         get.keys.is_empty() || asked.any(|asked| key.starts_with(asked) || !asked.starts_with(b"/"))
     };
-    if let Some(warning) = reach.unnamed(revision) {
+    if let Some(warning) = range.unnamed(revision) {
         log::warn!("{warning}");
     }
-    let Some(unknown) = reach.unknown(revision, is_asked) else {
+    let Some(unknown) = range.unknown(revision, is_asked) else {
         return false;
     };
     log::warn!("{unknown}");
     true
 }
 
-/// Says that keys can be missing, or be what they were before.
+/// Returns the warning that damage may hide keys, or their latest values.
 fn incomplete(database: &Path, places: u64) -> String {
     let database = database.maybe_quote();
     format!(
-        "{} of etcd's records cannot be read: keys may be missing, or be shown as they were \
-         earlier. See what is damaged: boltfs check {database}; save what there is: boltfs salvage \
-         {database} SAVED",
+        "{} of etcd's records cannot be read: keys may be missing, or show an earlier value. See \
+         what is damaged: boltfs check {database}; save the rest: boltfs salvage {database} SAVED",
         plural::count(places, "place")
     )
 }
 
 fn too_many(count: usize) -> Failure {
     Failure::new(
-        format!("-o raw prints one value, and {count} keys are meant"),
-        "Name one. The keys alone are listed by: -o keys",
+        format!("-o raw prints one value, but {count} keys match"),
+        "Name one key. To list the keys: -o keys",
     )
 }
 
-/// The keys that are asked for.
+/// The keys that the arguments select.
 struct Selection {
-    /// Their positions in the index.
+    /// Positions of the keys in the index.
     positions: Vec<usize>,
-    /// It is one key, named in full.
+    /// True if the arguments name exactly one key.
     is_one: bool,
-    /// Objects were asked for by their kinds.
+    /// True if objects were selected by kind.
     has_kinds: bool,
-    /// What stands for no live key.
+    /// Arguments that match no live key.
     missing: Vec<Vec<u8>>,
 }
 
@@ -256,13 +259,13 @@ impl Selection {
     }
 }
 
-/// Why an encrypted value cannot be printed, if it is one.
-fn closed(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
-    let closed = index.keys().decrypt(kv.key, kv.value).err()?;
-    let next = closed.advice().unwrap_or_default();
+/// Returns the failure for an encrypted value that cannot be decrypted.
+fn undecryptable(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
+    let e = index.keys().decrypt(kv.key, kv.value).err()?;
+    let next = e.advice().unwrap_or_default();
     Some(Failure::new(
-        format!("{} is {closed}", visible::key(kv.key)),
-        format!("{next} As it is stored: -o raw").trim_start(),
+        format!("{} is {e}", visible::key(kv.key)),
+        format!("{next} To print the ciphertext: -o raw").trim_start(),
     ))
 }
 
@@ -278,14 +281,15 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
     };
     if !is_text(&shown) && io::stdout().is_terminal() {
         return Err(Failure::new(
-            format!("the value is no text: {}", describe(kv.value)),
+            format!("the value is binary ({})", describe(kv.value)),
             "Write it to a file, or look at it with: | xxd | less",
         ));
     }
     Ok(out.write_all(&shown))
 }
 
-/// Prints several values, each with its key before it. JSON stands alone, as `jq` reads it.
+/// Prints several values, each preceded by its key. JSON output omits the keys, so that `jq` can
+/// read it.
 fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io::Result<()> {
     let mut left_out = 0;
     for kv in found {
@@ -324,7 +328,7 @@ fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io:
     Ok(())
 }
 
-/// What a value is that is no text.
+/// Describes a binary value.
 fn describe(value: &[u8]) -> String {
     let len = value.len();
     if let Some(rest) = value.strip_prefix(ENCRYPTED) {
@@ -336,14 +340,14 @@ fn describe(value: &[u8]) -> String {
     }
     match object::decode(Schema::get(), value) {
         Err(e) if value.starts_with(MAGIC) => format!("{len} bytes, a Kubernetes object: {e}"),
-        _ => format!("{len} bytes that are no text"),
+        _ => format!("{len} bytes of binary data"),
     }
 }
 
-/// Keys of one reason for leaving them out that are named.
+/// Maximum number of omitted keys that are listed for each kind and reason.
 const NAMED: usize = 10;
 
-/// Prints one stream that `kubectl apply -f -` takes, and says what is not in it.
+/// Prints one stream for `kubectl apply -f -`, and reports the omitted objects.
 fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<u8> {
     let wanted = ManifestScope {
         namespace: get.namespace.as_deref(),
@@ -356,10 +360,10 @@ fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<
     if manifests.is_empty() {
         say(&match &get.namespace {
             Some(namespace) => {
-                let past = look_back(get);
+                let past = history(get);
                 no_namespace(past.as_ref().unwrap_or(snapshot), index, namespace)
             }
-            None => "there is no object of Kubernetes".to_owned(),
+            None => "there are no Kubernetes objects".to_owned(),
         });
         return Ok(1);
     }
@@ -375,9 +379,9 @@ fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<
         out.flush()
     };
     printed(write_all())?;
-    say_left_out(&manifests, &get.file.database);
+    report_omissions(&manifests, &get.file.database);
     if manifests.needs_second_pass {
-        say(&"kubectl takes custom resources once their definitions are there: apply this twice");
+        say(&"kubectl accepts custom resources only after their definitions: apply this twice");
     }
     let is_whole = manifests
         .left_out
@@ -386,8 +390,8 @@ fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<
     Ok(u8::from(!is_whole || index.damaged() > 0))
 }
 
-/// Says what is not in the stream, by kind and reason.
-fn say_left_out(manifests: &Manifests, database: &Path) {
+/// Reports the omitted objects, by kind and reason.
+fn report_omissions(manifests: &Manifests, database: &Path) {
     let mut made_again = Vec::new();
     for ((why, kind), keys) in &manifests.left_out {
         let reason = match why {
@@ -414,7 +418,7 @@ fn say_left_out(manifests: &Manifests, database: &Path) {
         let kinds = made_again.join(", ");
         let database = database.maybe_quote();
         say(&format!(
-            "left out, as the cluster makes them again: {kinds}. To print them too: boltfs etcd \
+            "left out, because the cluster recreates them: {kinds}. To print them too: boltfs etcd \
              get {database} --all …"
         ));
     }

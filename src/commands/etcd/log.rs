@@ -11,7 +11,7 @@ use os_display::Quotable;
 use serde_json::json;
 use similar::TextDiff;
 
-use super::database_args::{DatabaseArgs, open_past};
+use super::database_args::{DatabaseArgs, open_with_history};
 use crate::etcd::mvcc::history::authorship::{Authorship, is_long_before};
 use crate::etcd::mvcc::history::changes::Changes;
 use crate::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
@@ -77,7 +77,7 @@ impl LogArgs {
     /// # Errors
     /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let (snapshot, rebuilt) = open_past(&self.file)?;
+        let (snapshot, rebuilt) = open_with_history(&self.file)?;
         let database = self.file.database.maybe_quote();
         let check = format!("See what is damaged: boltfs check {database}");
         let changes = Changes::read(&snapshot, Timestamp::now())

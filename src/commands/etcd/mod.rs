@@ -1,4 +1,4 @@
-//! The commands about etcd's own keys. None of them needs a mount.
+//! The `boltfs etcd` subcommands, which work on etcd's MVCC key space without a mount.
 
 pub mod check;
 pub mod compact;

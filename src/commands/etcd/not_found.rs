@@ -1,4 +1,5 @@
-//! What became of keys that are not there, in words.
+//! Messages for keys that `boltfs etcd get` does not find: when they were deleted, or which key may
+//! be meant.
 
 use crate::bolt::Snapshot;
 use crate::etcd::cluster::selector::ResourceSelector;
@@ -7,7 +8,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::k8s::object_key::ObjectKey;
 use crate::view::visible::{self, line};
 
-/// What the keys start with that `key` stands for if it is none itself.
+/// Returns the prefix that `key` selects if it is not a key itself.
 pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
     if by_prefix || key.ends_with(b"/") {
         key.to_vec()
@@ -16,8 +17,7 @@ pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
     }
 }
 
-/// What is said of a key that is not there: when it, or those below it, were deleted, or how it may
-/// be meant.
+/// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
 pub(super) fn missing(
     (snapshot, past): (&Snapshot, &Snapshot),
     index: &Index,
@@ -33,9 +33,9 @@ pub(super) fn missing(
         let shown = format!("{shown}{}", place.unwrap_or_default());
         return match history::deleted(past, |other| asked.means(other), revision) {
             Some(deleted) if key.contains(&b'/') => {
-                what_became(&deleted, &format!("{shown} was deleted"), "it")
+                describe_deletion(&deleted, &format!("{shown} was deleted"), "it")
             }
-            Some(deleted) => what_became(
+            Some(deleted) => describe_deletion(
                 &deleted,
                 &format!("all {shown} were deleted, the last"),
                 "they",
@@ -45,13 +45,13 @@ pub(super) fn missing(
         };
     }
     if let Some(deleted) = history::deleted(past, |other| other == key, revision) {
-        return what_became(&deleted, &format!("{shown} was deleted"), "it");
+        return describe_deletion(&deleted, &format!("{shown} was deleted"), "it");
     }
     let prefix = below(key, by_prefix);
     if let Some(deleted) = history::deleted(past, |other| other.starts_with(&prefix), revision) {
         let prefix = visible::key(&prefix);
         let what = format!("all keys that start with {prefix} were deleted, the last");
-        return what_became(&deleted, &what, "they");
+        return describe_deletion(&deleted, &what, "they");
     }
     let with_slash = [b"/", key].concat();
     if !index.range(snapshot, &with_slash).is_empty() {
@@ -60,23 +60,26 @@ pub(super) fn missing(
     format!("there is no key {shown} at revision {}", index.revision())
 }
 
-/// What is said of a namespace without objects.
+/// Explains why a namespace has no objects.
 pub(super) fn no_namespace(snapshot: &Snapshot, index: &Index, namespace: &str) -> String {
-    let is_it = |key: &[u8]| {
+    let is_namespace = |key: &[u8]| {
         let place = ObjectKey::of(key);
         place.is_some_and(|place| {
             place.resource.ends_with(b"/namespaces/") && place.name == namespace
         })
     };
     let name = line(namespace);
-    match history::deleted(snapshot, is_it, index.revision()) {
-        Some(deleted) => what_became(&deleted, &format!("namespace {name} was deleted"), "it"),
+    match history::deleted(snapshot, is_namespace, index.revision()) {
+        Some(deleted) => {
+            describe_deletion(&deleted, &format!("namespace {name} was deleted"), "it")
+        }
         None => format!("there is no object of namespace {name}"),
     }
 }
 
-/// Says when that was, and how to see the values from before. `whose`: `it` or `they`.
-fn what_became(deleted: &Deleted, what: &str, whose: &str) -> String {
+/// Appends to `what` the revision of the deletion, and how to see the previous values. `pronoun` is
+/// `it` or `they`.
+fn describe_deletion(deleted: &Deleted, what: &str, pronoun: &str) -> String {
     let revision = deleted.revision;
     match deleted.before {
         _ if deleted.is_guess => format!(
@@ -84,8 +87,10 @@ fn what_became(deleted: &Deleted, what: &str, whose: &str) -> String {
              the values that clients sent"
         ),
         Some(before) => {
-            format!("{what} at revision {revision}; --revision {before} prints what {whose} held")
+            format!("{what} at revision {revision}; --revision {before} prints what {pronoun} held")
         }
-        None => format!("{what} at revision {revision}, and what {whose} held has been compacted"),
+        None => {
+            format!("{what} at revision {revision}, and what {pronoun} held has been compacted")
+        }
     }
 }

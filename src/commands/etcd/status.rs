@@ -1,4 +1,4 @@
-//! `boltfs etcd status DB`: what an etcd database says about its cluster.
+//! `boltfs etcd status DB`: summarizes the cluster state in an etcd database and its WAL.
 
 use std::fmt::Display;
 
@@ -15,10 +15,10 @@ use crate::host::failure::Result;
 use crate::host::terminal::stdout::print;
 use crate::view::plural;
 
-/// How large etcd lets a database become unless it is told otherwise, in bytes.
+/// The default of etcd's `--quota-backend-bytes`.
 const QUOTA: u64 = 2 << 30;
 
-/// Tell what a database of etcd holds: revision, members, alarms
+/// Show an etcd database's revision, members and alarms
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd status db")]
 pub struct StatusArgs {
@@ -31,10 +31,10 @@ pub struct StatusArgs {
 }
 
 impl StatusArgs {
-    /// Prints what is known of the cluster that the database is from. Returns the exit status.
+    /// Prints the cluster state. Returns the exit status.
     ///
     /// # Errors
-    /// Why the database cannot be read.
+    /// The file is not a readable etcd database.
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
         let snapshot = &opened.snapshot;
@@ -52,9 +52,7 @@ impl StatusArgs {
         } else {
             let mut text = status_text(&cluster, &index);
             let (size, quota) = (self::size(size), self::size(QUOTA));
-            let size = format!(
-                "{size}, of {quota} that etcd allows unless --quota-backend-bytes says otherwise"
-            );
+            let size = format!("{size} (etcd's default --quota-backend-bytes is {quota})");
             fact(&mut text, "size", Some(size));
             let v2_keys = v2_keys.filter(|&count| count > 0);
             let v2_keys = v2_keys.map(|count| format!("{count}, not in the database"));
@@ -107,7 +105,7 @@ fn status_json(cluster: &Cluster, index: &Index) -> Value {
     })
 }
 
-/// Adds a line, if there is anything to tell.
+/// Adds a line if `value` is present.
 fn fact(text: &mut String, name: &str, value: Option<impl Display>) {
     if let Some(value) = value {
         text.push_str(&format!("{name:17} {value}\n"));
@@ -139,7 +137,7 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
     );
     fact(&mut text, "leases", Some(cluster.leases));
     let auth = match cluster.auth {
-        true => "on: clients must log in",
+        true => "on: clients must authenticate",
         false => "off",
     };
     fact(&mut text, "auth", Some(auth));

@@ -1,5 +1,5 @@
-//! `boltfs commit MNT` and `boltfs discard MNT`: commit or drop what is pending, without an
-//! unmount.
+//! `boltfs commit MNT` and `boltfs discard MNT`: commit or discard the pending edits without
+//! unmounting.
 
 use std::io;
 use std::path::Path;
@@ -12,15 +12,14 @@ use crate::control::report::{ControlRequest, Report};
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
 
-/// Has `order` carried out in the mount that `given` is, or is inside of. Returns the report of its
-/// process.
+/// Sends `order` to the daemon of the mount that contains `given`, and returns its report.
 ///
 /// # Errors
-/// No database is mounted there, or the process cannot be asked.
+/// No database is mounted there, or the mount daemon cannot be reached.
 pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
     let mount = connect::mount_at(given, order.word())?;
     if order == ControlRequest::Discard {
-        connect::verify_whole(given, &mount, "discard")?;
+        connect::require_mount_point(given, &mount, "discard")?;
     }
     let point = mount.point.maybe_quote();
     let otherwise = || {
@@ -52,7 +51,7 @@ pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
             format!(
                 "the process that serves {point} did not {}: {}",
                 order.word(),
-                connect::words(&e)
+                connect::describe_error(&e)
             ),
             "See what is pending: boltfs status",
         ),

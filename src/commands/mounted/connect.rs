@@ -1,4 +1,4 @@
-//! Finds the mount at a path that a person gives, and connects to the process that serves it.
+//! Finds the mount at a path given by the user, and connects to its mount daemon.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,8 +17,8 @@ use crate::journal;
 use crate::ops::worktree::status;
 use crate::store::recovery::journal_file::abandoned_output;
 
-/// Returns the mount of boltfs that `given` is, or is inside of. `command` is the one that was
-/// typed, for the error message.
+/// Returns the boltfs mount that contains `given`. `command` names the subcommand in error
+/// messages.
 ///
 /// # Errors
 /// There is no such mount.
@@ -27,7 +27,7 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
     let place = mountinfo::locate(given, &table).map_err(|e| {
         Failure::new(
-            format!("{shown}: {}", words(&e)),
+            format!("{shown}: {}", describe_error(&e)),
             "Give the directory it is mounted on.",
         )
     })?;
@@ -38,7 +38,7 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
     match table.iter().rfind(|mount| mount.point == point) {
         Some(mount) => Err(Failure::new(
             format!(
-                "what is mounted on {shown} is not boltfs's (type {})",
+                "the file system mounted on {shown} is not boltfs (type {})",
                 mount.fstype
             ),
             match command {
@@ -50,11 +50,11 @@ pub fn mount_at(given: &Path, command: &str) -> Result<Mount> {
     }
 }
 
-/// Refuses to drop all edits of `mount` for somebody who has named a part of it.
+/// Refuses to discard all edits of `mount` if the user named only a path inside it.
 ///
 /// # Errors
 /// `given` is not the mount point.
-pub fn verify_whole(given: &Path, mount: &Mount, command: &str) -> Result<()> {
+pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result<()> {
     let part = mountinfo::resolve(given).unwrap_or_else(|_| given.to_owned());
     let (point, base) = (mount.point.maybe_quote(), mount.point.join(".boltfs/base"));
     let undo = match part.strip_prefix(&mount.point) {
@@ -67,7 +67,7 @@ pub fn verify_whole(given: &Path, mount: &Mount, command: &str) -> Result<()> {
             };
             format!("To undo this alone: rm -rf {part}{copy}")
         }
-        Err(_) => format!("What was there before is in {}.", base.maybe_quote()),
+        Err(_) => format!("The original content is in {}.", base.maybe_quote()),
     };
     Err(Failure::new(
         format!(
@@ -78,8 +78,8 @@ pub fn verify_whole(given: &Path, mount: &Mount, command: &str) -> Result<()> {
     ))
 }
 
-/// An error of the operating system without its number.
-pub fn words(e: &io::Error) -> String {
+/// Formats an OS error without the "(os error N)" suffix.
+pub fn describe_error(e: &io::Error) -> String {
     match e.raw_os_error() {
         Some(number) => nix::errno::Errno::from_raw(number).desc().to_owned(),
         None => e.to_string(),
@@ -88,7 +88,7 @@ pub fn words(e: &io::Error) -> String {
 
 fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Failure {
     let what = format!("nothing is mounted on {}", given.maybe_quote());
-    // People give the database instead of the mount point.
+    // Users often pass the database instead of the mount point.
     let meant = table.iter().rfind(|m| m.is_ours() && m.source == point);
     if let Some(mount) = meant {
         let (source, point) = (mount.source.maybe_quote(), mount.point.maybe_quote());
@@ -120,7 +120,7 @@ fn not_mounted(given: &Path, command: &str, point: &Path, table: &[Mount]) -> Fa
     Failure::new(what, next)
 }
 
-/// Describes a mount whose process has died, and says how to get its edits back.
+/// Describes a mount whose daemon has died, and how to recover its edits.
 pub fn dead(mount: &Mount) -> (String, String) {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what =
@@ -128,32 +128,33 @@ pub fn dead(mount: &Mount) -> (String, String) {
     let journal = journal::path_of(&mount.source);
     let next = if journal.exists() {
         format!(
-            "What was edited since then is in {}: mount {source} again with --recover.",
+            "The uncommitted edits are in {}: mount {source} again with --recover.",
             journal.maybe_quote()
         )
     } else if let Some(output) = output_of(mount) {
         format!(
-            "What was edited is in {}: mount {source} again with --output {} --recover.",
+            "The uncommitted edits are in {}: mount {source} again with --output {} --recover.",
             journal::path_of(&output).maybe_quote(),
             output.maybe_quote()
         )
     } else {
         format!(
-            "Mount it again. (Of a mount with --output FILE, what was edited is in FILE{}.)",
+            "Mount it again. (A mount with --output FILE keeps its edits in FILE{}.)",
             journal::SUFFIX
         )
     };
     (what, next)
 }
 
-/// Returns the `--output` file of a mount whose process has died, if its journal can be found.
+/// Returns the `--output` file of a mount whose daemon has died, if its journal can be found.
 pub fn output_of(mount: &Mount) -> Option<PathBuf> {
     let directories = [mount.source.parent(), mount.point.parent()];
     let directories: Vec<&Path> = directories.into_iter().flatten().collect();
     abandoned_output(&mount.source, &directories)
 }
 
-/// Says that somebody else has just unmounted it; `None` if it is still mounted.
+/// Returns the failure for a mount that another process has just unmounted; `None` if it is still
+/// mounted.
 pub fn ended(mount: &Mount) -> Option<Failure> {
     let gone = mountinfo::table().is_ok_and(|table| !table.iter().any(|m| m.is_same(mount)));
     gone.then(|| {
@@ -161,35 +162,35 @@ pub fn ended(mount: &Mount) -> Option<Failure> {
             "nothing is mounted on {} any more: somebody else has just unmounted it",
             mount.point.maybe_quote()
         );
-        Failure::new(what, "What became of the edits was told there.")
+        Failure::new(what, "That command reported the outcome of the edits.")
     })
 }
 
-/// The process has died, and the dead mount is still there.
-pub fn say_dead(mount: &Mount) -> Failure {
+/// Returns the failure for a stale mount, whose daemon has died.
+fn stale_mount(mount: &Mount) -> Failure {
     let (what, next) = dead(mount);
     let point = mount.point.maybe_quote();
     Failure::new(what, format!("Remove it: boltfs umount {point}. {next}"))
 }
 
-/// Why this user cannot ask the process that serves a mount.
+/// The owner of a mount whose daemon this user may not contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForeignMount {
-    /// It belongs to the user with this number, and answers only that user and root.
+    /// The user with this UID. The daemon answers only that user and root.
     User(u32),
-    /// It belongs to a user outside this user namespace.
+    /// A user outside this user namespace.
     Outside,
 }
 
-/// Returns the owner of `mount` if this user may not talk to its process. Asks nobody for that.
-fn stranger(mount: &Mount) -> Option<ForeignMount> {
+/// Returns the owner of `mount` if this user may not contact its daemon. Uses only the mount table.
+fn foreign_owner(mount: &Mount) -> Option<ForeignMount> {
     let me = nix::unistd::geteuid().as_raw();
     let user = mount.user_id().filter(|&user| user != me && me != 0)?;
     Some(ForeignMount::User(user))
 }
 
-/// Returns true if we may not ask because we are in a user namespace: our number there is not the
-/// one that the other process sees.
+/// Returns true if access was denied because this process is in a user namespace, where its UID
+/// differs from the one that the daemon sees.
 fn is_outside(e: &io::Error) -> bool {
     let mapped = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     e.kind() == io::ErrorKind::PermissionDenied
@@ -197,8 +198,8 @@ fn is_outside(e: &io::Error) -> bool {
 }
 
 impl ForeignMount {
-    /// Says whose mount it is, as the end of a sentence that starts with the mount point.
-    pub fn words(self) -> String {
+    /// Describes the owner, as the rest of a sentence that starts with the mount point.
+    pub fn describe(self) -> String {
         match self {
             ForeignMount::User(user) => {
                 format!("was mounted by user {user}, and answers to that user and to root alone")
@@ -210,47 +211,46 @@ impl ForeignMount {
     }
 }
 
-/// Why the process that serves a mount cannot be asked.
+/// The reason why a mount daemon gave no answer.
 #[derive(Debug)]
 pub enum NoAnswer {
-    /// It has died.
+    /// The daemon has died.
     Dead,
-    /// It did not answer in time.
+    /// The daemon did not answer in time.
     Silent,
-    /// It belongs to another user.
-    Stranger(ForeignMount),
+    /// The daemon belongs to another user.
+    Foreign(ForeignMount),
     /// Another reason.
     Other(Failure),
 }
 
-/// Connects to the process that serves `mount`. `otherwise` says what the person can do if that
-/// fails.
+/// Connects to the daemon of `mount`. `otherwise` returns advice for the case that this fails.
 ///
-/// Waits for an answer as long as `patience` says. Without it there is no limit, and after a while
-/// a message says for whom it waits.
+/// Waits for an answer for at most `timeout`. Without one it waits indefinitely, and after a while
+/// prints which process it is waiting for.
 ///
 /// # Errors
-/// The process belongs to another user, does not answer, cannot prove that it serves the mount, or
+/// The daemon belongs to another user, does not answer, cannot prove that it serves the mount, or
 /// has died.
 pub fn try_connect(
     mount: &Mount,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     otherwise: &dyn Fn() -> String,
 ) -> std::result::Result<Client, NoAnswer> {
     let other = |what: String, next: String| NoAnswer::Other(Failure::new(what, next));
     let point = mount.point.maybe_quote();
-    if let Some(stranger) = stranger(mount) {
-        return Err(NoAnswer::Stranger(stranger));
+    if let Some(owner) = foreign_owner(mount) {
+        return Err(NoAnswer::Foreign(owner));
     }
     let waiting = SlowNotice::new();
-    if patience.is_none() {
+    if timeout.is_none() {
         let mount = mount.clone();
         waiting.wait_for(move || {
             let given_up = "Ctrl-C gives up; nothing has been done yet";
             Some(unanswered(&mount, given_up))
         });
     }
-    Client::connect(mount, patience).map_err(|e| match e {
+    Client::connect(mount, timeout).map_err(|e| match e {
         Unreachable::Dead => NoAnswer::Dead,
         Unreachable::Silent => NoAnswer::Silent,
         Unreachable::Covered(by) => match ended(mount) {
@@ -265,34 +265,39 @@ pub fn try_connect(
             Failure::new(what, otherwise())
         })),
         Unreachable::Impostor => other(
-            format!("a process answers for {point} that does not know its secret; not believed"),
+            format!(
+                "a process answers for {point} but does not know its secret, and is not trusted"
+            ),
             otherwise(),
         ),
-        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Stranger(ForeignMount::Outside),
+        Unreachable::Io(e) if is_outside(&e) => NoAnswer::Foreign(ForeignMount::Outside),
         Unreachable::Io(e) => NoAnswer::Other(ended(mount).unwrap_or_else(|| {
-            let what = format!("cannot ask the process that serves {point}: {}", words(&e));
+            let what = format!(
+                "cannot ask the process that serves {point}: {}",
+                describe_error(&e)
+            );
             Failure::new(what, otherwise())
         })),
     })
 }
 
-/// Connects as [`try_connect`] does, without a limit in time.
+/// Connects like [`try_connect`], without a timeout.
 ///
 /// # Errors
-/// Those of [`try_connect`].
+/// As [`try_connect`].
 pub fn connect(mount: &Mount, otherwise: &dyn Fn() -> String) -> Result<Client> {
     try_connect(mount, None, otherwise).map_err(|e| e.into_failure(mount))
 }
 
 impl NoAnswer {
-    /// Says why, for a command that changes nothing if it gets no answer.
+    /// Converts the reason into the failure of a command that has changed nothing.
     pub fn into_failure(self, mount: &Mount) -> Failure {
         match self {
-            NoAnswer::Dead => say_dead(mount),
+            NoAnswer::Dead => stale_mount(mount),
             NoAnswer::Silent => silent(mount),
-            NoAnswer::Stranger(stranger) => {
+            NoAnswer::Foreign(owner) => {
                 let point = mount.point.maybe_quote();
-                let what = format!("{point} {}", stranger.words());
+                let what = format!("{point} {}", owner.describe());
                 let next = "Nothing was done. Do this as that user, or as root (sudo).";
                 Failure::new(what, next)
             }
@@ -301,7 +306,7 @@ impl NoAnswer {
     }
 }
 
-/// The process does not answer.
+/// Returns the failure for a daemon that is stopped or does not answer.
 pub fn silent(mount: &Mount) -> Failure {
     let point = mount.point.maybe_quote();
     match crate::host::process::procfs::serving(mount) {
@@ -310,7 +315,7 @@ pub fn silent(mount: &Mount) -> Failure {
                 "the process that serves {point}, boltfs (pid {}), is stopped",
                 serving.pid
             ),
-            format!("Let it go on: kill -CONT {}.", serving.pid),
+            format!("Resume it: kill -CONT {}.", serving.pid),
         ),
         Some(serving) => Failure::new(
             format!(

@@ -1,5 +1,5 @@
-//! `boltfs diff MNT`: what is pending there. `a/` is the tree as the last commit left it, `b/` the
-//! tree as the next commit will leave it.
+//! `boltfs diff MNT`: shows the pending changes of a mount. `a/` is the tree after the last commit,
+//! `b/` the tree after the next one.
 
 use std::io;
 use std::path::Path;
@@ -11,11 +11,11 @@ use crate::control::change;
 use crate::host::failure::{Failure, Result};
 use crate::ops::diff::Printer;
 
-/// Prints what is pending in the mount at `given`; with `stat` only how much that is. Returns the
+/// Prints the pending changes of the mount at `given`; with `stat`, only their sizes. Returns the
 /// exit status.
 ///
 /// # Errors
-/// No database is mounted there, or its process does not answer.
+/// No database is mounted there, or the mount daemon does not answer.
 pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
     let mount = connect::mount_at(given, "diff")?;
     let point = mount.point.maybe_quote();
@@ -29,8 +29,7 @@ pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
     };
     let mut client = connect::connect(&mount, &otherwise)?;
     let cannot = |e: io::Error| {
-        let what =
-            format!("the process that serves {point} does not tell all that is pending: {e}");
+        let what = format!("the process that serves {point} did not send all pending changes: {e}");
         Failure::new(what, otherwise())
     };
     let raw = client.status(0).map_err(cannot)?["info"]["raw"] == true;

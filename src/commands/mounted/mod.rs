@@ -1,5 +1,5 @@
-//! What commands do in a mount: they talk to the process that serves it.
-//! [`without_mounts`](super::without_mounts) takes its place in a program that cannot mount.
+//! The client side of the commands that talk to a mount daemon. `commands::without_mounts` replaces
+//! this module in a build that cannot mount.
 
 mod commit_discard;
 mod connect;
@@ -17,11 +17,11 @@ use crate::control::client::Unmount;
 use crate::control::report::Report;
 use crate::host::failure::Result;
 
-/// Unmounts what is mounted at `point`. With `discard` the edits are dropped; with `force` also
-/// those are committed that etcd or Kubernetes could not read.
+/// Unmounts `point`. `discard` drops the edits; `force` overrides the refusals that `boltfs umount
+/// --help` lists.
 ///
 /// # Errors
-/// It stays mounted, or nobody says what became of the edits.
+/// The unmount was refused or failed, or the mount daemon exited without a report.
 pub fn umount(point: &Path, discard: bool, force: bool) -> Result<Report> {
     let how = Unmount {
         discard,

@@ -1,4 +1,4 @@
-//! `boltfs status [MNT]`: what is mounted, and what is pending there.
+//! `boltfs status [MNT]`: lists the mounts and their pending changes.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -21,16 +21,16 @@ use crate::ops::diff::list::{self, MAX_LISTED};
 use crate::view::plural::count;
 use crate::view::visible::line;
 
-/// Lists the edits, below the mount point.
+/// The file that lists the edits, relative to the mount point.
 const PENDING: &str = ".boltfs/pending";
 
-/// Length of a journal that is told, in bytes.
+/// Journals of at least this many bytes are reported.
 const LONG_JOURNAL: u64 = 64 << 20;
 
-/// A disk with less room than this, in bytes, takes no edit that needs some.
-const LITTLE_ROOM: u64 = 128 << 10;
+/// With fewer free bytes than this, edits that need disk space fail.
+const MIN_FREE_SPACE: u64 = 128 << 10;
 
-/// What is free on the disk that the mount at `point` commits to, in bytes.
+/// Returns the free bytes on the disk that the mount at `point` commits to.
 fn free_space(point: &Path) -> Option<u64> {
     let s = rustix::fs::statvfs(point).ok()?;
     let blocks = match rustix::process::geteuid().is_root() {
@@ -40,7 +40,7 @@ fn free_space(point: &Path) -> Option<u64> {
     Some(blocks.saturating_mul(s.f_frsize))
 }
 
-/// The mount at `given`, or all mounts of boltfs.
+/// Returns the mount at `given`, or all boltfs mounts.
 fn mounts(given: Option<&Path>) -> Result<Vec<Mount>> {
     if let Some(given) = given {
         return Ok(vec![connect::mount_at(given, "status")?]);
@@ -70,17 +70,17 @@ fn run_json(mounts: &[Mount]) -> Result<u8> {
     Ok(status)
 }
 
-/// Prints the state of the mount at `given`, or of all mounts of boltfs; `as_json`: for scripts.
-/// Returns the exit status: 1 if a mount does not answer.
+/// Prints the state of the mount at `given`, or of all boltfs mounts. Returns the exit status: 1 if
+/// a mount does not answer.
 ///
 /// # Errors
-/// No database is mounted at `given`, or its process cannot be asked.
+/// No database is mounted at `given`, or its daemon cannot be reached.
 pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
     let mounts = mounts(given)?;
     if as_json {
         return run_json(&mounts);
     }
-    // Printed at once. To write to memory cannot fail.
+    // Buffer the output and print it at once. Writing to memory cannot fail.
     let mut out = Vec::new();
     if mounts.is_empty() {
         let _ = writeln!(out, "No database is mounted by boltfs.");
@@ -92,11 +92,11 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
         }
         match ask(mount, given.is_none().then_some(A_WHILE)) {
             Ok(answer) => drop(print(&mut out, mount, &answer)),
-            Err(NoAnswer::Stranger(stranger)) if given.is_none() => {
-                drop(print_stranger(&mut out, mount, stranger));
+            Err(NoAnswer::Foreign(owner)) if given.is_none() => {
+                drop(print_foreign(&mut out, mount, owner));
             }
             Err(e) if given.is_some() => return Err(e.into_failure(mount)),
-            // The others are listed all the same.
+            // Continue with the other mounts.
             Err(e) => {
                 let _ = writeln!(out, "{}", line(&e.into_failure(mount).to_string()));
                 status = 1;
@@ -108,8 +108,8 @@ pub fn run_status(given: Option<&Path>, as_json: bool) -> Result<u8> {
     Ok(status)
 }
 
-fn ask(mount: &Mount, patience: Option<Duration>) -> std::result::Result<Value, NoAnswer> {
-    request(mount, patience, |client| client.status(MAX_LISTED))
+fn ask(mount: &Mount, timeout: Option<Duration>) -> std::result::Result<Value, NoAnswer> {
+    request(mount, timeout, |client| client.status(MAX_LISTED))
 }
 
 /// Returns `.boltfs/info` with the additional key `changes`.
@@ -133,44 +133,44 @@ fn ask_for_all_changes(mount: &Mount) -> std::result::Result<Value, NoAnswer> {
 
 fn request(
     mount: &Mount,
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     send: impl FnOnce(&mut Client) -> io::Result<Value>,
 ) -> std::result::Result<Value, NoAnswer> {
     let otherwise = || format!("See {}.", mount.point.join(PENDING).maybe_quote());
-    let mut client = connect::try_connect(mount, patience, &otherwise)?;
+    let mut client = connect::try_connect(mount, timeout, &otherwise)?;
     client
-        .give_up_after(patience)
+        .give_up_after(timeout)
         .and_then(|()| send(&mut client))
         .map_err(|e| match e.kind() {
             io::ErrorKind::WouldBlock => NoAnswer::Silent,
             _ => NoAnswer::Other(Failure::new(
                 format!(
-                    "the process that serves {} does not say what is pending: {}",
+                    "the process that serves {} did not send its status: {}",
                     mount.point.maybe_quote(),
-                    connect::words(&e)
+                    connect::describe_error(&e)
                 ),
                 otherwise(),
             )),
         })
 }
 
-fn print_stranger(out: &mut dyn Write, mount: &Mount, stranger: ForeignMount) -> io::Result<()> {
+fn print_foreign(out: &mut dyn Write, mount: &Mount, owner: ForeignMount) -> io::Result<()> {
     let [point, database] = [&mount.point, &mount.source].map(|path| path.maybe_quote());
     writeln!(out, "{database} is mounted on {point}")?;
-    writeln!(out, "  It {}.", stranger.words())
+    writeln!(out, "  It {}.", owner.describe())
 }
 
-/// Prints the answer of the process that serves `mount`.
+/// Prints the status that the daemon of `mount` has sent.
 fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
     let [point, database] = [&mount.point, &mount.source].map(|path| path.maybe_quote());
     writeln!(out, "{database} is mounted on {point}")?;
     print_mount(out, &status["info"])?;
     let writes = status["info"]["mode"] != "read-only";
-    if let Some(free) = free_space(&mount.point).filter(|&free| writes && free < LITTLE_ROOM) {
+    if let Some(free) = free_space(&mount.point).filter(|&free| writes && free < MIN_FREE_SPACE) {
         writeln!(
             out,
-            "  the disk it is written to is full, {} free: it takes no new content before there is \
-             room; rm and rmdir work, and a commit uses free pages of the database",
+            "  the disk is full, {} free: new content is refused until there is space; rm and \
+             rmdir work, and a commit uses free pages of the database",
             size(free)
         )?;
     }
@@ -187,7 +187,7 @@ fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
     }
     if !damage.is_empty() {
         let all = mount.point.join(".boltfs/damage");
-        writeln!(out, "  all of it: {}", all.maybe_quote())?;
+        writeln!(out, "  full list: {}", all.maybe_quote())?;
     }
     let lost = texts(&status["lost"]);
     for key in &lost {
@@ -199,13 +199,13 @@ fn print(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
     if !lost.is_empty() {
         writeln!(
             out,
-            "  nothing more is committed before that is written again or removed"
+            "  commits are refused until that is written again or removed"
         )?;
     }
     print_pending(out, mount, status)
 }
 
-/// The first texts of a JSON array, safe for a terminal.
+/// Returns the first strings of a JSON array, escaped for a terminal.
 fn texts(array: &Value) -> Vec<Cow<'_, str>> {
     let texts = array.as_array().into_iter().flatten();
     texts
@@ -277,7 +277,7 @@ fn print_mount(out: &mut dyn Write, info: &Value) -> io::Result<()> {
     Ok(())
 }
 
-/// What is known of the etcd that the database is from; `None` if it is not etcd's.
+/// Summarizes the etcd state of the database; `None` if it is not an etcd database.
 fn etcd(info: &Value) -> Option<String> {
     let mut known = vec![format!("revision {}", info["revision"].as_i64()?)];
     if let Some(keys) = info["keys"].as_u64() {
@@ -289,12 +289,12 @@ fn etcd(info: &Value) -> Option<String> {
     let alarms = info["alarms"].as_array().into_iter().flatten();
     known.extend(alarms.filter_map(|alarm| Some(format!("alarm {}", alarm.as_str()?))));
     if info["auth"] == true {
-        known.push("clients must log in".to_owned());
+        known.push("authentication enabled".to_owned());
     }
     Some(known.join(", "))
 }
 
-/// Prints the pending changes, and what can be done with them.
+/// Prints the pending changes, and the commands that apply to them.
 fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Result<()> {
     let point = mount.point.maybe_quote();
     let info = &status["info"];
@@ -310,13 +310,13 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
     if info["journal"].is_null() && writes {
         writeln!(
             out,
-            "No journal of them could be written: they are lost if boltfs is killed."
+            "No journal could be written: these changes are lost if boltfs is killed."
         )?;
     }
     if info["mode"] == "dry-run" {
         return writeln!(
             out,
-            "Look closer: boltfs diff {point}; tell what would be committed: boltfs umount {point}"
+            "Look closer: boltfs diff {point}; show what would be committed: boltfs umount {point}"
         );
     }
     writeln!(
@@ -326,7 +326,7 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
     )
 }
 
-/// Says when the database was mounted, by the local clock, and how long ago that was.
+/// Formats the mount time in the local time zone, with the time elapsed since.
 fn since(started: &str) -> Option<String> {
     let started: jiff::Timestamp = started.parse().ok()?;
     let local = started.to_zoned_datetime(jiff::tz::TimeZone::system());
@@ -419,28 +419,28 @@ mod tests {
     }
 
     #[test]
-    fn damage_and_an_older_state_are_told() {
+    fn damage_and_an_older_state_are_reported() {
         let info = json!({ "mode": "output", "txid": 2, "meta": 0, "newer": 3, "pending": 0 });
         let text = shown(&json!({ "info": info, "damage": ["bucket b: page 9 is\u{1b} lost"] }));
         let wanted = "/db is mounted on /mnt\n  output, transaction 2\n  the older state, of meta \
                       page 0; transaction 3 is newer: a commit gives it up\n  damage: bucket b: \
-                      page 9 is^[ lost\n  all of it: \
+                      page 9 is^[ lost\n  full list: \
                       /mnt/.boltfs/damage\nNothing is pending.\n";
         assert_eq!(text, wanted);
     }
 
     #[test]
-    fn what_the_journal_has_lost_is_told_with_what_to_do() {
+    fn lost_journal_content_is_reported_with_advice() {
         let info = json!({ "mode": "read-write", "txid": 2, "pending": 0, "journal": "/j" });
         let text = shown(&json!({ "info": info, "damage": [], "lost": ["b/long\u{1b}"] }));
         let wanted = "/db is mounted on /mnt\n  read-write, transaction 2\n  lost: what was \
-                      written to b/long^[ cannot be read back from the journal\n  nothing more is \
-                      committed before that is written again or removed\nNothing is pending.\n";
+                      written to b/long^[ cannot be read back from the journal\n  commits are \
+                      refused until that is written again or removed\nNothing is pending.\n";
         assert_eq!(text, wanted);
     }
 
     #[test]
-    fn a_status_of_a_stranger_is_harmless() {
+    fn a_hostile_status_is_escaped() {
         let info = json!({ "mode": "\u{1b}[2J", "pending": 1, "started": "\u{1b}[2J" });
         let text = shown(&json!({ "info": info, "changes": [7, "x", {}] }));
         assert!(!text.contains('\u{1b}'), "{text}");

@@ -1,7 +1,7 @@
 //! `boltfs umount MNT`: unmounts, waits until the edits are committed, and reports.
 //!
-//! The process that serves the mount does the work on request. If this command runs in another
-//! mount namespace, it also unmounts the copy of the mount there.
+//! The mount daemon does the work on request. If this command runs in another mount namespace, it
+//! also unmounts the copy of the mount there.
 
 use std::io;
 use std::path::Path;
@@ -26,29 +26,27 @@ use crate::journal;
 use crate::store::recovery::discard::discard;
 use crate::view::visible::visible;
 
-/// How long the process may take to answer before it is cut off.
+/// With `umount -f`: how long the daemon may take to answer before its FUSE connection is aborted.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After that, programs that waited for an answer get an error, and need a moment to let go of the
-/// mount. How often to try again, and how long to wait in between.
+/// After the abort, blocked processes get an error and need a moment to release the mount. The
+/// unmount is retried this many times, at this interval.
 const ATTEMPTS: u32 = 50;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// Unmounts the mount that `given` is, or is inside of. Returns the report of the process that
-/// served it.
+/// Unmounts the mount that contains `given`, and returns the daemon's report.
 ///
 /// # Errors
-/// No database is mounted there, it is in use and stays mounted, or its process ended without a
-/// report.
+/// No database is mounted there, the mount is busy, or the daemon exited without a report.
 pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     let mount = connect::mount_at(given, "umount")?;
     if how.discard {
-        connect::verify_whole(given, &mount, "umount --discard")?;
+        connect::require_mount_point(given, &mount, "umount --discard")?;
     }
     // Our own working directory may be inside, which would keep the mount busy.
     std::env::set_current_dir("/").map_err(|e| {
-        let what = format!("cannot change to /: {}", connect::words(&e));
-        Failure::new(what, "Unmount it as a user who may.")
+        let what = format!("cannot change to /: {}", connect::describe_error(&e));
+        Failure::new(what, "Unmount as a user with access to /.")
     })?;
     let otherwise = || {
         format!(
@@ -58,16 +56,16 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
             mount.source.maybe_quote()
         )
     };
-    let patience = how.force.then_some(ANSWER_TIMEOUT);
-    let mut client = match connect::try_connect(&mount, patience, &otherwise) {
+    let timeout = how.force.then_some(ANSWER_TIMEOUT);
+    let mut client = match connect::try_connect(&mount, timeout, &otherwise) {
         Ok(client) => client,
         Err(NoAnswer::Dead) => return remove_dead(&mount, how.discard),
-        Err(NoAnswer::Silent) if how.force => return Err(cut_off(&mount)),
+        Err(NoAnswer::Silent) if how.force => return Err(abort(&mount)),
         Err(e) => return Err(e.into_failure(&mount)),
     };
     client
-        .give_up_after(patience)
-        .map_err(|e| broke_off(&mount, &e))?;
+        .give_up_after(timeout)
+        .map_err(|e| connection_lost(&mount, &e))?;
     let waiting = SlowNotice::new();
     let unmounting = mount.clone();
     waiting.wait_for(move || {
@@ -78,9 +76,9 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     let point = mount.point.display().to_string();
     let answer = match client.unmount(&point, how) {
         Err(e) if how.force && e.kind() == io::ErrorKind::WouldBlock => {
-            return Err(cut_off(&mount));
+            return Err(abort(&mount));
         }
-        Err(e) => return Err(connect::ended(&mount).unwrap_or_else(|| broke_off(&mount, &e))),
+        Err(e) => return Err(connect::ended(&mount).unwrap_or_else(|| connection_lost(&mount, &e))),
         Ok(answer) => answer,
     };
     waiting.wait_for(|| None);
@@ -102,7 +100,7 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     Ok(report)
 }
 
-/// Waits for the report. If that takes long, a message says what it waits for.
+/// Waits for the daemon's report, and prints the current phase if that takes long.
 fn report(
     client: &mut Client,
     mount: &Mount,
@@ -111,7 +109,7 @@ fn report(
 ) -> Result<Report> {
     client
         .give_up_after(None)
-        .map_err(|e| broke_off(mount, &e))?;
+        .map_err(|e| connection_lost(mount, &e))?;
     let listener = waiting.listener(&mount.source);
     let mut on_phase = |phase: MountPhase| {
         let mount = mount.clone();
@@ -120,7 +118,7 @@ fn report(
             MountPhase::InUse => waiting.wait_for(move || {
                 Some(format!(
                     "{} is unmounted here, but another mount namespace or a process still has it; \
-                     no edit is taken from there in a few seconds' time",
+                      edits from there will be refused in a few seconds",
                     mount.point.maybe_quote()
                 ))
             }),
@@ -133,7 +131,7 @@ fn report(
     };
     client
         .report(&mut on_phase)
-        .map_err(|e| broke_off(mount, &e))
+        .map_err(|e| connection_lost(mount, &e))
 }
 
 /// Unmounts the copy of the mount in this mount namespace. Returns true if there was one.
@@ -152,7 +150,7 @@ fn unmount_copy(mount: &Mount) -> Result<bool> {
 fn stays(mount: &Mount, reason: &str) -> Failure {
     Failure::new(
         format!("cannot unmount {}: {reason}", mount.point.maybe_quote()),
-        "It stays mounted, and what is staged stays staged.",
+        "It stays mounted, and the edits are still pending.",
     )
 }
 
@@ -177,8 +175,9 @@ fn refused(mount: &Mount, refusal: Refusal) -> Failure {
     }
 }
 
-/// The mount is strict, and there is a remark on a change. A plain `umount` cannot be refused, and
-/// keeps the edits in the journal.
+/// Returns the failure for a commit that the daemon refuses in advance, for example because of a
+/// warning under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
+/// journal.
 fn strict(mount: &Mount, why: &str) -> Failure {
     let point = mount.point.maybe_quote();
     Failure::new(
@@ -191,8 +190,8 @@ fn strict(mount: &Mount, why: &str) -> Failure {
     )
 }
 
-/// The mount ends with the command that it was made for. If that command itself waited here for the
-/// unmount, it would wait for ever.
+/// Returns the failure for a mount that ends with its `-- COMMAND`. If that command itself waited
+/// here for the unmount, it would deadlock.
 fn ends_with_command(mount: &Mount, pid: Option<u64>) -> Failure {
     let point = mount.point.maybe_quote();
     let pid = pid.map_or(String::new(), |pid| format!(" (pid {pid})"));
@@ -209,7 +208,7 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
     let all = mountinfo::table().unwrap_or_default();
     let is_inside =
         |other: &&Mount| other.point != mount.point && other.point.starts_with(&mount.point);
-    // The last one has nothing mounted in it.
+    // Unmounting must start with the last one, which has no mounts inside it.
     if let Some(inner) = all.iter().rev().find(is_inside) {
         let [point, inside] = [mount, inner].map(|mount| mount.point.maybe_quote());
         let next = match inner.is_ours() {
@@ -217,7 +216,7 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
             false => unmount_command(&inner.point),
         };
         return Failure::new(
-            format!("{point} stays mounted, for {inside} is mounted inside of it"),
+            format!("{point} stays mounted, because {inside} is mounted inside it"),
             format!("Unmount that first: {next}"),
         );
     }
@@ -227,12 +226,13 @@ fn busy(mount: &Mount, seen: &[String]) -> Failure {
             mount.point.maybe_quote(),
             users(mount, seen)
         ),
-        "Leave it or end that, and try again. It is still mounted, and nothing is lost.",
+        "Leave the directory or stop that process, and try again. It is still mounted, and nothing \
+         is lost.",
     )
 }
 
-/// Names the programs that use the mount: those that we can see, or else those that the process
-/// serving it has `seen`.
+/// Lists the processes that use the mount: those visible from here, or else those that the daemon
+/// has `seen`.
 fn users(mount: &Mount, seen: &[String]) -> String {
     let found = busy::users(mount);
     let found: Vec<_> = found.iter().map(ToString::to_string).collect();
@@ -247,7 +247,7 @@ fn listed(users: &[String]) -> String {
     }
 }
 
-/// The mount was in use, and was taken out of the directory tree.
+/// Returns the report of a lazy unmount of a busy mount.
 fn detached(mount: &Mount, users: &[String]) -> Report {
     let users = listed(users);
     Report::done(format!(
@@ -258,8 +258,8 @@ fn detached(mount: &Mount, users: &[String]) -> Report {
     ))
 }
 
-/// Ends a mount whose process hangs. Programs that wait for an answer from it get an error.
-fn cut_off(mount: &Mount) -> Failure {
+/// Aborts the FUSE connection of a hung daemon and unmounts. Blocked processes get an error.
+fn abort(mount: &Mount) -> Failure {
     let (point, source) = (mount.point.maybe_quote(), mount.source.maybe_quote());
     let what = format!("the process that serves {point} does not answer");
     let mut cut = syscall::unmount(&mount.point, UnmountMode::Force);
@@ -274,8 +274,8 @@ fn cut_off(mount: &Mount) -> Failure {
         Ok(()) | Err(Refused::NotMounted) => Failure::new(
             format!("{what}, and was cut off"),
             format!(
-                "It commits the edits if it comes back to life; if it is killed, mounting {source} \
-                 again finds them in its journal."
+                "If it resumes, it commits the edits; if it is killed, mounting {source} again \
+                 finds them in the journal."
             ),
         ),
         Err(refused) => Failure::new(
@@ -285,14 +285,14 @@ fn cut_off(mount: &Mount) -> Failure {
     }
 }
 
-/// Removes a mount whose process has died. With `discard` its journal is removed, too.
+/// Removes a stale mount, whose daemon has died. With `discard`, also removes its journal.
 fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
     let (what, next) = connect::dead(mount);
     let journal = discard.then(|| {
-        let beside = journal::path_of(&mount.source);
+        let default = journal::path_of(&mount.source);
         match connect::output_of(mount) {
-            Some(output) if !beside.exists() => journal::path_of(&output),
-            _ => beside,
+            Some(output) if !default.exists() => journal::path_of(&output),
+            _ => default,
         }
     });
     if syscall::unmount(&mount.point, UnmountMode::Lazy).is_err() {
@@ -317,7 +317,7 @@ fn remove_dead(mount: &Mount, discard: bool) -> Result<Report> {
 fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<Report> {
     let done = if discard(source, journal)? {
         format!(
-            "What it had not committed is dropped: {} was removed",
+            "Its uncommitted edits are discarded: {} was removed",
             journal.maybe_quote()
         )
     } else {
@@ -328,16 +328,16 @@ fn discard_journal(what: &str, source: &Path, journal: &Path) -> Result<Report> 
     )))
 }
 
-/// The connection broke before the report.
-fn broke_off(mount: &Mount, e: &io::Error) -> Failure {
+/// Returns the failure for a connection that broke before the report arrived.
+fn connection_lost(mount: &Mount, e: &io::Error) -> Failure {
     let source = mount.source.maybe_quote();
     let what = match e.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => format!(
             "the process that serves {source} ended without saying whether the edits were committed"
         ),
         _ => format!(
-            "the conversation with the process that serves {source} broke off: {}",
-            connect::words(e)
+            "lost the connection to the process that serves {source}: {}",
+            connect::describe_error(e)
         ),
     };
     Failure::new(

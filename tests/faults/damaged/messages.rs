@@ -270,6 +270,10 @@ fn a_journal_that_the_disk_fails_to_read() {
         }
         assert!(disk.bytes() == journal);
         let shown = case.boltfs(&["journal", disk.path().to_str().unwrap()]);
-        assert_failed(&shown, 1, "db can be read: it was cut, or its disk fails.");
+        assert_failed(
+            &shown,
+            1,
+            "db can be read: it was truncated, or its disk is failing.",
+        );
     }
 }

@@ -75,7 +75,7 @@ fn damage_is_named_with_what_to_do() {
     assert!(
         output
             .text()
-            .contains("\nMend it, with no change of content: boltfs repair "),
+            .contains("\nRepair it, with no change of content: boltfs repair "),
         "{output}"
     );
     // A leak is no danger: no error, and no success without a word.
@@ -109,7 +109,8 @@ fn no_more_is_promised_than_a_check_can_tell() {
     let output = check(&path);
     assert!(
         output.text().contains(
-            "\nAll keys can be read; whether their values are whole, only a comparison can show.\n"
+            "\nAll keys can be read; only a comparison can show whether their values are \
+             intact.\n"
         ),
         "{output}"
     );

@@ -22,7 +22,7 @@ fn edits_that_no_journal_holds_are_pointed_out() {
     ))
     .expect_success();
     let said = fs::read_to_string(case.join("said")).unwrap();
-    let wanted = "No journal of them could be written: they are lost if boltfs is killed.\n";
+    let wanted = "No journal could be written: these changes are lost if boltfs is killed.\n";
     assert!(said.contains(wanted), "{said}");
 }
 
@@ -35,10 +35,7 @@ fn not_as_user_but_root() {
     )
     .expect_success();
     let said = fs::read_to_string(case.join("said")).unwrap();
-    assert!(
-        said.contains("No journal of them could be written"),
-        "{said}"
-    );
+    assert!(said.contains("No journal could be written"), "{said}");
 }
 
 /// Root cannot look into a user's mount, and is told all the same; another user is not.
