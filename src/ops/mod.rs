@@ -4,5 +4,6 @@
 pub mod defragment;
 pub mod diff;
 pub mod direct;
+pub mod redact;
 pub mod restore;
 pub mod worktree;

@@ -1,0 +1,307 @@
+//! Redaction: copies a database and overwrites its secret values, keeping keys and lengths.
+//!
+//! The copy is written from scratch, so it has none of the deleted data in the source's free pages.
+
+use std::borrow::Cow;
+use std::cell::{Cell, LazyCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+
+use os_display::Quotable;
+
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{
+    self, Bucket, BucketEdit, CommitError, Damage, DbFile, Edit, Edits, Element, Error, Snapshot,
+    Source,
+};
+use crate::etcd::buckets::KEY_BUCKET;
+use crate::etcd::cluster::discovery::Discovery;
+use crate::etcd::cluster::redact::{self, Redacted, RedactionContext};
+use crate::etcd::is_etcd;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::k8s::object::MAGIC;
+use crate::k8s::resources::ROOTS;
+use crate::store::copy::{self, snapshot_hash};
+use crate::store::proof::{Proved, any};
+use crate::view::name;
+
+/// The bucket of etcd's users.
+const USERS: &[u8] = b"authUsers";
+
+/// The values to redact in addition to the secrets of etcd and Kubernetes.
+#[derive(Debug, Clone, Copy)]
+pub struct Selection<'a> {
+    /// Buckets, `BUCKET/KEY` paths, or prefixes of etcd keys.
+    pub paths: &'a [String],
+    /// Redact all values.
+    pub all: bool,
+}
+
+/// The result of a redaction.
+#[derive(Debug)]
+pub struct RedactionReport {
+    /// Number of replaced values.
+    pub replaced: u64,
+    /// The values that were overwritten entirely.
+    pub undecoded: Undecoded,
+}
+
+/// Writes a redacted copy of the database at `path` to the new file `target`. Encrypted objects are
+/// decrypted with `keys`.
+///
+/// # Errors
+/// The database is damaged, a path matches nothing, there is nothing to redact, or the copy cannot
+/// be written. No file is created then.
+pub fn redact(
+    path: &Path,
+    (file, base): (&DbFile, &Snapshot),
+    target: &Path,
+    selection: Selection<'_>,
+    keys: Arc<EncryptionKeys>,
+) -> Result<RedactionReport> {
+    let shown = path.maybe_quote();
+    let index = Index::latest(base).ok();
+    let api = index.map(|index| Discovery::read(base, &index, ROOTS[0].as_bytes()));
+    let context = RedactionContext {
+        keys,
+        api: api.unwrap_or_default(),
+    };
+    let redaction = Redaction {
+        is_etcd: is_etcd(base),
+        context,
+        undecoded: RefCell::default(),
+        all: selection.all,
+        paths: selection.paths,
+        found: selection.paths.iter().map(|_| Cell::new(false)).collect(),
+        replaced: Cell::new(0),
+    };
+    let progress = Progress::shown(path);
+    let failed = |e: CommitError| {
+        Failure::new(
+            format!("cannot create {}: {e}", target.maybe_quote()),
+            format!("See whether {shown} is damaged: boltfs check {shown}"),
+        )
+    };
+    let (new, copy) = copy::start_empty(target).map_err(failed)?;
+    let shape = Shape {
+        page_size: base.metas().page_size,
+        txid: base.meta().txid,
+        fill: 100,
+    };
+    let each = progress.each(Phase::Copying, 0);
+    let content = redaction.content(base.root(), Place::root(selection.paths));
+    let disk = Proved::empty(&copy, &any, &progress);
+    let meta = write_whole(&disk, shape, content, &mut || each());
+    let meta = disk
+        .judge(meta.map_err(CommitError::from))
+        .map_err(failed)?;
+    redaction.verify(&shown.to_string())?;
+    if base.map().has_lost_since(0) {
+        return Err(failed(Error::lost().into()));
+    }
+    let hash = snapshot_hash::of(base, &progress);
+    copy::finish((new, &copy), file.file(), &meta, hash, false, &progress).map_err(failed)?;
+    Ok(RedactionReport {
+        replaced: redaction.replaced.get(),
+        undecoded: redaction.undecoded.take(),
+    })
+}
+
+/// Values that could not be decoded, and were therefore overwritten entirely.
+#[derive(Debug, Default)]
+pub struct Undecoded {
+    /// The number of values, by reason.
+    pub values: BTreeMap<String, u64>,
+    /// Advice for the user.
+    pub advice: BTreeSet<String>,
+}
+
+/// The position of a bucket or key, relative to the paths that the user gave. Its size does not
+/// depend on its depth.
+struct Place<'a> {
+    /// Number of names from the root.
+    depth: u64,
+    /// The name, if this is a bucket of the root.
+    top_level: Option<&'a [u8]>,
+    /// The index of each given path that leads through here, and its remaining names; `None` if it
+    /// ends here or above.
+    paths: Vec<(usize, Option<&'a str>)>,
+}
+
+impl<'a> Place<'a> {
+    fn root(given: &'a [String]) -> Place<'a> {
+        let paths = given.iter().map(|path| Some(path.trim_end_matches('/')));
+        Place {
+            depth: 0,
+            top_level: None,
+            paths: paths.enumerate().collect(),
+        }
+    }
+
+    /// Returns the place of `key` in this bucket.
+    fn below(&self, key: &'a [u8]) -> Place<'a> {
+        let is_root = self.depth == 0;
+        let name = LazyCell::new(|| name::encode(key, is_root));
+        let follow = |&(index, rest): &(usize, Option<&'a str>)| {
+            let Some(rest) = rest else {
+                return Some((index, None));
+            };
+            let mut names = rest.splitn(2, '/');
+            (names.next()?.as_bytes() == &name[..]).then(|| (index, names.next()))
+        };
+        Place {
+            depth: self.depth + 1,
+            top_level: is_root.then_some(key),
+            paths: self.paths.iter().filter_map(follow).collect(),
+        }
+    }
+
+    /// Returns the indexes of the given paths that name this place, or a bucket around it.
+    fn named(&self) -> impl Iterator<Item = usize> {
+        let ended = self.paths.iter().filter(|(_, rest)| rest.is_none());
+        ended.map(|&(index, _)| index)
+    }
+}
+
+/// The rules and counters of one redaction.
+struct Redaction<'p> {
+    is_etcd: bool,
+    context: RedactionContext,
+    undecoded: RefCell<Undecoded>,
+    all: bool,
+    paths: &'p [String],
+    /// For each path, true once it has matched.
+    found: Vec<Cell<bool>>,
+    /// Number of replaced values.
+    replaced: Cell<u64>,
+}
+
+impl Redaction<'_> {
+    /// Returns the edits that rebuild the content of `bucket`, which is at `place`.
+    fn content<'a>(&'a self, bucket: Bucket<'a>, place: Place<'a>) -> Edits<'a> {
+        Box::new(bucket.iter().map(move |element| {
+            let element = element?;
+            let edit = match element.is_bucket() {
+                true => self.bucket(bucket, &element, &place)?,
+                false => Edit::Put(self.value(&element, &place)),
+            };
+            Ok((Cow::Borrowed(element.key), edit))
+        }))
+    }
+
+    fn bucket<'a>(
+        &'a self,
+        bucket: Bucket<'a>,
+        element: &Element<'a>,
+        place: &Place<'a>,
+    ) -> bolt::Result<Edit<'a>> {
+        let below = bucket.sub_bucket(element)?;
+        // Each level has a page of its own, apart from inline buckets, which cannot form a cycle.
+        let root = below.at().root;
+        if root != 0 && place.depth > bucket.snapshot().meta().hwm {
+            return Err(Error::page(root, Damage::BucketCycle));
+        }
+        Ok(Edit::Bucket(BucketEdit {
+            source: Source::New,
+            sequence: Some(below.sequence()),
+            edits: self.content(below, place.below(element.key)),
+        }))
+    }
+
+    /// Returns the value that the copy gets for `element` of the bucket at `place`.
+    fn value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
+        let value = match place.top_level {
+            Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
+            Some(USERS) if self.is_etcd => Some(redact::user(element.value)),
+            // etcd could not start without its other buckets.
+            _ if self.is_etcd && self.all => None,
+            _ => {
+                let mut is_named = self.all;
+                for index in place.below(element.key).named() {
+                    self.found[index].set(true);
+                    is_named = true;
+                }
+                is_named.then(|| redact::all(element.value))
+            }
+        };
+        match value {
+            Some(value) if value != element.value => {
+                self.replaced.update(|n| n + 1);
+                Cow::Owned(value)
+            }
+            _ => Cow::Borrowed(element.value),
+        }
+    }
+
+    /// Returns the redacted form of an MVCC record; `None` if it has no secret.
+    fn record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
+        let Ok(Record { kv, .. }) = Record::read(element) else {
+            // The key is unknown, so the value may be a secret.
+            return Some(redact::all(element.value));
+        };
+        let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
+        let value = match self.context.redact(kv.key, kv.value, wanted)? {
+            Redacted::Object(value) => value,
+            Redacted::Bytes(value) => {
+                if kv.value.starts_with(MAGIC) {
+                    self.count_undecoded(&"of a kind that boltfs does not know, or damaged", None);
+                }
+                value
+            }
+            Redacted::Undecryptable(value, e) => {
+                let has_key = !matches!(e, DecryptError::Plugin(_));
+                self.count_undecoded(&e, e.advice().filter(|_| has_key));
+                value
+            }
+        };
+        let kv = KeyValue {
+            value: &value,
+            ..kv
+        };
+        Some(kv.to_bytes())
+    }
+
+    /// Returns true if the etcd key `key` begins with one of the given paths.
+    fn is_named(&self, key: &str) -> bool {
+        let mut is_named = self.all;
+        for (given, found) in self.paths.iter().zip(&self.found) {
+            if key.starts_with(given.trim_end_matches('/')) {
+                found.set(true);
+                is_named = true;
+            }
+        }
+        is_named
+    }
+
+    /// Counts a value that could not be decoded.
+    fn count_undecoded(&self, why: &impl Display, advice: Option<String>) {
+        let mut undecoded = self.undecoded.borrow_mut();
+        *undecoded.values.entry(why.to_string()).or_default() += 1;
+        undecoded.advice.extend(advice);
+    }
+
+    /// Checks that every path has matched, and that at least one value was replaced.
+    fn verify(&self, database: &str) -> Result<()> {
+        let mut paths = self.paths.iter().zip(&self.found);
+        if let Some((path, _)) = paths.find(|(_, found)| !found.get()) {
+            return Err(Failure::new(
+                format!("{database} has no {}", path.maybe_quote()),
+                "Nothing was written. Name a bucket, BUCKET/KEY, or a prefix of etcd keys.",
+            ));
+        }
+        if self.replaced.get() == 0 {
+            return Err(Failure::new(
+                format!("{database} has no Kubernetes Secrets and no etcd users"),
+                "Nothing was written. Name what is secret: boltfs redact DB OUT PATH; or replace \
+                 all values: --all",
+            ));
+        }
+        Ok(())
+    }
+}
