@@ -3,13 +3,11 @@
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::time::Duration;
 
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use os_display::Quotable;
 use serde_json::json;
-use similar::TextDiff;
 
 use super::database_args::{DatabaseArgs, open_with_history};
 use crate::etcd::mvcc::history::authorship::{Authorship, is_long_before};
@@ -19,11 +17,9 @@ use crate::etcd::mvcc::record::Record;
 use crate::host::failure::{Failure, Result};
 use crate::k8s::apply_form;
 use crate::k8s::display::{Form, write};
+use crate::ops::diff::compare;
 use crate::view::visible::{self, line, visible};
 use crate::view::{plural, text};
-
-/// After this time a diff is completed coarsely. It stays correct.
-const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// List the changes of etcd's keys, newest first
 ///
@@ -193,19 +189,14 @@ fn print_patch(out: &mut dyn Write, before: Option<&[u8]>, record: &Record<'_>) 
             Some(object) => write(&object, Form::Yaml),
             None => text::shown(value, false).into_owned(),
         };
-        let mut text = String::from_utf8_lossy(&text).into_owned();
-        if !text.is_empty() && !text.ends_with('\n') {
-            text.push('\n');
-        }
-        text
+        String::from_utf8_lossy(&text).into_owned()
     };
     if before.is_none() {
         writeln!(out, "(the previous value is unknown)")?;
     }
     let (old, new) = (shown(before.unwrap_or_default()), shown(record.kv.value));
-    let diff = TextDiff::configure()
-        .timeout(DIFF_TIMEOUT)
-        .diff_lines(&old, &new);
+    let [old, new] = [&old, &new].map(|text| Vec::from_iter(text.split_terminator('\n')));
+    let diff = compare(&old, &new);
     let text = diff.unified_diff().context_radius(3).to_string();
     writeln!(out, "{}", visible(&text))
 }

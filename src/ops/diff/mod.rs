@@ -5,6 +5,8 @@ pub mod list;
 mod stat;
 mod unified;
 
+pub use unified::compare;
+
 use std::io::{self, BufWriter, StdoutLock, Write};
 
 use crate::control::change::{self, ShownChange};
