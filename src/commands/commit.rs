@@ -10,6 +10,9 @@ use crate::control::report::ControlRequest;
 use crate::host::failure::Result;
 
 /// Commit pending edits and stay mounted
+///
+/// If the commit is refused, the edits stay pending. This command has no --force: to override a
+/// refusal, use `boltfs umount --force`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs commit mnt")]
 pub struct CommitArgs {

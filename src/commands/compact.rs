@@ -21,6 +21,7 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::open::{self, Access, WalMode};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::errors::room_for;
+use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::Proved;
@@ -237,7 +238,14 @@ impl Job<'_> {
     fn summary(&self, is_new: bool, len: u64, notes: Vec<String>) -> Message {
         let (path, before) = (self.file.path().maybe_quote(), self.base.file_len());
         let what = if is_new {
-            format!("{} has all content of {path}", self.target.maybe_quote())
+            let state = match damaged_newer_meta(self.base) {
+                Some(_) => format!("transaction {} of ", self.base.meta().txid),
+                None => String::new(),
+            };
+            format!(
+                "{} has all content of {state}{path}",
+                self.target.maybe_quote()
+            )
         } else {
             format!("compacted {path}")
         };

@@ -20,7 +20,11 @@ pub struct UmountArgs {
     #[arg(long)]
     discard: bool,
 
-    /// Commit what etcd or Kubernetes could not read, too
+    /// Commit even if that loses data or breaks etcd or kube-apiserver
+    ///
+    /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
+    /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
+    /// ignores edits of cluster members. It does not override --strict.
     #[arg(long, conflicts_with = "discard")]
     force: bool,
 }

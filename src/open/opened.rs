@@ -53,6 +53,8 @@ pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Res
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {
         lost_commit::refuse_overwriting(path, &snapshot)?;
+    } else if access == Access::Copy {
+        lost_commit::warn_of_copy(path, &snapshot);
     }
     Opened::alone(file, snapshot).with_data_dir(access, wal, options)
 }

@@ -10,6 +10,7 @@ use crate::host::failure::Result;
 use crate::keyspace::wal::WalOptions;
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
+use crate::store::commit::lost_commit;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::store::open_store::{CommitTarget, Store};
 
@@ -81,6 +82,14 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             Access::Read
         };
         let opened = open(path, access, WalMode::Leave, &options)?;
+        if request.output.is_some() {
+            lost_commit::warn_of_copy(path, &opened.snapshot);
+        } else if request.dry_run
+            && !options.overwrite_lost_commit
+            && let Err(failure) = lost_commit::refuse_overwriting(path, &opened.snapshot)
+        {
+            log::warn!("without --dry-run this is refused: {failure}");
+        }
         Ok((opened.file, opened.snapshot))
     })
 }

@@ -34,7 +34,7 @@ pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
         ),
         format!(
             "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give \
-             that commit up with --force (for a mount: boltfs umount --force)."
+             that commit up: in a mount with boltfs umount --force, otherwise by adding --force."
         ),
     ))
 }
@@ -66,6 +66,19 @@ fn precedes(record: &[u8; META_LEN], txid: u64) -> bool {
     };
     let says_previous = u64_at(record, TXID) == Some(previous) && checksum != Some(0);
     had(previous) || says_previous && !had(txid.wrapping_add(1))
+}
+
+/// Warns if a copy of `base` may lack the last commit of the database at `path`.
+pub fn warn_of_copy(path: &Path, base: &Snapshot) {
+    if let Some(slot) = damaged_newer_meta(base) {
+        let shown = path.maybe_quote();
+        log::warn!(
+            "the last commit may be missing: meta page {slot} of {shown} is damaged, so \
+             transaction {} is used. Keep {shown}, and recover that commit with: boltfs salvage \
+             {shown} OUT",
+            base.meta().txid
+        );
+    }
 }
 
 #[cfg(test)]
