@@ -49,7 +49,8 @@ impl Form {
         }
     }
 
-    fn format(self, key: Vec<u8>) -> Result<Vec<u8>> {
+    /// Formats `key`. An error refers to the key by `name`.
+    fn format(self, name: &str, key: Vec<u8>) -> Result<Vec<u8>> {
         match self {
             Form::Bytes => Ok(key),
             Form::Hex => Ok(hex::encode(&key).into_bytes()),
@@ -57,7 +58,7 @@ impl Form {
                 Ok(bytes) => Ok(u64::from_be_bytes(bytes).to_string().into_bytes()),
                 Err(_) => Err(Failure::new(
                     format!(
-                        "the key has {}, and a number has 8",
+                        "{name}: the key has {}, and a number has 8",
                         count(key.len() as u64, "byte")
                     ),
                     "Leave --int out.",
@@ -105,6 +106,12 @@ fn inputs(words: &[OsString]) -> Result<Vec<Vec<u8>>> {
         .split(|&byte| byte == b'\n')
         .map(<[u8]>::to_vec)
         .collect())
+}
+
+/// Returns the last component of `path`. A file name never contains a slash.
+fn file_name(path: &[u8]) -> &[u8] {
+    let mut components = path.rsplit(|&byte| byte == b'/');
+    components.find(|name| !name.is_empty()).unwrap_or(path)
 }
 
 fn print_lines(lines: &[Vec<u8>]) -> Result<()> {
@@ -155,7 +162,7 @@ impl NameArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs key a%2Fb")]
 pub struct KeyArgs {
-    /// File names (default: the lines of standard input)
+    /// File names, or paths as boltfs ls prints them (default: the lines of standard input)
     #[arg(value_name = "NAME")]
     names: Vec<OsString>,
 
@@ -174,7 +181,7 @@ impl KeyArgs {
             let reading = decoded_key(&key).map(|reading| format!("\t{reading}"));
             return Ok(format!("{name}{}", reading.unwrap_or_default()).into_bytes());
         }
-        let shown = self.form.form().format(key)?;
+        let shown = self.form.form().format(name, key)?;
         if !io::stdout().is_terminal() {
             return Ok(shown);
         }
@@ -194,7 +201,7 @@ impl KeyArgs {
     pub fn run(self) -> Result<u8> {
         let keys = inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
-            match decode(&name, false) {
+            match decode(file_name(&name), false) {
                 Ok(Decoded::Key(key)) => self.shown(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(

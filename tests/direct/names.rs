@@ -26,10 +26,19 @@ fn keys_become_names_and_names_keys() {
         (&["name", ""], "a key has at least one byte"),
         (&["key", "%41"], "not the name of any key"),
         (
-            &["key", "--int", "a"],
-            "the key has 1 byte, and a number has 8",
+            &["key", "--int", "0x000000000000000e", "b/a"],
+            "b/a: the key has 1 byte, and a number has 8",
         ),
     ] {
         assert_failed(&case.boltfs(words), 1, said);
     }
+}
+
+#[test]
+fn paths_from_ls_become_keys() {
+    let output = Case::new().sh(
+        "for id in 7 14; do printf x | boltfs put -p db ids/$(boltfs name --int $id); done
+         boltfs ls db ids | boltfs key --int; boltfs key b/a%2Fb/",
+    );
+    assert_eq!(output.expect_success().text(), "7\n14\na/b\n");
 }
