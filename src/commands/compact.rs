@@ -249,9 +249,12 @@ impl Job<'_> {
         } else {
             format!("compacted {path}")
         };
-        let percent = u128::from(len) * 100 / u128::from(before.max(1));
+        let saved = match before.saturating_sub(len) {
+            0 => "nothing saved".to_owned(),
+            bytes => format!("{} % saved", u128::from(bytes) * 100 / u128::from(before)),
+        };
         let text = format!(
-            "{what}: {} before, {} now ({percent} %)",
+            "{what}: {} before, {} now ({saved})",
             size(before),
             size(len)
         );

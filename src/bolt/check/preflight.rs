@@ -265,10 +265,11 @@ pub(super) fn extent(
     }
     let looked_at = &rest[..rest.len().min(TRAILING)];
     if looked_at.iter().any(|&b| b != 0) {
-        let text = format!(
-            "has data behind the pages in use (from byte {need} on), as an interrupted commit \
-             leaves it; harmless"
-        );
+        let cause = match snapshot.metas().get(1 - snapshot.slot().min(1)) {
+            Some(_) => "as an interrupted commit leaves it; harmless",
+            None => "which may belong to the commit of the damaged meta page",
+        };
+        let text = format!("has data behind the pages in use (from byte {need} on), {cause}");
         add(Kind::Trailing, text);
     }
 }

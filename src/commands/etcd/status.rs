@@ -161,47 +161,71 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
     text
 }
 
-fn wal_json(log: &WalSummary) -> Value {
+fn wal_json(wal: &WalSummary) -> Value {
     json!({
-        "firstEntry": log.entries.0,
-        "lastEntry": log.entries.1,
-        "committedEntry": log.committed,
-        "revisionInDatabase": log.revisions.0,
-        "writesOnlyInLog": log.writes,
-        "entriesLeftOut": log.left_out,
-        "files": log.files.0,
-        "bytes": log.files.1,
-        "lastWritten": changed(log).map(|time| time.timestamp().to_string()),
+        "firstEntry": wal.entries.0,
+        "lastEntry": wal.entries.1,
+        "committedEntry": wal.committed,
+        "revisionInDatabase": wal.revisions.0,
+        "writesOnlyInLog": wal.writes,
+        "entriesLeftOut": wal.left_out,
+        "files": wal.files.0,
+        "bytes": wal.files.1,
+        "lastWritten": changed(wal).map(|time| time.timestamp().to_string()),
     })
 }
 
-fn changed(log: &WalSummary) -> Option<ZonedDateTime> {
-    ZonedDateTime::try_from(log.changed?).ok()
+fn changed(wal: &WalSummary) -> Option<ZonedDateTime> {
+    ZonedDateTime::try_from(wal.changed?).ok()
 }
 
 /// Adds the lines about the WAL.
-fn add_wal(text: &mut String, log: &WalSummary) {
-    let (first, last) = log.entries;
+fn add_wal(text: &mut String, wal: &WalSummary) {
+    let (first, last) = wal.entries;
     let (files, bytes) = (
-        plural::count(log.files.0 as u64, "segment"),
-        size(log.files.1),
+        plural::count(wal.files.0 as u64, "segment"),
+        size(wal.files.1),
     );
     let all = format!("entries {first} to {last}, {files}, {bytes}");
     fact(text, "WAL", Some(all));
-    let only = last.saturating_sub(log.applied);
-    if only > 0 {
-        let (from, to) = log.revisions;
-        let entries = if only == 1 { "entry" } else { "entries" };
-        let writes = plural::count(log.writes, "write");
-        let only =
-            format!("{only} {entries}, {writes}: the database ends at revision {from}, not {to}");
-        fact(text, "only in the WAL", Some(only));
+    let unapplied = last.saturating_sub(wal.applied);
+    let only = (unapplied > 0).then(|| only_in_wal(unapplied, wal.writes, wal.revisions));
+    fact(text, "only in the WAL", only);
+    if wal.left_out > 0 {
+        let what = "at its end, not known to be committed (--include-uncommitted)";
+        fact(
+            text,
+            "left out",
+            Some(format!("{} {what}", entries(wal.left_out))),
+        );
     }
-    if log.left_out > 0 {
-        let what = "entries at its end, not known to be committed (--include-uncommitted)";
-        fact(text, "left out", Some(format!("{} {what}", log.left_out)));
-    }
-    let time = changed(log);
+    let time = changed(wal);
     let time = time.map(|time| time.strftime("%Y-%m-%d %H:%M:%S %Z").to_string());
     fact(text, "last written", time);
+}
+
+fn entries(count: u64) -> String {
+    let noun = if count == 1 { "entry" } else { "entries" };
+    format!("{count} {noun}")
+}
+
+/// Describes `count` WAL entries that take the database from revision `from` to `to`.
+fn only_in_wal(count: u64, writes: u64, (from, to): (i64, i64)) -> String {
+    let counts = format!("{}, {}", entries(count), plural::count(writes, "write"));
+    match from == to {
+        true => counts,
+        false => format!("{counts}: the database ends at revision {from}, not {to}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn revisions_are_named_only_if_they_differ() {
+        assert_eq!(only_in_wal(1, 0, (12, 12)), "1 entry, 0 writes");
+        let behind = "2 entries, 1 write: the database ends at revision 12, not 13";
+        assert_eq!(only_in_wal(2, 1, (12, 13)), behind);
+    }
 }
