@@ -65,11 +65,11 @@ fn commit_row(
         eprint!(".");
     }
     eprintln!();
-    for (name, destination) in names.into_iter().zip(goals) {
+    for (name, goal) in names.into_iter().zip(goals) {
         let reference = Some(("bbolt", &their_samples[..]));
-        match destination {
-            Goal::Within(_) | Goal::Bytes(_) => runner.add(name, destination, &our_samples, None),
-            _ => runner.add(name, destination, &our_samples, reference),
+        match goal {
+            Goal::Within(_) | Goal::Bytes(_) => runner.add(name, goal, &our_samples, None),
+            _ => runner.add(name, goal, &our_samples, reference),
         }
     }
 }

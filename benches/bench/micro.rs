@@ -33,7 +33,7 @@ fn bucket(snapshot: &Snapshot) -> Bucket<'_> {
 /// Every page on the way could be verified to be in order at each look-up, or only where a key is
 /// missed.
 pub fn finding(place: &Place, runner: &mut Runner<'_>) {
-    let name = format!("alone: {} look-ups by key", thousand(place.keys));
+    let name = format!("library only: {} lookups by key", thousand(place.keys));
     if !runner.wants(&[&name]) {
         return;
     }
@@ -62,7 +62,7 @@ pub fn finding(place: &Place, runner: &mut Runner<'_>) {
 /// node.
 pub fn merging(place: &Place, runner: &mut Runner<'_>) {
     let (keys, many) = (thousand(place.keys), thousand(place.many));
-    let name = format!("alone: the writer, {keys} scattered changes in {many} keys");
+    let name = format!("library only: the writer, {keys} scattered changes in {many} keys");
     if !runner.wants(&[&name]) {
         return;
     }
@@ -117,7 +117,10 @@ pub fn merging(place: &Place, runner: &mut Runner<'_>) {
 
 /// White space moved around tokens that are copied, and a value that is parsed and printed.
 pub fn rendering(place: &Place, runner: &mut Runner<'_>) {
-    let name = format!("alone: {} JSON values indented", thousand(place.keys));
+    let name = format!(
+        "library only: {} JSON values indented",
+        thousand(place.keys)
+    );
     if !runner.wants(&[&name]) {
         return;
     }

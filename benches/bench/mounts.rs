@@ -1,4 +1,4 @@
-//! What people do in a mount, beside the same in a tmpfs directory.
+//! Benchmarks of common tools in a mount, compared with the same files on tmpfs.
 
 use super::data::Place;
 use super::measure::{sh, time, time_and_watch};
@@ -14,9 +14,9 @@ const NOWHERE: &str = "no-such-text";
 pub fn searching(place: &Place, runner: &mut Runner<'_>) {
     let keys = thousand(place.keys);
     let first = format!("grep -r of {keys} keys, cold mount");
-    let again = format!("grep -r of {keys} keys, again");
-    let alone = format!("grep -r of {keys} keys, cold mount, beside noprefetch");
-    if !runner.wants(&[&first, &again, &alone]) {
+    let again = format!("grep -r of {keys} keys, second run");
+    let prefetch = format!("grep -r of {keys} keys, cold mount, effect of prefetching");
+    if !runner.wants(&[&first, &again, &prefetch]) {
         return;
     }
     let database = place.usual();
@@ -33,10 +33,10 @@ pub fn searching(place: &Place, runner: &mut Runner<'_>) {
         Some(("tmpfs", &mut || time(None, || grep(&files)))),
     );
     runner.row(
-        &alone,
+        &prefetch,
         Goal::Times(1.0),
         &mut || cold(&[]),
-        Some(("noprefetch", &mut || cold(&["-o", "noprefetch"]))),
+        Some(("-o noprefetch", &mut || cold(&["-o", "noprefetch"]))),
     );
     let mount = Mount::new(&database, &[]);
     let bucket = text(&mount.bucket());
@@ -95,10 +95,10 @@ pub fn looking(place: &Place, runner: &mut Runner<'_>) {
     }
     let database = place.large();
     let files = text(&place.files(&database));
-    for (name, line, destination) in &rows {
+    for (name, line, goal) in &rows {
         runner.row(
             name,
-            *destination,
+            *goal,
             &mut || {
                 let mount = Mount::new(&database, &[]);
                 let line = line.replace("DIR", &text(&mount.bucket()));
@@ -252,7 +252,7 @@ pub fn large_value(place: &Place, runner: &mut Runner<'_>) {
 
 pub fn json(place: &Place, runner: &mut Runner<'_>) {
     let name = format!(
-        "grep -r of {} JSON values, beside --raw",
+        "grep -r of {} JSON values, cost of indenting",
         thousand(place.keys)
     );
     if !runner.wants(&[&name]) {

@@ -21,16 +21,16 @@ fn mebibytes(bytes: u64) -> String {
 
 impl Outcome {
     fn shown(&self, sample: &Sample) -> String {
-        match self.destination {
+        match self.goal {
             Goal::Memory(_) | Goal::Bytes(_) => mebibytes(sample.memory),
             _ => seconds(sample.wall),
         }
     }
 
-    /// What is compared with the goal, in the goal's terms, and whether it is reached.
+    /// Returns the measured value and the goal as text, and whether the goal is met.
     fn reached(&self) -> (String, String, bool) {
         let over = |s: &Sample| self.ours.wall - s.wall;
-        match self.destination {
+        match self.goal {
             Goal::Times(limit) | Goal::Memory(limit) => (
                 format!("{:.2}", self.ratio),
                 format!("at most {limit}"),
@@ -59,20 +59,17 @@ impl Outcome {
     }
 }
 
-/// The table, headed by a description of the machine.
+/// Formats the results as a table, headed by a description of the machine.
 pub fn markdown(results: &[Outcome], rounds: usize) -> String {
-    let mut text = format!(
-        "{}; medians of {rounds} rounds, in turn within each\n\n",
-        machine()
-    );
-    text.push_str("| what | boltfs | beside | ratio | of processor time | to reach | |\n");
+    let mut text = format!("{}; medians of {rounds} interleaved rounds\n\n", machine());
+    text.push_str("| operation | boltfs | baseline | ratio | CPU ratio | target | |\n");
     text.push_str("| --- | ---: | ---: | ---: | ---: | --- | --- |\n");
     for outcome in results {
-        let beside = match &outcome.reference {
+        let baseline = match &outcome.reference {
             Some((who, sample)) => format!("{who} {}", outcome.shown(sample)),
             None => String::new(),
         };
-        let (reached, destination, good) = outcome.reached();
+        let (reached, goal, good) = outcome.reached();
         let cpu = match outcome.cpu_ratio {
             ratio if ratio.is_finite() => format!("{ratio:.2}"),
             _ => String::new(),
@@ -80,7 +77,7 @@ pub fn markdown(results: &[Outcome], rounds: usize) -> String {
         let mark = if good { "✓" } else { "missed" };
         let _ = writeln!(
             text,
-            "| {} | {} | {beside} | {reached} | {cpu} | {destination} | {mark} |",
+            "| {} | {} | {baseline} | {reached} | {cpu} | {goal} | {mark} |",
             outcome.name,
             outcome.shown(&outcome.ours),
         );
@@ -114,7 +111,7 @@ fn machine() -> String {
     )
 }
 
-/// The plot: one bar a row, from what boltfs is compared with to boltfs, on a logarithmic scale.
+/// Draws one bar for each row, from the baseline to boltfs, on a logarithmic scale.
 pub fn svg(results: &[Outcome]) -> String {
     const LEFT: f64 = 470.0;
     const WIDTH: f64 = 400.0;
@@ -122,17 +119,17 @@ pub fn svg(results: &[Outcome]) -> String {
     const TOP: f64 = 48.0;
     // From a tenth of the time to ten times as long.
     let x = |ratio: f64| LEFT + WIDTH * (ratio.clamp(0.1, 10.0).log10() + 1.0) / 2.0;
-    let compared = |outcome: &&Outcome| matches!(outcome.destination, Goal::Times(_));
+    let compared = |outcome: &&Outcome| matches!(outcome.goal, Goal::Times(_));
     let rows: Vec<_> = results.iter().filter(compared).collect();
     let height = TOP + ROW * rows.len() as f64 + 12.0;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 1040 {height}\" \
          font-family=\"sans-serif\" font-size=\"12\">\n\
          <rect width=\"1040\" height=\"{height}\" fill=\"white\"/>\n\
-         <text x=\"12\" y=\"18\" font-size=\"14\">How long boltfs takes, beside others (left: \
+         <text x=\"12\" y=\"18\" font-size=\"14\">Time of boltfs relative to a baseline (left: \
          faster, right: slower)</text>\n"
     );
-    for (ratio, label) in [(0.1, "a tenth"), (1.0, "as long"), (10.0, "10 times")] {
+    for (ratio, label) in [(0.1, "0.1 ×"), (1.0, "1 ×"), (10.0, "10 ×")] {
         let _ = writeln!(
             svg,
             "<line x1=\"{0}\" x2=\"{0}\" y1=\"{1}\" y2=\"{2}\" stroke=\"#999\"/>\n\
@@ -148,17 +145,17 @@ pub fn svg(results: &[Outcome]) -> String {
         let (from, to) = (x(1.0), x(outcome.ratio));
         let fill = if to <= from { "#4a8" } else { "#d93" };
         let name = outcome.name.replace('&', "&amp;").replace('<', "&lt;");
-        let beside = outcome.reference.as_ref().map_or("", |(who, _)| who);
+        let baseline = outcome.reference.as_ref().map_or("", |(who, _)| who);
         let _ = writeln!(
             svg,
             "<text x=\"{}\" y=\"{}\" text-anchor=\"end\">{name}</text>\n\
              <rect x=\"{:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"14\" fill=\"{fill}\"/>\n\
-             <text x=\"{:.1}\" y=\"{}\">{:.2} × {beside}</text>",
+             <text x=\"{}\" y=\"{}\">{:.2} × {baseline}</text>",
             LEFT - 8.0,
             y + 11.0,
             from.min(to),
             (to - from).abs().max(1.0),
-            from.max(to) + 6.0,
+            LEFT + WIDTH + 8.0,
             y + 11.0,
             outcome.ratio,
         );

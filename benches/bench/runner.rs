@@ -21,7 +21,7 @@ pub enum Goal {
 /// What one row came to: medians.
 pub struct Outcome {
     pub name: String,
-    pub destination: Goal,
+    pub goal: Goal,
     /// Ours, and what it is compared with.
     pub ours: Sample,
     pub reference: Option<(&'static str, Sample)>,
@@ -62,7 +62,7 @@ impl<'a> Runner<'a> {
     pub fn row(
         &mut self,
         name: &str,
-        destination: Goal,
+        goal: Goal,
         ours: Contestant<'_>,
         reference: Option<(&'static str, Contestant<'_>)>,
     ) {
@@ -87,14 +87,14 @@ impl<'a> Runner<'a> {
             eprint!(".");
         }
         eprintln!();
-        self.add(name, destination, &mine, who.map(|who| (who, &theirs[..])));
+        self.add(name, goal, &mine, who.map(|who| (who, &theirs[..])));
     }
 
     /// A row whose samples were taken elsewhere.
     pub fn add(
         &mut self,
         name: &str,
-        destination: Goal,
+        goal: Goal,
         ours: &[Sample],
         reference: Option<(&'static str, &[Sample])>,
     ) {
@@ -109,13 +109,13 @@ impl<'a> Runner<'a> {
                 .flat_map(|(_, theirs)| ours.iter().zip(*theirs));
             median(pairs.map(|(a, b)| of(a) / of(b)))
         };
-        let of: fn(&Sample) -> f64 = match destination {
+        let of: fn(&Sample) -> f64 = match goal {
             Goal::Memory(_) => |s| s.memory as f64,
             _ => |s| s.wall,
         };
         self.results.push(Outcome {
             name: name.to_owned(),
-            destination,
+            goal,
             ours: middle(ours),
             ratio: ratio(of),
             cpu_ratio: ratio(|s| s.cpu),
