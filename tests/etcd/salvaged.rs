@@ -244,7 +244,7 @@ fn a_real_etcd_serves_what_was_salvaged() {
     assert_eq!(found.trim(), then.len().to_string());
 }
 
-/// As README.md tells people to.
+/// Follows the recipe in docs/damage.md.
 #[test]
 fn the_records_of_a_file_that_was_cut_off_are_put_together() {
     let dir = TempDir::new("salvaged-cut");
