@@ -1,4 +1,4 @@
-//! The kernel's requests handed to [`vfs`](crate::vfs), and the one table of errors to errno.
+//! Hands FUSE requests to [`vfs`](crate::vfs), and maps its errors to errno.
 //!
 //! There is no `open` and no `opendir`. Both return "not implemented" once. After that the kernel
 //! sends neither them nor `release` nor `flush`, and keeps its caches. `create` is the same by
@@ -26,7 +26,7 @@ pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;
 pub use ready_barrier::ReadyBarrier;
 
-/// Number of threads that answer the kernel.
+/// Number of event loops: the threads that read and answer FUSE requests.
 pub const EVENT_LOOPS: usize = 4;
 
 /// Largest write, and largest read-ahead, in bytes.

@@ -29,7 +29,7 @@ impl Layered {
     /// Starts with the state `base` of `source`. `new` is an empty file for what will be written.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn new(source: &DbFile, base: &Snapshot, new: File) -> io::Result<Layered> {
         let layer = Arc::new(start(new, source, base)?);
         Ok(Layered {

@@ -1,4 +1,4 @@
-//! One pending change, as the process that serves a mount sends it to `boltfs status` and `diff`.
+//! One pending change, as a mount daemon sends it to `boltfs status` and `boltfs diff`.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::view::visible::line;
 pub struct ShownChange {
     /// `added`, `changed`, `deleted` or `moved`.
     pub kind: String,
-    /// Where it is, by the names of the mount; a bucket's ends in `/`.
+    /// The path in the mount; that of a bucket ends in `/`.
     pub path: String,
     /// A bucket, not a key.
     pub bucket: bool,
@@ -22,11 +22,11 @@ pub struct ShownChange {
     pub new_len: Option<u64>,
     /// Old and new sequence number of a bucket, where they differ.
     pub sequence: Option<[u64; 2]>,
-    /// Remarks on the content.
+    /// Warnings about the content.
     pub remarks: Vec<String>,
 }
 
-/// A change as it is sent.
+/// Serializes a change.
 pub fn to_json(pending: &Pending) -> Value {
     json!({
         "kind": pending.kind.name(),
@@ -40,8 +40,8 @@ pub fn to_json(pending: &Pending) -> Value {
     })
 }
 
-/// Reads a change that was sent. It may come from another user's process, so its texts are made
-/// safe for a terminal. Returns `None` if `value` is no change.
+/// Parses a change. It may come from another user's process, so its strings are escaped for the
+/// terminal. Returns `None` if `value` is not a change.
 pub fn from_json(value: &Value) -> Option<ShownChange> {
     let text = |value: &Value| value.as_str().map(|text| line(text).into_owned());
     let sequence = match &value["sequence"] {

@@ -24,7 +24,7 @@ pub enum ChangeValue<'a> {
 }
 
 impl<'a> ChangeValue<'a> {
-    /// `value`, as it is sent.
+    /// Wraps `value`, or hashes it if it is too long to send.
     pub fn of(value: &'a [u8]) -> ChangeValue<'a> {
         if value.len() <= LARGEST_SENT {
             return ChangeValue::Whole(Cow::Borrowed(value));
@@ -35,7 +35,7 @@ impl<'a> ChangeValue<'a> {
         }
     }
 
-    /// What is sent first. With `"sent"`, so many bytes follow.
+    /// Returns the header. `"sent"` is the number of bytes that follow it.
     pub fn to_json(&self) -> Value {
         match self {
             ChangeValue::Whole(bytes) => json!({ "sent": bytes.len() }),
@@ -43,11 +43,11 @@ impl<'a> ChangeValue<'a> {
         }
     }
 
-    /// Reads what was sent: `sent` is from [`to_json`](Self::to_json), and the bytes follow in
-    /// `from`. Nothing in it is trusted.
+    /// Reads a value: `sent` is the header from [`to_json`](Self::to_json), and the bytes follow in
+    /// `from`. Neither is trusted.
     ///
     /// # Errors
-    /// Those of `from`, and `InvalidData` for what boltfs never sends.
+    /// A read error, or `InvalidData` for a malformed header.
     pub fn read(sent: &Value, from: &mut impl Read) -> io::Result<Option<ChangeValue<'static>>> {
         if sent.is_null() {
             return Ok(None);
@@ -73,7 +73,7 @@ impl<'a> ChangeValue<'a> {
         Ok(Some(ChangeValue::Long { len, sha256 }))
     }
 
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     pub fn length(&self) -> u64 {
         match self {
             ChangeValue::Whole(bytes) => bytes.len() as u64,
@@ -81,7 +81,7 @@ impl<'a> ChangeValue<'a> {
         }
     }
 
-    /// Its SHA-256, in hex.
+    /// Returns the SHA-256 in hex.
     pub fn sha256(&self) -> String {
         match self {
             ChangeValue::Whole(bytes) => sha256(bytes),

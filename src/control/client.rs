@@ -1,4 +1,4 @@
-//! The side of the commands: `boltfs umount`, `status`, `diff`, `commit`, `discard`.
+//! The client of the control socket: `boltfs umount`, `status`, `diff`, `commit` and `discard`.
 
 use std::io::{self, BufReader};
 use std::os::fd::{AsFd, OwnedFd};
@@ -37,16 +37,15 @@ impl From<io::Error> for Unreachable {
 /// The answer to an unmount.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It is unmounted in the mount namespace of the process: this one, if it is known.
+    /// The daemon has unmounted in its mount namespace, which is given if known.
     Unmounted(Option<String>),
-    /// The process does not have it in its directory tree. The command has to unmount it.
+    /// The mount is not in the daemon's mount namespace, so the client must unmount it.
     Yours,
-    /// It was taken out of the directory tree while these programs use it.
+    /// The mount was detached while these processes use it.
     Detached(Vec<String>),
-    /// It was made for a command and ends with it. The number is that of the command's process,
-    /// once it runs.
+    /// The mount belongs to `-- COMMAND`, and ends with that command; with its PID, once it runs.
     WithCommand(Option<u64>),
-    /// It stays mounted.
+    /// The mount stays.
     Refused(Refusal),
 }
 
@@ -55,43 +54,43 @@ pub enum Answer {
 pub struct Unmount {
     /// Drop the edits.
     pub discard: bool,
-    /// Commit what the program that the database belongs to could not read, too.
+    /// `--force`: commit edits that would otherwise be refused.
     pub anyway: bool,
-    /// `umount -l`: if it is in use, take it out of the directory tree anyway. It ends and commits
-    /// when nothing uses it any more.
+    /// `umount -l`: detach the mount even if it is busy. The daemon commits when the last user is
+    /// gone.
     pub lazy: bool,
-    /// `umount -f`: if its process does not answer, cut that off from the kernel.
+    /// `umount -f`: abort the FUSE connection if the daemon does not answer.
     pub force: bool,
 }
 
-/// A connection to the process that serves a mount.
+/// A connection to a mount daemon.
 pub struct Client {
     requests: UnixStream,
     answers: BufReader<UnixStream>,
     /// This command wants the edits to be dropped.
     discard: bool,
-    /// The process that answers; `None`: it lives where its number means nothing here.
+    /// A pidfd of the daemon; `None` if it is in another PID namespace.
     process: Option<OwnedFd>,
 }
 
-/// How long to wait for a process to end that has said its last word, in milliseconds.
+/// How long to wait for the daemon to exit after its report, in milliseconds.
 const ENDING: u16 = 10_000;
 
 impl Client {
-    /// Connects to the process that serves `mount`. Each step may take `patience`, if that is
-    /// given.
+    /// Connects to the daemon of `mount`. Each step may take `patience`, if given.
     ///
     /// # Errors
-    /// There is none, it does not answer, or it is another process.
+    /// There is no daemon, it does not answer, or another process answers.
     pub fn connect(mount: &Mount, patience: Option<Duration>) -> Result<Client, Unreachable> {
         let secret = identity::learn(mount, patience)?;
         let mut client = Client::with(&secret, patience)?;
-        // The secret is proof enough; whoever could steal it would still have to be this user.
+        // The secret authenticates the daemon; a process that stole it would have to run as this
+        // user.
         let peer = getsockopt(&client.requests, PeerCredentials).map_err(io::Error::from)?;
         if peer.uid() != 0 && Some(peer.uid()) != mount.user_id() {
             return Err(Unreachable::Impostor);
         }
-        // It has just answered, so the number is still its own.
+        // The daemon has just answered, so its PID is not reused yet.
         let process = Pid::from_raw(peer.pid());
         client.process = process.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
         client.give_up_after(None)?;
@@ -115,7 +114,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Each side proves that it knows the secret.
+    /// Authenticates both sides by the secret.
     fn greet(&mut self, secret: &Secret) -> Result<(), Unreachable> {
         let ours = identity::nonce()?;
         self.send(&json!({ "hello": hex::encode(&ours) }))?;
@@ -136,7 +135,7 @@ impl Client {
     /// [`io::ErrorKind::WouldBlock`].
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn give_up_after(&mut self, patience: Option<Duration>) -> io::Result<()> {
         self.requests.set_read_timeout(patience)?;
         self.requests.set_write_timeout(patience)
@@ -176,17 +175,17 @@ impl Client {
         }
     }
 
-    /// Says that the mount is no longer in the directory tree here. `itself`: this command has
-    /// unmounted it.
+    /// Tells the daemon that the mount is gone from this namespace. `itself`: this client unmounted
+    /// it.
     pub fn unmounted(&mut self, itself: bool) {
-        // A process that has ended already does not read it.
+        // The daemon may have exited already.
         let _ = self.send(&json!({ "request": "unmounted", "itself": itself }));
     }
 
-    /// Waits for the report. Until then `each` gets what the process waits for.
+    /// Waits for the report, and passes each phase to `each`.
     ///
     /// # Errors
-    /// The process ended without one.
+    /// The daemon exited without a report.
     pub fn report(&mut self, each: &mut dyn FnMut(MountPhase)) -> io::Result<Report> {
         loop {
             let answer = self.answer()?;
@@ -197,8 +196,8 @@ impl Client {
         }
     }
 
-    /// Waits until the process has ended, after its report: only then is everything released that
-    /// it had open, so that the disk of the database can be unmounted.
+    /// Waits until the daemon has exited after its report. Only then are its files closed, so that
+    /// the database's disk can be unmounted.
     pub fn wait_for_end(self) {
         let Client {
             requests,
@@ -209,13 +208,12 @@ impl Client {
         drop((requests, answers));
         if let Some(process) = process {
             let mut ended = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
-            // Longer than this it may take where it still has to answer others.
+            // It may take longer if it still has to answer other clients.
             let _ = poll(&mut ended, PollTimeout::from(ENDING));
         }
     }
 
-    /// Has an order carried out, and returns the outcome. Until then `each` gets how far that has
-    /// come.
+    /// Requests a commit or a discard, and returns the report. `each` gets the progress.
     ///
     /// # Errors
     /// The connection, or the mount, has ended.
@@ -228,7 +226,7 @@ impl Client {
         self.report(each)
     }
 
-    /// The report in an answer. It is a failure if the edits were to be dropped, and were not.
+    /// Parses the report in a reply. It is a failure if a requested discard did not happen.
     fn understand(&self, answer: &Value) -> io::Result<Report> {
         let report = &answer["report"];
         let (Some(failed), Some(message)) =
@@ -239,7 +237,7 @@ impl Client {
         let message = visible(message);
         if self.discard && report["discarded"] == false {
             return Ok(Report::failed(format!(
-                "NOT DISCARDED, for somebody else had unmounted before: {message}"
+                "NOT DISCARDED, because another process had unmounted first: {message}"
             )));
         }
         Ok(Report {
@@ -248,10 +246,10 @@ impl Client {
         })
     }
 
-    /// What is mounted, and the first `most` of the pending changes.
+    /// Returns the status of the mount, with the first `most` pending changes.
     ///
     /// # Errors
-    /// The connection has ended, or the process knows no answer.
+    /// The connection has ended, or the daemon replied with an error.
     pub fn status(&mut self, most: usize) -> io::Result<Value> {
         self.send(&json!({ "request": "status", "most": most }))?;
         let mut answer = self.answer()?;
@@ -288,7 +286,7 @@ impl Client {
         send(&mut self.requests, &[message])
     }
 
-    /// Sends nothing more.
+    /// Closes the sending half of the connection.
     #[cfg(test)]
     pub(super) fn shut_down(&self) {
         let _ = self.requests.shutdown(std::net::Shutdown::Write);

@@ -1,11 +1,10 @@
-//! Identifies a mount: by a secret of 256 random bits, which the mount itself gives to the user who
-//! made it, and to root.
+//! Authentication between commands and a mount daemon, by a secret of 256 random bits. The mount
+//! gives the secret only to the user who created it, and to root.
 //!
-//! A command asks for the secret *through the mount*, as an extended attribute of its root. So the
-//! answer comes from that mount and from no other, whatever its path, its source or its device
-//! number are. The name of the socket is a hash of the secret, so nobody can take it beforehand.
-//! Others can see the name in `/proc/net/unix`. So each side first proves to the other that it
-//! knows the secret.
+//! A command reads the secret *through the mount*, as an extended attribute of its root. So the
+//! answer comes from that mount and no other, whatever its path, source or device number. The name
+//! of the socket is a hash of the secret, so no other process can bind it first. The name is
+//! visible in `/proc/net/unix`, so each side first proves by HMAC that it knows the secret.
 
 use std::ffi::{CString, OsString};
 use std::io::{self, Read};
@@ -36,16 +35,16 @@ use crate::host::process::procfs::{self, LEARN};
 const CHECKS: u32 = 50;
 const CHECK_AFTER: Duration = Duration::from_millis(10);
 
-/// Bytes of a secret and of a number used once.
+/// Length of a secret and of a nonce, in bytes.
 const BYTES: usize = 32;
 
-/// A number that is used once, so that no old proof can be shown again.
+/// A random challenge, which keeps an old proof from being replayed.
 pub type Nonce = [u8; BYTES];
 
-/// Random bytes from the kernel.
+/// Returns a nonce from the kernel's random source.
 ///
 /// # Errors
-/// When the kernel has none.
+/// getrandom(2) failed.
 pub fn nonce() -> io::Result<Nonce> {
     let mut bytes = [0; BYTES];
     match getrandom(&mut bytes, GetRandomFlags::empty())? {
@@ -54,10 +53,10 @@ pub fn nonce() -> io::Result<Nonce> {
     }
 }
 
-/// Who proves that it knows the secret. The proof of one side cannot be used by the other.
+/// The role in the handshake. The proof of one side is not valid for the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// The process that serves the mount.
+    /// The mount daemon.
     Server,
     /// A command.
     Client,
@@ -68,7 +67,7 @@ pub enum Side {
 pub struct Secret([u8; BYTES]);
 
 impl Secret {
-    /// The secret of a new mount.
+    /// Generates the secret of a new mount.
     ///
     /// # Errors
     /// The kernel has no random numbers.
@@ -76,12 +75,12 @@ impl Secret {
         nonce().map(Secret)
     }
 
-    /// Its bytes. Only the user who made the mount, and root, may get them.
+    /// Returns the secret. Only the user who created the mount, and root, may get it.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The socket that the mount's process listens on.
+    /// Returns the address of the daemon's socket.
     ///
     /// # Errors
     /// The name is too long, which it never is.
@@ -90,12 +89,12 @@ impl Secret {
         SocketAddr::from_abstract_name(format!("boltfs/{name}"))
     }
 
-    /// Proves that `side` knows the secret, to the one who chose one of the two numbers.
+    /// Computes the proof that `side` knows the secret, over both nonces.
     pub fn proof(&self, side: Side, client: &Nonce, server: &Nonce) -> String {
         hex::encode(&self.mac(&[role(side), client, server]))
     }
 
-    /// Whether `proof` proves that `side` knows the secret.
+    /// Returns true if `proof` is that of `side`.
     pub fn is_proved(&self, proof: &str, side: Side, client: &Nonce, server: &Nonce) -> bool {
         let Some(proof) = hex::decode(proof) else {
             return false;
@@ -123,18 +122,18 @@ fn role(side: Side) -> &'static [u8] {
     }
 }
 
-/// Why a command cannot talk to the process that serves a mount.
+/// Why a command cannot reach a mount daemon.
 #[derive(Debug)]
 pub enum Unreachable {
-    /// The process is gone, and the mount is still there.
+    /// The daemon is gone, and the mount is stale.
     Dead,
-    /// Another mount hides it: the place of that, if it is known.
+    /// Another mount covers the mount; with its path, if known.
     Covered(Option<PathBuf>),
     /// No answer in the time given.
     Silent,
-    /// The process has ended.
+    /// The daemon has exited.
     Nobody,
-    /// Another process listens, which does not know the secret.
+    /// The process that listens does not know the secret.
     Impostor,
     /// Another reason.
     Io(io::Error),
@@ -142,11 +141,11 @@ pub enum Unreachable {
 
 /// Asks a mount for its secret. Waits at most `patience`, if that is given.
 ///
-/// Another process asks. If the process that serves the mount is stopped, whoever asks cannot even
-/// be killed until it goes on.
+/// A helper process sends the request: if the daemon is stopped, the requester cannot even be
+/// killed until the daemon resumes.
 ///
 /// # Errors
-/// Why there is no answer.
+/// The mount does not answer, or not with a secret.
 pub fn learn(mount: &Mount, patience: Option<Duration>) -> Result<Secret, Unreachable> {
     // In a process group of its own: a Ctrl-Z must not stop it while it has the mount open.
     let mut child = Command::new("/proc/self/exe")
@@ -227,8 +226,7 @@ fn understood(answer: &str) -> Result<Secret, Unreachable> {
     }
 }
 
-/// The work of the process that [`learn`] starts: asks the mount, and returns the answer, which it
-/// must print.
+/// The body of the helper that [`learn`] starts: reads the secret, and returns the line to print.
 pub fn ask(arguments: &[OsString]) -> String {
     match asked(arguments) {
         Ok(answer) => answer,
@@ -261,7 +259,7 @@ fn asked(arguments: &[OsString]) -> Result<String, Errno> {
     ))
 }
 
-/// Becomes the user who made the mount, if this is root: the kernel lets nobody else ask it.
+/// As root, switches to the user who created the mount: FUSE denies access to all others.
 fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
     let id = |text: &OsString| text.to_str().and_then(|text| text.parse::<u32>().ok());
     let (Some(user), Some(group)) = (id(user), id(group)) else {
@@ -272,7 +270,7 @@ fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
     }
     let (user, group) = (Uid::from_raw(user), Gid::from_raw(group));
     match nix::unistd::setresgid(group, group, group) {
-        // A user that this user namespace does not know: the kernel decides whether we are it.
+        // The user is not mapped in this user namespace, so the kernel decides.
         Err(Errno::EINVAL | Errno::EPERM) => return Ok(()),
         other => other?,
     }

@@ -1,4 +1,4 @@
-//! How commands such as `boltfs umount` talk to the process that serves a mount.
+//! The control socket, through which commands such as `boltfs umount` talk to a mount daemon.
 
 pub mod change;
 pub mod change_values;

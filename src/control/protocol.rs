@@ -1,8 +1,8 @@
-//! The messages between a command and the process that serves a mount: lines of JSON.
+//! The messages between a command and a mount daemon: lines of JSON.
 //!
-//! First each proves that it knows the secret of the mount ([`identity`](super::identity)): the
-//! command sends `{"hello": NONCE}`, the process `{"nonce": NONCE, "proof": PROOF}`, the command
-//! `{"proof": PROOF}`. Then come the requests. Here the answers stand below each:
+//! First both sides authenticate ([`identity`](super::identity)): the command sends `{"hello":
+//! NONCE}`, the daemon `{"nonce": NONCE, "proof": PROOF}`, the command `{"proof": PROOF}`. The
+//! requests follow, here each with its replies:
 //!
 //! ```text
 //! {"request": "unmount", "point": "/mnt", "discard": false, "lazy": false, "force": false}
@@ -19,10 +19,10 @@
 //!     {"change": {...}, "old": {...}, "new": {...}} for each, {"end": {...}}
 //! ```
 //!
-//! Any answer may be `{"error": "..."}` instead. After `unmounted` and `yours` comes `{"phase":
-//! {...}}` whenever the process begins to wait for something else, and `{"report": {...}}` at the
-//! end. The bytes of its values follow the line of a change. `"sent"` is their number; a long value
-//! is not sent, and has a hash instead.
+//! Any reply may be `{"error": "..."}` instead. After `unmounted` and `yours` the daemon sends
+//! `{"phase": {...}}` for each new phase, and `{"report": {...}}` at the end. The bytes of a
+//! change's values follow its line, and `"sent"` is their number; a long value is replaced by its
+//! hash.
 
 use std::io::{self, BufRead, Read, Write};
 use std::os::fd::AsRawFd;
@@ -46,15 +46,15 @@ pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
     stream.write_all(lines.as_bytes())
 }
 
-/// Sends a message that may be left out: it never waits for the other side, which may be stopped.
+/// Sends a message that may be dropped. Never blocks on the peer, which may be stopped.
 pub fn mention(stream: &UnixStream, message: &Value) {
     let line = format!("{message}\n");
-    // The kernel takes a line as short as this whole, or not at all.
+    // The kernel accepts a line this short whole or not at all.
     let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_NOSIGNAL;
     let _ = socket::send(stream.as_raw_fd(), line.as_bytes(), flags);
 }
 
-/// The next message of at most `longest` bytes; `None` at the end.
+/// Reads the next message, of at most `longest` bytes; `None` at the end of the stream.
 pub fn receive(stream: &mut impl BufRead, longest: u64) -> io::Result<Option<Value>> {
     let mut line = String::new();
     match stream.take(longest).read_line(&mut line)? {
@@ -63,14 +63,14 @@ pub fn receive(stream: &mut impl BufRead, longest: u64) -> io::Result<Option<Val
     }
 }
 
-/// Why a mount stays where it is.
+/// Why an unmount was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
-    /// These programs use it, as far as the process can see.
+    /// These processes use the mount, as far as the daemon can see.
     Busy(Vec<String>),
-    /// It is mounted here as well.
+    /// The file system is also mounted at this path.
     Elsewhere(String),
-    /// The mount here hides it.
+    /// The mount at this path covers it.
     Covered(Option<String>),
     /// The edits would not be committed, for this reason.
     Strict(String),
@@ -79,7 +79,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// As it is sent.
+    /// Serializes the refusal.
     pub fn to_json(&self) -> Value {
         match self {
             Refusal::Busy(users) => json!({ "busy": users }),
@@ -90,7 +90,7 @@ impl Refusal {
         }
     }
 
-    /// As it was sent.
+    /// Parses a refusal.
     pub fn of(value: &Value) -> Option<Refusal> {
         let (kind, value) = value.as_object()?.iter().next()?;
         let text = value.as_str().map(str::to_owned);
@@ -105,34 +105,34 @@ impl Refusal {
     }
 }
 
-/// The texts in an array.
+/// Returns the strings in a JSON array.
 pub fn texts(value: &Value) -> Vec<String> {
     let values = value.as_array().map_or(&[][..], Vec::as_slice);
     let texts = values.iter().filter_map(Value::as_str);
     texts.map(str::to_owned).collect()
 }
 
-/// What the process waits for at the end of a mount.
+/// The phase of a mount that is ending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MountPhase {
-    /// The end of the mount: another mount namespace still has it.
+    /// Another mount namespace still has the mount.
     InUse,
     /// The edits are being committed.
     Committing {
-        /// All of the database is read before that.
+        /// The whole database is checked first.
         reads_all: bool,
     },
-    /// A commit has come so far.
+    /// The progress of a commit.
     Progress {
-        /// What it does.
+        /// The current step.
         doing: Phase,
-        /// How much of that is done.
+        /// The progress of that step.
         percent: u8,
     },
 }
 
 impl MountPhase {
-    /// As it is sent.
+    /// Serializes the phase.
     pub fn to_json(self) -> Value {
         match self {
             MountPhase::InUse => json!({ "phase": "in use" }),
@@ -145,7 +145,7 @@ impl MountPhase {
         }
     }
 
-    /// As it was sent.
+    /// Parses a phase.
     pub fn of(message: &Value) -> Option<MountPhase> {
         match message["phase"].as_str()? {
             "in use" => Some(MountPhase::InUse),
@@ -160,7 +160,7 @@ impl MountPhase {
     }
 }
 
-/// A report as it is sent; `discarded`: the edits were dropped, as somebody asked.
+/// Serializes a report. `discarded`: the edits were dropped on request.
 pub fn report_to_json(report: &Report, discarded: bool) -> Value {
     json!({
         "report": {

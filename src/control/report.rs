@@ -1,18 +1,18 @@
-//! What a command orders of a mount, and the report of what became of the edits.
+//! Commit and discard requests, and the report of their outcome.
 
 use crate::host::terminal::message::Message;
 
-/// What a command wants to be done while the database stays mounted.
+/// A request that leaves the database mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControlRequest {
-    /// Commit what is pending.
+    /// Commit the pending edits.
     Commit,
-    /// Drop what is pending.
+    /// Drop the pending edits.
     Discard,
 }
 
 impl ControlRequest {
-    /// The word for it, in a request and in the control file.
+    /// Returns the name of the request, in the protocol and in the control file.
     pub fn word(self) -> &'static str {
         match self {
             ControlRequest::Commit => "commit",
@@ -20,24 +20,24 @@ impl ControlRequest {
         }
     }
 
-    /// The order with this word.
+    /// Parses the name of a request.
     pub fn of(word: &str) -> Option<ControlRequest> {
         let orders = [ControlRequest::Commit, ControlRequest::Discard];
         orders.into_iter().find(|order| order.word() == word)
     }
 }
 
-/// What became of the edits. Everybody who waits for the end of the mount gets it.
+/// The outcome of the edits. Every command that waits for the end of the mount gets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// Something should have been committed, and was not.
+    /// A commit was due, and failed.
     pub failed: bool,
-    /// What happened.
+    /// The text for the user.
     pub message: Message,
 }
 
 impl Report {
-    /// All went well.
+    /// Reports success.
     pub fn done(message: impl Into<Message>) -> Report {
         Report {
             failed: false,
@@ -45,7 +45,7 @@ impl Report {
         }
     }
 
-    /// Something should have been committed, and was not.
+    /// Reports a failed commit.
     pub fn failed(message: impl Into<Message>) -> Report {
         Report {
             failed: true,
@@ -53,7 +53,7 @@ impl Report {
         }
     }
 
-    /// The exit status that goes with it.
+    /// Returns the exit status for this report.
     pub fn exit_status(&self) -> u8 {
         self.failed.into()
     }

@@ -1,7 +1,7 @@
-//! The side of the process that serves a mount: it answers commands.
+//! The server of the control socket, in the mount daemon.
 //!
-//! It answers only its own user and root, and only if they prove that they know the mount's secret.
-//! Once the kernel has ended the mount, it answers with the report alone.
+//! The daemon answers only its own user and root, and only after they have proved that they know
+//! the mount's secret. Once the kernel has ended the mount, it replies with the report alone.
 
 use std::io::{self, BufReader, BufWriter, Write};
 use std::os::fd::AsRawFd;
@@ -30,52 +30,51 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Carries out the requests of commands.
 pub trait Respond: Send + Sync {
-    /// The command that the mount was made for, as JSON. Such a mount ends only with its command.
+    /// Returns the `-- COMMAND` of the mount as JSON. Such a mount ends only with its command.
     fn command(&self) -> Option<Value>;
 
-    /// Whether the kernel still has the mount.
+    /// Returns true if the kernel still has the mount.
     fn is_alive(&self) -> bool;
 
-    /// Why the edits would not be committed, if that is known beforehand. With `force` the
-    /// database's program need not be able to read them.
+    /// Returns the reason why a commit would be refused, if known in advance. `force` is `--force`.
     fn refusal(&self, force: bool) -> Option<Refusal>;
 
-    /// Unmounts it; `point` is where the asking command sees it. With `lazy` it is taken out of
-    /// the directory tree if somebody uses it.
+    /// Unmounts; `point` is the mount point in the client's namespace. With `lazy` a busy mount is
+    /// detached.
     fn unmount(&self, point: &str, lazy: bool) -> Attempt;
 
     /// To be called after an unmount: the kernel is about to end the session.
     fn unmounted(&self);
 
-    /// Carries out an order, and returns the outcome. `listener` is told how far that has come.
+    /// Commits or discards, and returns the report. `listener` gets the progress.
     fn obey(&self, order: ControlRequest, listener: Listener) -> Report;
 
-    /// What is mounted, and the first `most` of the pending changes.
+    /// Returns the status of the mount, with the first `most` pending changes.
     ///
     /// # Errors
-    /// In words.
+    /// A message for the client.
     fn status(&self, most: usize) -> Result<Value, String>;
 
     /// Hands each pending change to `each`, as JSON, with the value that is stored and the one to
     /// be stored.
     ///
     /// # Errors
-    /// In words; those of `each` are passed on.
+    /// The changes cannot be read, or `each` fails.
     fn changes(&self, each: &mut EachChange<'_>) -> Result<Value, ChangesError>;
 }
 
 /// The outcome of an unmount.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Attempt {
-    /// It is out of our directory tree, and ends when no other mount namespace has it.
+    /// Unmounted here. The mount ends when no other mount namespace has it.
     Unmounted,
-    /// It was taken out of the directory tree while these programs use it.
+    /// Detached while these processes use it.
     Detached(Vec<String>),
-    /// It had ended before.
+    /// The mount had ended already.
     Ended,
-    /// It is not in our directory tree, but in that of another mount namespace.
+    /// The mount is only in another mount namespace.
     NotHere,
-    /// It stays mounted.
+    /// The mount stays.
     Refused(Refusal),
 }
 
@@ -85,7 +84,7 @@ pub type EachChange<'a> = dyn FnMut(Value, [Option<&[u8]>; 2]) -> io::Result<()>
 /// Why not all changes could be sent.
 #[derive(Debug)]
 pub enum ChangesError {
-    /// They cannot be read, for this reason.
+    /// The changes cannot be read, for this reason.
     Unreadable(String),
     /// The connection has ended.
     Io(io::Error),
@@ -95,28 +94,28 @@ struct Shared {
     secret: Secret,
     ending: ShutdownState,
     respond: Box<dyn Respond>,
-    /// Open files for answers and for the commit.
+    /// File descriptors for replies and for the commit.
     reserve: Reserve,
 }
 
-/// Where commands reach a mount. Whoever comes before a [`Server`] answers there waits for it.
+/// The control socket. A client that connects before the [`Server`] starts waits for it.
 pub struct Socket {
     listener: UnixListener,
     secret: Secret,
 }
 
 impl Socket {
-    /// Makes the socket for commands that know this secret.
+    /// Binds the socket whose name follows from `secret`.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn bind(secret: Secret) -> io::Result<Socket> {
         let listener = UnixListener::bind_addr(&secret.address()?)?;
         Ok(Socket { listener, secret })
     }
 }
 
-/// The listening side.
+/// The listener of the control socket.
 pub struct Server {
     listener: Arc<UnixListener>,
     acceptor: JoinHandle<()>,
@@ -124,7 +123,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Answers the commands that come to this socket.
+    /// Starts to serve clients on `socket`.
     ///
     /// # Errors
     /// No thread can be started, or there are no open files left.
@@ -149,7 +148,7 @@ impl Server {
         })
     }
 
-    /// Takes no more commands, and decides what becomes of the edits.
+    /// Stops accepting clients, and decides between commit and discard.
     pub fn end(self) -> Waiters {
         // Connections already made are still accepted; a later one is refused at once.
         let _ = shutdown(self.listener.as_raw_fd(), Shutdown::Read);
@@ -171,18 +170,17 @@ pub struct Waiters {
 }
 
 impl Waiters {
-    /// What is to become of the edits, as whoever has unmounted wants it.
+    /// Returns the request of the client that unmounted: commit, discard or keep.
     pub fn wish(&self) -> UnmountRequest {
         self.wish
     }
 
-    /// Sends all of them what they wait for.
+    /// Sends the current phase to all waiting clients.
     pub fn tell_phase(&self, phase: MountPhase) {
         self.shared.ending.tell(&phase.to_json());
     }
 
-    /// Sends the report to all of them, and to everybody who asks later. Returns whether anybody
-    /// got it.
+    /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
     pub fn tell(self, report: &Report) -> bool {
         self.shared
             .ending
@@ -249,7 +247,7 @@ impl Conversation<'_> {
         let mut requests = BufReader::new(&**self.stream);
         self.greet(&mut requests)?;
         while let Some(request) = receive(&mut requests, LONGEST_REQUEST)? {
-            // A command that has ended wants nothing any more.
+            // The request of a client that has exited is void.
             if !is_connected(self.stream) {
                 return Ok(());
             }
@@ -268,7 +266,7 @@ impl Conversation<'_> {
                 }
                 "status" => self.status(&request)?,
                 "changes" => {
-                    // A person may read page by page. Nothing waits for that.
+                    // The user may be reading in a pager; no other thread waits for this write.
                     self.stream.set_write_timeout(None)?;
                     send_changes(self.stream, self.shared)?;
                     self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;
@@ -288,7 +286,7 @@ impl Conversation<'_> {
         Ok(())
     }
 
-    /// Each side proves that it knows the secret.
+    /// Authenticates both sides by the secret.
     fn greet(&self, requests: &mut BufReader<&UnixStream>) -> io::Result<()> {
         let secret = &self.shared.secret;
         let bad = || io::Error::from(io::ErrorKind::InvalidData);
@@ -330,7 +328,7 @@ impl Conversation<'_> {
         };
         let by = self.number;
         let mut decided = ending.decide();
-        // A command that has ended meanwhile wants nothing any more.
+        // The request of a client that has exited meanwhile is void.
         if !is_connected(self.stream) {
             return Ok(());
         }
@@ -349,13 +347,13 @@ impl Conversation<'_> {
         let unmounted = json!({ "unmounted": { "namespace": namespace() } });
         match respond.unmount(point, request["lazy"] == true && !wish.discard) {
             Attempt::Unmounted => {
-                // That can take long, and the command may have given up meanwhile.
+                // The unmount can take long, and the client may have given up meanwhile.
                 let wish = match is_connected(self.stream) {
                     true => wish,
                     false => UnmountRequest::KEEP,
                 };
                 decided.get_or_insert(Decided { by, wish });
-                // Added before anybody can conclude, so that it gets the report.
+                // Added before the mount can conclude, so that this client gets the report.
                 let sent = ending.add(waiter(UnmountRequest::default()), &unmounted);
                 drop(decided);
                 respond.unmounted();
@@ -377,7 +375,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Sends how far a commit has come.
+    /// Returns a listener that sends the progress of a commit to the client.
     fn listener(&self) -> Listener {
         let stream = Arc::clone(self.stream);
         Arc::new(move |doing, percent| {
@@ -401,7 +399,7 @@ impl Conversation<'_> {
     }
 }
 
-/// The mount namespace of this process.
+/// Returns the mount namespace of this process.
 pub fn namespace() -> Option<String> {
     let link = std::fs::read_link("/proc/self/ns/mnt").ok()?;
     link.to_str().map(str::to_owned)

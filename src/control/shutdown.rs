@@ -1,8 +1,8 @@
-//! The end of a mount: who waits for the report, and what is to become of the edits.
+//! The end of a mount: the clients that wait for the report, and the choice of commit or discard.
 //!
-//! Whoever unmounts decides. The process that serves the mount does the unmount that a command asks
-//! for, and notes the command's wish under the same lock. So the wish of a command that was refused
-//! or cancelled never counts, and a command that is stopped keeps no other one waiting.
+//! The client that unmounts decides. The daemon performs the unmount and records the client's
+//! request under one lock. So a refused or cancelled request never counts, and a stopped client
+//! delays no other.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -14,19 +14,19 @@ use serde_json::Value;
 use crate::control::protocol::{mention, send};
 use crate::host::process::procfs::is_connected;
 
-/// What is to become of the edits, for whoever unmounts.
+/// The action that an unmounting client wants for the edits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct UnmountRequest {
-    /// Drop them.
+    /// Drop the edits.
     pub discard: bool,
-    /// Commit them even if the program that the database belongs to could not read them.
+    /// Commit even edits that would otherwise be refused.
     pub force: bool,
-    /// Neither: whoever wanted one of both has given up before the mount was gone.
+    /// Keep the edits in the journal: the client gave up before the mount was gone.
     pub keep: bool,
 }
 
 impl UnmountRequest {
-    /// The wish of somebody who has given up.
+    /// The request of a client that has given up.
     pub(super) const KEEP: UnmountRequest = UnmountRequest {
         discard: false,
         force: false,
@@ -34,10 +34,10 @@ impl UnmountRequest {
     };
 }
 
-/// What was decided by a command that had us unmount.
+/// The decision of the client for which the daemon has unmounted.
 #[derive(Clone, Copy)]
 pub(super) struct Decided {
-    /// The number of its connection.
+    /// The client's connection number.
     pub by: u64,
     pub wish: UnmountRequest,
 }
@@ -46,9 +46,9 @@ pub(super) struct Decided {
 pub(super) struct Waiter {
     pub number: u64,
     pub stream: Arc<UnixStream>,
-    /// Counts if it unmounts by itself, where we cannot.
+    /// Counts only if the client unmounts by itself, in another mount namespace.
     pub wish: UnmountRequest,
-    /// It has unmounted by itself.
+    /// The client has unmounted by itself.
     pub unmounted: bool,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Waiter {
 /// no longer than it takes to send a line.
 #[derive(Default)]
 pub(super) struct ShutdownState {
-    /// What was decided, once somebody has unmounted through us.
+    /// The decision, once the daemon has unmounted for a client.
     decided: Mutex<Option<Decided>>,
     state: Mutex<State>,
 }
@@ -68,7 +68,7 @@ struct State {
 }
 
 impl ShutdownState {
-    /// What was decided. Nobody else unmounts as long as the returned lock is held.
+    /// Locks the decision. No other client can unmount while the guard is held.
     pub fn decide(&self) -> MutexGuard<'_, Option<Decided>> {
         self.decided.lock()
     }
@@ -80,15 +80,15 @@ impl ShutdownState {
         if let Some(report) = &state.report {
             return send(&mut &*waiter.stream, &[answer, report]);
         }
-        // Added before the answer is sent: whoever has that may unmount at once.
+        // Added before the reply is sent: the client may unmount as soon as it has the reply.
         let stream = Arc::clone(&waiter.stream);
         state.waiters.retain(|other| other.number != waiter.number);
         state.waiters.push(waiter);
         send(&mut &*stream, &[answer])
     }
 
-    /// A command has unmounted by itself; or it has found nothing to unmount, and its wish does not
-    /// count.
+    /// Records that a client has unmounted by itself; or that it found nothing to unmount, which
+    /// voids its request.
     pub fn unmounted(&self, number: u64, itself: bool) {
         let mut state = self.state.lock();
         let waiter = state.waiters.iter_mut().find(|w| w.number == number);
@@ -100,20 +100,20 @@ impl ShutdownState {
         }
     }
 
-    /// A connection has ended. Its wish counts only if it has unmounted.
+    /// Removes a closed connection. Its request counts only if it has unmounted.
     pub fn leave(&self, number: u64) {
         let mut state = self.state.lock();
         state.waiters.retain(|w| w.number != number || w.unmounted);
     }
 
-    /// Mentions `message` to all who wait for the report.
+    /// Sends `message` to all waiting clients, without blocking.
     pub fn tell(&self, message: &Value) {
         for waiter in &self.state.lock().waiters {
             mention(&waiter.stream, message);
         }
     }
 
-    /// What is to become of the edits, now that the mount has ended.
+    /// Returns the action for the edits, now that the mount has ended.
     pub fn conclude(&self) -> UnmountRequest {
         let decided = self.decided.lock();
         let state = self.state.lock();
@@ -135,8 +135,7 @@ impl ShutdownState {
         })
     }
 
-    /// Sends the report to all who wait, and to everybody who asks later. Returns whether anybody
-    /// got it.
+    /// Sends the report to all waiting clients, and to later ones. Returns true if any got it.
     pub fn end(&self, report: Value) -> bool {
         let mut state = self.state.lock();
         let mut heard = false;

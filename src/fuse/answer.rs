@@ -1,4 +1,4 @@
-//! Sends the answers to requests, and logs damage.
+//! Sends FUSE replies, and logs corruption.
 
 use super::convert::{GENERATION, errno, file_attr, ino, ttl};
 use crate::vfs::{Attr, Error, Result, Vfs};
@@ -43,7 +43,7 @@ pub(super) fn xattr(vfs: &Vfs, at: INodeNo, result: Result<Vec<u8>>, size: u32, 
     }
 }
 
-/// How a listing ends. If anything was listed the error is dropped: the next call for the rest
+/// Returns the result of a listing. If any entry was listed the error is dropped: the next READDIR
 /// meets it again.
 pub(super) fn end_of_list(
     vfs: &Vfs,

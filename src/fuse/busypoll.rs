@@ -1,4 +1,4 @@
-//! Waiting for the next request without sleeping, for a moment.
+//! Busy polling for the next FUSE request.
 //!
 //! A program that makes or removes many files sends its next request as soon as the last one is
 //! answered. Waking a thread for it costs more than answering it: some tens of microseconds on a
@@ -29,7 +29,7 @@ const CLOSE: Duration = Duration::from_micros(150);
 /// next one may have to wait this long.
 const AWAY: Duration = Duration::from_millis(5);
 
-/// How the threads that answer requests wait for the next one.
+/// The state of busy polling, shared by the event loops.
 pub struct BusyPoll {
     /// The FUSE device; `None` if polling would take the processor from the program that is to send
     /// the next request.
@@ -82,7 +82,7 @@ impl BusyPoll {
             let mut away = self.away.lock();
             let long = AWAY * (1 << (3 * *away).min(4));
             *away += 1;
-            // Looks from time to time whether the mount has ended: its end waits for all threads.
+            // Checks periodically whether the mount has ended, which waits for all threads.
             while self.needed.wait_for(&mut away, AWAY).timed_out()
                 && self.start.elapsed().saturating_sub(now) < long
                 && !has_ended(device)
@@ -101,7 +101,7 @@ impl BusyPoll {
     }
 }
 
-/// Whether the kernel has ended the connection.
+/// Returns true if the kernel has ended the connection.
 fn has_ended(device: &OwnedFd) -> bool {
     let mut asked = [PollFd::new(device.as_fd(), PollFlags::empty())];
     poll(&mut asked, PollTimeout::ZERO) != Ok(0)

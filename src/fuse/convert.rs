@@ -7,9 +7,9 @@ use std::time::Duration;
 
 /// How long the kernel may cache a name or an attribute: for ever.
 pub(super) const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
-/// A number is never given to another node.
+/// Inode numbers are never reused, so the generation is always 0.
 pub(super) const GENERATION: Generation = Generation(0);
-/// The one table of errors to errno.
+/// Maps an error to its errno. This is the only such table.
 pub(super) fn errno(e: Error) -> Errno {
     match e {
         Error::NotFound => Errno::ENOENT,
@@ -29,14 +29,14 @@ pub(super) fn errno(e: Error) -> Errno {
         Error::NoAttribute => Errno::ENODATA,
         Error::NotSupported => Errno::EOPNOTSUPP,
         Error::Stale => Errno::ESTALE,
-        // These were logged where the place is known.
+        // These errors were logged where their location is known.
         Error::Damaged(_) | Error::Lost | Error::LostEdit(_) | Error::Incomplete => Errno::EIO,
         Error::NotCommitted | Error::OtherValue => Errno::EIO,
         Error::NoMemory => Errno::ENOMEM,
         // No program sees this one: the edit is repeated on a thread that can wait.
         Error::Busy => Errno::EAGAIN,
         Error::Journal(e) => {
-            log::warn!("an edit was refused, for the journal cannot be written: {e}");
+            log::warn!("an edit was refused, because the journal cannot be written: {e}");
             match e.raw_os_error() {
                 Some(libc::ENOSPC) => Errno::ENOSPC,
                 Some(libc::EDQUOT) => Errno::EDQUOT,

@@ -1,4 +1,4 @@
-//! The file system as the kernel drives it, and what it needs of the kernel.
+//! The FUSE file system object, and the kernel capabilities that it needs.
 
 use super::answer;
 use super::convert::ino;
@@ -15,10 +15,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What the kernel must be able to do.
+/// The capabilities that the kernel must have.
 const NEEDED: InitFlags = InitFlags::FUSE_NO_OPEN_SUPPORT.union(InitFlags::FUSE_NO_OPENDIR_SUPPORT);
 
-/// What is asked of the kernel where it can.
+/// The capabilities that are used if the kernel has them.
 const WANTED: InitFlags = InitFlags::FUSE_ASYNC_READ
     .union(InitFlags::FUSE_BIG_WRITES)
     .union(InitFlags::FUSE_MAX_PAGES)
@@ -30,10 +30,10 @@ const WANTED: InitFlags = InitFlags::FUSE_ASYNC_READ
     // Set-user-id bits are dropped here, which saves a request for an attribute before each write.
     .union(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
 
-/// Asks the kernel for what the mount needs, and for what makes it better.
+/// Negotiates the required and the optional capabilities.
 ///
 /// # Errors
-/// The kernel lacks what is needed.
+/// The kernel lacks a required one.
 pub(super) fn ask_for_capabilities(config: &mut KernelConfig) -> io::Result<()> {
     config.add_capabilities(NEEDED).map_err(|_| {
         io::Error::new(
@@ -41,7 +41,7 @@ pub(super) fn ask_for_capabilities(config: &mut KernelConfig) -> io::Result<()> 
             "this kernel's FUSE is too old (Linux 5.1)",
         )
     })?;
-    // One refused capability would take all others of its call with it.
+    // One at a time: a single unsupported flag fails the whole call.
     for wanted in WANTED.iter() {
         if config.add_capabilities(wanted).is_err() {
             log::info!("this kernel's FUSE does not grant {wanted:?}; the mount works without");
@@ -50,12 +50,12 @@ pub(super) fn ask_for_capabilities(config: &mut KernelConfig) -> io::Result<()> 
     Ok(())
 }
 
-/// Carries out what is written to the control file.
+/// Executes the commands that are written to `.boltfs/control`.
 pub trait Control: Send + Sync {
     /// Carries out `command`, the bytes of one write.
     ///
     /// # Errors
-    /// Why it was not done. The control file has the same in words.
+    /// The command failed. The control file has the message.
     fn command(&self, command: &[u8]) -> Result<()>;
 
     /// The secret of this mount, for a user who may have it ([`SECRET`](super::SECRET)).
@@ -64,7 +64,7 @@ pub trait Control: Send + Sync {
     }
 }
 
-/// The file system as the kernel drives it.
+/// The FUSE file system: it hands each request to the `Vfs`.
 pub struct Fuse {
     pub(super) vfs: Arc<Vfs>,
     pub(super) control: Arc<dyn Control>,
@@ -79,7 +79,7 @@ impl Fuse {
     /// Serves `vfs` to the kernel at `device`, and hands commands to `control`.
     ///
     /// # Errors
-    /// There are no threads to be had.
+    /// A thread cannot be started.
     pub fn new(vfs: Arc<Vfs>, control: Arc<dyn Control>, device: Arc<OwnedFd>) -> io::Result<Fuse> {
         Ok(Fuse {
             prefetch: Arc::new(Prefetch::new(vfs.clone())),
@@ -92,18 +92,17 @@ impl Fuse {
         })
     }
 
-    /// The part that puts small files into the kernel's cache. To be started once the session is
-    /// live.
+    /// Returns the prefetcher, which must be started once the session is live.
     pub fn prefetch(&self) -> Arc<Prefetch> {
         self.prefetch.clone()
     }
 
-    /// Whether anybody has asked for what is in a directory.
+    /// Returns the flag that is set by the first lookup or listing.
     pub fn looked_at(&self) -> Arc<AtomicBool> {
         self.looked_at.clone()
     }
 
-    /// Answers a request for what is in the directory `node`.
+    /// Answers a lookup or a listing in the directory `node`.
     pub(super) fn look_into(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
         // Written once: all threads read it.
         if !self.looked_at.load(Ordering::Relaxed) {
@@ -112,7 +111,7 @@ impl Fuse {
         self.look(node, answer);
     }
 
-    /// Makes an edit and answers. If the edit has to wait, another thread does both.
+    /// Makes an edit and replies. If the edit has to wait, a worker thread does both.
     pub(super) fn edit<T>(
         &self,
         edit: impl Fn(&Vfs) -> Result<T> + Send + 'static,
@@ -124,9 +123,9 @@ impl Fuse {
         }
     }
 
-    /// Completes an edit that makes the file `name` in `dir`. Where another file of the same key
-    /// gives way to it, the kernel does not know that. It finds out when it next asks for the
-    /// attributes of that file: it is told that the number is stale, and looks the name up again.
+    /// Completes an edit that creates the file `name` in `dir`. The kernel does not know if that
+    /// replaces another name of the same key. At its next GETATTR of that file it gets ESTALE, and
+    /// looks the name up again.
     pub(super) fn making<T>(
         &self,
         dir: INodeNo,
@@ -156,8 +155,8 @@ impl Fuse {
         });
     }
 
-    /// Answers a request that reads `node`. For a fixed node another thread does it, since the
-    /// content may have to be made first.
+    /// Answers a request that reads `node`. For a file of `.boltfs` a worker does it, since the
+    /// content may have to be generated first.
     pub(super) fn look(&self, node: INodeNo, answer: impl FnOnce(&Vfs) + Send + 'static) {
         if is_fixed(ino(node)) {
             self.lanes.fixed(answer)
@@ -167,7 +166,7 @@ impl Fuse {
     }
 }
 
-/// Makes the kernel forget what a discard has changed.
+/// Invalidates the kernel's directory entries after a discard.
 ///
 /// Must not be called from a thread that answers requests: the kernel takes locks for it that a
 /// process may hold while it waits for an answer.
@@ -179,15 +178,14 @@ pub fn forget(kernel: &Notifier, forgotten: &Invalidations) {
     forget_content(kernel, forgotten);
 }
 
-/// Makes the kernel forget the content and the attributes of these nodes. It first writes out what
-/// programs have changed in mapped files. As with [`forget`], threads that answer requests must not
-/// call this.
+/// Invalidates the kernel's cached content and attributes of these nodes, after writeback of mapped
+/// files. As with [`forget`], an event loop must not call this.
 pub fn forget_content(kernel: &Notifier, forgotten: &Invalidations) {
     write_out(kernel, forgotten.nodes.iter().map(|node| node.0));
 }
 
-/// Has the kernel write out what programs have changed in these files by mapping them, and waits
-/// until that was answered. syncfs(2) only sends it, and fsync(2) needs an open file. As above.
+/// Writes back the dirty mapped pages of these files, and waits for the replies. syncfs(2) does not
+/// wait, and fsync(2) needs an open file. An event loop must not call this.
 pub fn write_out(kernel: &Notifier, nodes: impl IntoIterator<Item = u64>) {
     for node in nodes {
         let _ = kernel.inval_inode(INodeNo(node), 0, 0);

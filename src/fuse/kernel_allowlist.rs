@@ -1,4 +1,4 @@
-//! Which kernels use their page cache as [`prefetch`](super::prefetch) relies on.
+//! The kernels whose page cache is verified to behave as [`prefetch`](super::prefetch) requires.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -10,10 +10,10 @@ const RELEASES: RangeInclusive<(u32, u32)> = (4, 18)..=(7, 3);
 /// Versions of the protocol that these kernels speak.
 const PROTOCOLS: RangeInclusive<(u32, u32)> = (7, 31)..=(7, 46);
 
-/// Why it is not known how the kernel, which speaks `protocol`, uses its page cache; `None` if it
+/// Returns the reason why this kernel, with FUSE version `protocol`, is not verified; `None` if it
 /// is.
 pub(super) fn doubt(protocol: (u32, u32)) -> Option<String> {
-    // Unlike uname(2), this tells the truth to a process that was started by `setarch`.
+    // Unlike uname(2), this file is not affected by `setarch`.
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     doubt_of(release.trim_end(), protocol)
 }

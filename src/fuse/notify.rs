@@ -1,4 +1,4 @@
-//! Sends notifications to the kernel for which it matters whether the kernel knows the node.
+//! Sends FUSE notifications directly, where the caller needs to know if the kernel has the inode.
 //!
 //! ```text
 //! 0 u32 length | 4 i32 code | 8 u64 0 | 16 u64 inode | ...
@@ -15,10 +15,10 @@ const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
 const LEN: usize = 40;
 
-/// Has the kernel put `content` into its cache of the file `ino`.
+/// Stores `content` in the kernel's page cache of the file `ino`.
 ///
 /// # Errors
-/// `ENOENT`: it does not know the node.
+/// `ENOENT`: the kernel does not have the inode.
 pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> nix::Result<()> {
     let mut header = [0u8; LEN];
     let len = (LEN + content.len()) as u32; // a header, and one file at most
@@ -31,20 +31,20 @@ pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> nix::Result<(
     nix::sys::uio::writev(device, &[IoSlice::new(&header), IoSlice::new(content)]).map(drop)
 }
 
-/// Returns true if the kernel does not know the node. It says so when it is asked to store no
-/// bytes, which changes nothing.
+/// Returns true if the kernel does not have the inode. The probe is an empty store, which changes
+/// nothing.
 pub(super) fn is_unknown(device: &OwnedFd, ino: Ino) -> bool {
     store(device, ino, &[]) == Err(Errno::ENOENT)
 }
 
-/// Has the kernel ask for the attributes of the file `ino` before anybody uses it again. It takes
-/// no lock for that which a request could hold.
+/// Invalidates the cached attributes of `ino`. The kernel takes no lock for that which a request
+/// could hold.
 pub(super) fn forget_attributes(device: &OwnedFd, ino: Ino) {
     forget(device, ino, -1);
 }
 
-/// Has the kernel forget the content of the file `ino` too. It waits for requests on the file, so
-/// no thread that answers them may call this.
+/// Invalidates the cached content of `ino` too. The kernel waits for requests on the file, so an
+/// event loop must not call this.
 pub(super) fn forget_content(device: &OwnedFd, ino: Ino) {
     forget(device, ino, 0);
 }

@@ -1,4 +1,4 @@
-//! Guards each request: a panic does not end the mount, and no edit waits on a thread that answers.
+//! Wraps each request: a panic does not end the mount, and no edit blocks an event loop.
 
 use super::panics::guarded;
 use super::{BusyPoll, Fuse, Prefetch, ReadyBarrier};
@@ -13,7 +13,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// The file system as it is mounted: each request is answered `guarded`.
+/// The mounted file system, with each request handler run through `guarded`.
 pub struct Guarded {
     fuse: Fuse,
     poll: BusyPoll,
@@ -21,7 +21,7 @@ pub struct Guarded {
 }
 
 impl Guarded {
-    /// Guards `fuse`. The threads wait for requests by `poll`, and each one answers the roll call
+    /// Wraps `fuse`. The event loops wait for requests with `poll`, and each reports to the barrier
     /// `roll`.
     pub fn new(fuse: Fuse, poll: BusyPoll, roll: Arc<ReadyBarrier>) -> Guarded {
         Guarded { fuse, poll, roll }
@@ -67,8 +67,7 @@ impl Filesystem for Guarded {
         self.poll.await_next();
     }
 
-    // All requests that `Fuse` answers. Of others fuser says that they are not known, and of links
-    // that they are not permitted.
+    // All requests that `Fuse` handles. fuser answers others with ENOSYS, and links with EPERM.
     guard! {
         lookup(parent: INodeNo, name: &OsStr, reply: ReplyEntry);
         forget(node: INodeNo, lookups: u64);

@@ -1,5 +1,5 @@
-//! A panic in a handler is a fault in our code. It must not end the mount: that would commit what
-//! may be half changed. The request fails with EIO, and nothing is committed from then on.
+//! A panic in a handler is a bug in boltfs. It must not end the mount, which would commit a
+//! half-made edit. The request fails with EIO, and nothing is committed from then on.
 
 use crate::panic_message;
 use crate::vfs::Vfs;
@@ -14,9 +14,9 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
     };
     if vfs.give_up() {
         log::error!(
-            "boltfs failed in its own code ({}); please report this. No more edits are taken and \
-             nothing is committed, for what is pending may be half done; the journal has all edits \
-             that were answered. Unmount, and mount again with --recover",
+            "boltfs failed in its own code ({}); please report this. Further edits and commits are \
+                 refused, because an edit may be half done; the journal has all acknowledged edits. \
+                 Unmount, and mount again with --recover",
             panic_message::of(&*panic)
         );
     }

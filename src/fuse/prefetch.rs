@@ -77,16 +77,16 @@ const STRUCK: usize = 4096;
 /// Ends of jobs that are remembered, one for each reader that may be under way.
 const READERS: usize = 8;
 
-/// What a request does to a file.
+/// The kind of access to a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Touch {
-    /// Reads it.
+    /// A read.
     Read,
-    /// Writes to it, or is about to.
+    /// A write, or the request that precedes one.
     Write,
 }
 
-/// The thread that stores, and what it shares with those that answer requests.
+/// The prefetch thread, and the state that it shares with the event loops.
 pub struct Prefetch {
     vfs: Arc<Vfs>,
     state: Mutex<State>,
@@ -158,7 +158,7 @@ struct Batch {
 }
 
 impl Prefetch {
-    /// Nothing is stored until it is [started](Self::start).
+    /// Creates the prefetcher. Nothing is stored until [`start`](Self::start).
     pub(super) fn new(vfs: Arc<Vfs>) -> Prefetch {
         Prefetch {
             vfs,
@@ -179,8 +179,8 @@ impl Prefetch {
     /// writers has it only with kernels whose behaviour was verified.
     ///
     /// # Errors
-    /// The kernel is not such a one, or there is no memory or no thread for it. The mount works
-    /// without it.
+    /// The kernel is not verified, or memory or a thread is lacking. The mount works without
+    /// prefetch.
     pub fn start(self: &Arc<Prefetch>, device: Arc<OwnedFd>, has_writers: bool) -> io::Result<()> {
         let protocol = self.protocol.get().copied().unwrap_or_default();
         if has_writers && let Some(doubt) = kernel_allowlist::doubt(protocol) {

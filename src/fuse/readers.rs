@@ -1,8 +1,8 @@
 //! Keeps threads free for requests that need no disk.
 //!
-//! A reader may wait for a disk, and for half a minute if that disk fails. So readers do not get
-//! all of the threads that answer requests: one is left for an edit, which may read pages too, and
-//! one for whoever needs none. Readers that come beyond that get a thread of their own.
+//! A reader may wait for a disk, for half a minute if that disk fails. So readers do not get all
+//! event loops: one is left for an edit, which may read pages too, and one for requests that need
+//! no disk. Further readers get a thread of their own.
 
 use super::EVENT_LOOPS;
 use super::panics::guarded;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-/// Readers that the threads which answer requests serve at the same time.
+/// The most readers that the event loops serve at the same time.
 const MOST: usize = EVENT_LOOPS - 2;
 
 /// Number of readers that are being served now.
 #[derive(Default)]
 pub(super) struct Readers(AtomicUsize);
 
-/// One of them, until it is dropped.
+/// A reader's slot, released on drop.
 struct Place<'a>(&'a AtomicUsize);
 
 impl Drop for Place<'_> {
@@ -45,7 +45,7 @@ impl Readers {
                 }
             }
         };
-        // Where no thread can be started it has to wait here.
+        // If no thread can be started, the reader is served here after all.
         if thread::Builder::new().spawn(apart).is_err()
             && let Some(answer) = answer.lock().take()
         {

@@ -1,9 +1,7 @@
-//! Makes sure that all threads that answer the kernel are ready, before the mount is reported as
-//! ready.
+//! Verifies that all event loops are running before the mount is reported as ready.
 //!
-//! A thread may have failed to start, or to get its buffer. The others would answer all requests
-//! until one of them is busy, and nobody would notice. So during the roll call no `statfs` is
-//! answered until every thread has one to answer.
+//! A thread may have failed to start, or to allocate its buffer. The others would hide that until
+//! one of them is busy. So at the start no `statfs` is answered until every thread holds one.
 
 use parking_lot::{Condvar, Mutex};
 use std::collections::HashSet;
@@ -11,22 +9,22 @@ use std::sync::Arc;
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-/// Which threads have answered so far.
+/// A barrier that each event loop reaches with a `statfs` request.
 pub struct ReadyBarrier {
     state: Mutex<State>,
     changed: Condvar,
 }
 
 struct State {
-    /// Threads that are to answer.
+    /// Number of threads that must arrive.
     wanted: usize,
     present: HashSet<ThreadId>,
-    /// The roll call is over.
+    /// The barrier is open.
     is_over: bool,
 }
 
 impl ReadyBarrier {
-    /// A roll call of this many threads.
+    /// Creates a barrier for this many threads.
     pub fn new(wanted: usize) -> Arc<ReadyBarrier> {
         let state = State {
             wanted,
@@ -55,7 +53,7 @@ impl ReadyBarrier {
         }
     }
 
-    /// Waits until all have answered, but no longer than `patience`. Returns whether they have.
+    /// Waits at most `patience` for all threads. Returns true if all have arrived.
     pub fn await_all(&self, patience: Duration) -> bool {
         let mut state = self.state.lock();
         if !state.is_complete() {
@@ -64,7 +62,7 @@ impl ReadyBarrier {
         state.is_complete()
     }
 
-    /// Ends the roll call, even if threads are missing.
+    /// Opens the barrier, even if threads are missing.
     pub fn end(&self) {
         self.state.lock().is_over = true;
         self.changed.notify_all();

@@ -1,4 +1,4 @@
-//! Each request, handed to [`vfs`](crate::vfs) and answered.
+//! The handler of each FUSE request.
 
 use super::answer;
 use super::convert::{GENERATION, errno, file_attr, file_type, ino, set_time, ttl};
@@ -49,7 +49,7 @@ impl Filesystem for Fuse {
         }
     }
 
-    /// It may come late: the kernel may have looked the node up again meanwhile.
+    /// FORGET may arrive late, after the kernel has looked the node up again.
     fn forget(&self, _req: &Request, node: INodeNo, _nlookup: u64) {
         if let Some(leftover) = self.vfs.leftover(ino(node)) {
             self.lanes.drop_if_unknown(leftover);

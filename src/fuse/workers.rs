@@ -1,7 +1,7 @@
-//! Threads beside those that answer requests.
+//! Worker threads for the requests that must not block an event loop.
 //!
-//! A [few](super::EVENT_LOOPS) threads answer requests. Readers need them, so none may wait for a
-//! sync. These lanes, with a thread each, answer all requests that can wait, one after the other:
+//! Readers need the [few](super::EVENT_LOOPS) event loops, so none may wait for a sync. These
+//! queues ("lanes"), with one thread each, answer the requests that can block:
 //!
 //! - *edits*: edits that were [`Busy`](crate::vfs::Error::Busy) at first. They wait for the end of
 //!   a commit or a discard, or for the start of a journal.
@@ -31,7 +31,7 @@ use std::thread;
 
 type Job = Box<dyn FnOnce(&Vfs) + Send>;
 
-/// The lanes. They end with the session.
+/// The worker threads. They end with the session.
 pub(super) struct Workers {
     edits: Sender<Job>,
     syncs: Sender<(INodeNo, ReplyEmpty)>,
@@ -42,21 +42,21 @@ pub(super) struct Workers {
     stale: Arc<Mutex<Vec<Ino>>>,
 }
 
-/// What the kernel is asked or told.
+/// A job of the lane that talks to the kernel.
 enum Notice {
-    /// Whether it knows the node; if not, it is dropped.
+    /// Drop this node if the kernel no longer has the inode.
     Leftover(Leftover),
-    /// To forget the content of the file.
+    /// Invalidate the cached content of this file.
     Forget(Ino),
-    /// The answer to a request that has waited for the notices before it.
+    /// Reply to a request that has waited for the earlier notifications.
     Answer(Job),
 }
 
 impl Workers {
-    /// Starts a thread for each.
+    /// Starts the threads.
     ///
     /// # Errors
-    /// There are no threads to be had.
+    /// A thread cannot be started.
     pub fn start(vfs: &Arc<Vfs>, device: Arc<OwnedFd>) -> io::Result<Workers> {
         let run = |vfs: &Arc<Vfs>, first: Job, _: &dyn Fn() -> Option<Job>| {
             guarded(vfs, || first(vfs));
@@ -140,7 +140,7 @@ impl Workers {
     }
 }
 
-/// A lane that runs `work` for each item sent. `work` can take further items that wait.
+/// Starts a thread that runs `work` for each item. `work` can take further waiting items.
 fn lane<T: Send + 'static>(
     name: &str,
     vfs: &Arc<Vfs>,

@@ -1,17 +1,17 @@
-//! What a person is told when something did not work: what happened, and what to do next.
+//! The error type for users: what happened, and what to do next.
 
 use std::borrow::Cow;
 use std::fmt;
 
 /// A failure as it is shown: `boltfs: WHAT. NEXT`.
 ///
-/// Every error of the lower floors becomes one of these before it reaches the terminal, so that
-/// no message ends without a way on.
+/// Every error of a lower module is converted to this type before it reaches the terminal, so that
+/// each message has a next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     what: String,
     next: String,
-    /// Nothing can be mounted here.
+    /// The cause is that FUSE is not available.
     needs_fuse: bool,
 }
 
@@ -26,25 +26,24 @@ impl Failure {
         }
     }
 
-    /// The same, where the reason is that nothing can be mounted here.
+    /// Marks the failure as caused by missing FUSE support.
     pub fn for_want_of_fuse(self) -> Self {
         let needs_fuse = true;
         Failure { needs_fuse, ..self }
     }
 
-    /// What happened, where something else is to be done about it.
+    /// Returns the statement alone, for a caller that gives other advice.
     pub fn what(&self) -> &str {
         &self.what
     }
 
-    /// Whether the reason is that nothing can be mounted here.
+    /// Returns true if the cause is that FUSE is not available.
     pub fn needs_fuse(&self) -> bool {
         self.needs_fuse
     }
 }
 
-/// `text` without the numbers that [`std::io::Error`] puts behind its words, "(os error 13)": they
-/// tell a person nothing.
+/// Removes the "(os error 13)" that [`std::io::Error`] appends, which does not help a user.
 pub fn plain(text: &str) -> Cow<'_, str> {
     const MARK: &str = " (os error ";
     let mut parts = text.split(MARK);
@@ -82,7 +81,7 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// The result of a step whose error is shown to a person.
+/// The result of a step whose error is shown to the user.
 pub type Result<T, E = Failure> = std::result::Result<T, E>;
 
 #[cfg(test)]

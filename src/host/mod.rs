@@ -1,5 +1,5 @@
-//! The machine: mounting and unmounting, `/proc`, processes, locks, signals, the terminal, new
-//! files, the log. Knows databases only as files.
+//! The operating system: files, processes, mount points and the terminal. A database is only a file
+//! here.
 
 pub mod failure;
 pub mod file;

@@ -1,4 +1,4 @@
-//! The lock that bbolt takes on an open database, and who holds it when we cannot have it.
+//! bbolt's `flock(2)` on an open database, and the search for the process that holds it.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,7 +13,7 @@ use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
 
-/// Opens a file that need not be readable, to tell which one it is.
+/// Opens a file only to identify it; the file need not be readable.
 #[cfg(target_os = "linux")]
 const LOOK: OFlags = OFlags::PATH;
 #[cfg(not(target_os = "linux"))]
@@ -24,14 +24,14 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// A file that can be locked.
 pub trait Lockable {
-    /// Its path.
+    /// Returns the file's path.
     fn path(&self) -> &Path;
-    /// The file itself.
+    /// Returns the open file.
     fn file(&self) -> &File;
     /// Takes the lock if it is free, exclusive or shared as the file was opened.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     fn try_lock(&self) -> io::Result<bool>;
 }
 
@@ -39,8 +39,8 @@ pub trait Lockable {
 /// closed.
 ///
 /// # Errors
-/// When another process holds it and still does so after `timeout`: the message names it. It may
-/// take longer where the lock is free soon, as after a process that was killed.
+/// Another process still holds the lock after `patience`; the message names the process. The wait
+/// can be longer if the lock is about to be released, as by a process that was killed.
 pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
     let start = Instant::now();
     let mut limit = patience;
@@ -48,7 +48,7 @@ pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
         let free = file.try_lock().map_err(|e| {
             Failure::new(
                 format!("cannot lock {}: {e}", file.path().maybe_quote()),
-                "The file system it lies on may not know locks: work on a copy elsewhere.",
+                "Its file system may not support locks: work on a copy elsewhere.",
             )
         })?;
         if free {
@@ -68,13 +68,13 @@ pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
 /// The commands that hold a lock no longer than they need.
 const SHORT_COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "apply", "status", "diff"];
 
-/// How long to wait, unasked, for the lock on `file`; `None` if it is held by a process that may
-/// keep it for ever.
+/// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
+/// it indefinitely.
 fn soon_free(file: &dyn Lockable) -> Option<Duration> {
     let (ending, mut others): (Vec<_>, Vec<_>) = takers(file.file())
         .into_iter()
         .partition(|&pid| procfs::is_ending(pid));
-    // Looked at last: one may have ended while the rest was found out.
+    // Checked last: a holder may have exited in the meantime.
     others.retain(|&pid| procfs::is_alive(pid));
     let is_short = |&pid: &u32| {
         let word = procfs::argument(pid, 1).unwrap_or_default();
@@ -85,18 +85,18 @@ fn soon_free(file: &dyn Lockable) -> Option<Duration> {
     }
     Some(Duration::from_secs(
         match (ending.is_empty(), others.is_empty()) {
-            // The kernel still writes what a killed process had in memory.
+            // The kernel is still flushing the memory of a killed process.
             (false, _) => 30,
-            // One that prints into `less` may take any time.
+            // A command that prints into `less` may take any time.
             (_, false) => 10,
-            // Who had it has ended, and another one was faster.
+            // The holder has exited, and another process was faster.
             _ => 1,
         },
     ))
 }
 
-/// Whether only mounts that are not in the directory tree have the lock. After `umount` they commit
-/// and end.
+/// Returns true if the lock is held only by daemons whose mounts are detached. They commit and
+/// exit.
 fn is_unmounted(file: &dyn Lockable) -> bool {
     let wanted = Wanted::of(file);
     match timeout::within(LOOKING, move || look(&wanted)) {
@@ -112,13 +112,14 @@ pub fn is_held(path: &Path) -> bool {
     file.is_ok_and(|file| !takers(&File::from(file)).is_empty())
 }
 
-/// The processes that took the locks on `file`. One may have ended and left its lock to a child.
+/// Lists the processes that took a lock on `file`. One may have exited and left its lock to a
+/// child.
 fn takers(file: &File) -> Vec<u32> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
     number(file).map_or(Vec::new(), |number| lockers(&table, &number))
 }
 
-/// The processes that hold a lock on `file`, as far as they can be seen from here.
+/// Lists the visible processes that hold a lock on `file`.
 pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
     let holders = number(file.file()).map(|number| holders(&number));
     let holders = holders.into_iter().flatten();
@@ -128,7 +129,7 @@ pub fn holders_of(file: &dyn Lockable) -> Vec<u32> {
 fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     let shown = file.path().maybe_quote();
     let wanted = Wanted::of(file);
-    // What it looks at touches no file; but who looks at processes may have to wait for one.
+    // The search touches no file, but reading `/proc` can block on a process.
     let found = timeout::within(LOOKING, move || look(&wanted)).unwrap_or_default();
     let processes = match found {
         Found::Mounted { point } => {
@@ -157,8 +158,8 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     let look = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
     let next = if processes.iter().any(|process| process.is_hidden_mount) {
         format!(
-            "It was unmounted, and ends by itself: when it has committed, which it begins when \
-             nothing uses the mount any more. {wait}"
+            "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
+                 any more. {wait}"
         )
     } else if processes.iter().any(|process| process.name == "etcd") {
         format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait} {look}")
@@ -178,24 +179,24 @@ fn named(processes: &[Process]) -> String {
     named.collect::<Vec<_>>().join(", ")
 }
 
-/// How long to look for who holds a lock.
+/// Time limit of the search for the holder of a lock.
 const LOOKING: Duration = Duration::from_secs(2);
 
-/// A database that is locked, as the kernel names it.
+/// The identity of a locked database.
 struct Wanted {
     /// As in `/proc/locks`: `fd:01:5678`.
     number: String,
-    /// Its path without links.
+    /// The canonical path.
     path: PathBuf,
 }
 
-/// Who has a lock.
+/// The holder of a lock.
 enum Found {
-    /// We serve it, on this mount.
+    /// A boltfs daemon, with this mount point.
     Mounted { point: String },
-    /// We serve it, on a mount that is not seen from here.
+    /// A boltfs daemon, with a mount in another mount namespace.
     Elsewhere { point: String, pid: u32 },
-    /// These processes.
+    /// Other processes.
     Held(Vec<Process>),
 }
 
@@ -209,7 +210,7 @@ impl Default for Found {
 struct Process {
     pid: u32,
     name: String,
-    /// It is one of ours, and its mount is not in the directory tree.
+    /// The process is a boltfs daemon whose mount is detached.
     is_hidden_mount: bool,
 }
 
@@ -223,8 +224,8 @@ impl Wanted {
     }
 }
 
-/// The file as in `/proc/locks`. Its file system's device is that of the table of mounts; stat(2)
-/// may tell another one, as on btrfs.
+/// Returns the file's `MAJOR:MINOR:INODE` as in `/proc/locks`. The device is that of the mount
+/// table; stat(2) may report another one, as on btrfs.
 fn number(file: &File) -> Option<String> {
     let status = rustix::fs::fstat(file).ok()?;
     let mount = procfs::mount_of(file).and_then(|id| {
@@ -238,8 +239,8 @@ fn number(file: &File) -> Option<String> {
     Some(format!("{major:02x}:{minor:02x}:{}", status.st_ino))
 }
 
-/// Finds out who has the lock. Never by a call that touches a file that another process has open:
-/// it may lie on a file system that hangs.
+/// Finds the holder of the lock. Never touches a file that another process has open, which may be
+/// on a file system that hangs.
 fn look(wanted: &Wanted) -> Found {
     let table = mountinfo::table().unwrap_or_default();
     let holders = holders(&wanted.number);
@@ -257,7 +258,7 @@ fn look(wanted: &Wanted) -> Found {
         if name == "boltfs"
             && let Some(path) = &path
         {
-            // By the path that it was opened by: ours may be another one, a hard link's.
+            // Search by the path that the daemon opened: ours may be another hard link.
             if let Some(point) = mounted_at(&table, path) {
                 return Found::Mounted { point };
             }
@@ -275,15 +276,15 @@ fn look(wanted: &Wanted) -> Found {
     Found::Held(held)
 }
 
-/// Where we serve the database that lies at `path`, if we do.
+/// Returns the mount point of the database at `path`, if boltfs has it mounted.
 fn mounted_at(table: &[Mount], path: &Path) -> Option<String> {
     let ours = table.iter().filter(|m| m.is_ours() && m.source == path);
-    // Beside the mount that has the lock there may be mounts of copies, which are read-only.
+    // Besides the mount that has the lock there may be read-only mounts of copies.
     let mount = ours.max_by_key(|m| m.super_options.split(',').any(|option| option == "rw"))?;
     Some(mount.point.maybe_quote().to_string())
 }
 
-/// The processes that hold a lock on the file with this number.
+/// Lists the processes that hold a lock on the file with this `/proc/locks` identity.
 fn holders(number: &str) -> Vec<Holder> {
     let table = fs::read_to_string("/proc/locks").unwrap_or_default();
     let takers = lockers(&table, number);
@@ -293,7 +294,7 @@ fn holders(number: &str) -> Vec<Holder> {
         holders = procfs::holders(procfs::all(), number);
     }
     if holders.is_empty() {
-        // Another user's, whose files we may not see.
+        // The holder belongs to another user, whose open files are not visible.
         let alive = takers.into_iter().filter(|&pid| procfs::is_alive(pid));
         holders = alive.map(|pid| Holder { pid, path: None }).collect();
     }
@@ -302,8 +303,8 @@ fn holders(number: &str) -> Vec<Holder> {
     holders
 }
 
-/// The processes of the FLOCK lines for one file in `/proc/locks`. A line reads
-/// `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`; one that waits has `->` after the number.
+/// Parses the PIDs of one file's FLOCK lines in `/proc/locks`. A line reads `1: FLOCK  ADVISORY
+/// WRITE 1234 fd:01:5678 0 EOF`; a waiter has `->` after the number.
 fn lockers(table: &str, number: &str) -> Vec<u32> {
     table
         .lines()

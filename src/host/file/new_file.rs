@@ -1,5 +1,5 @@
-//! A file that comes into being whole, or not at all: without a name while it is written, where
-//! the file system can do that, and under a hidden one otherwise.
+//! Atomic file creation. A file is written without a name (`O_TMPFILE`) where the file system
+//! supports that, otherwise under a hidden name, and gets its name when it is complete.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek};
@@ -15,42 +15,42 @@ use crate::host::file::xattr::{self, ACCESS_LIST};
 use crate::host::process::procfs::path_of_descriptor;
 use crate::view::side_file;
 
-/// A file on its way to its place.
+/// A file that is being written, and does not have its final name yet.
 pub struct NewFile {
     file: File,
     place: PathBuf,
-    /// The hidden name that it has meanwhile.
+    /// The temporary name, if the file has one.
     hidden: Option<PathBuf>,
 }
 
-/// What a new file may take the place of.
+/// Which existing file a new file may replace.
 #[derive(Clone, Copy)]
 pub enum Replace<'a> {
-    /// Of nothing: the place must be free.
+    /// None: the path must not exist.
     Nothing,
-    /// Of whatever is there.
+    /// Any file.
     Anything,
-    /// Of this file, and of no other one that was put there meanwhile.
+    /// Only this file, not one that another process has put there in the meantime.
     This(&'a File),
 }
 
-/// Bytes that are copied before somebody is told of it.
+/// Bytes to copy between two progress reports.
 const PART: u64 = 32 << 20;
 
-/// Why a file is not in its place, or may not be.
+/// Why a new file does not have its name, or may lose it.
 #[derive(Debug)]
 pub enum PutError {
-    /// It is not; nothing was changed.
+    /// The file did not get its name; nothing was changed.
     Not(io::Error),
-    /// It is, and the file system does not say that it will be after a power cut.
+    /// The file has its name, but the directory could not be synced: a power cut may undo that.
     Unknown(io::Error),
 }
 
 impl NewFile {
-    /// Starts a file that is to stand at `place`, for nobody else to read yet.
+    /// Creates a file, with mode 0600, that will be named `place`.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn start(place: &Path) -> io::Result<NewFile> {
         let (file, hidden) = match without_name(directory(place))? {
             Some(file) => (file, None),
@@ -66,16 +66,16 @@ impl NewFile {
         })
     }
 
-    /// The file.
+    /// Returns the open file.
     pub fn file(&self) -> &File {
         &self.file
     }
 
-    /// Fills it with the content of `source`, sharing its blocks where the file system can. Holes
-    /// stay holes. `each` is told how many bytes of how many are copied.
+    /// Copies the content of `source`, by reflink where possible. Holes stay holes. `each` gets the
+    /// number of bytes copied, and the total.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn fill(&self, source: &File, each: &mut dyn FnMut(u64, u64)) -> io::Result<()> {
         if share_blocks(&self.file, source) {
             return Ok(());
@@ -85,10 +85,10 @@ impl NewFile {
         self.take(source, 0..len, each)
     }
 
-    /// As [`fill`](Self::fill), but takes only these bytes.
+    /// As [`fill`](Self::fill), for one range of bytes.
     ///
     /// # Errors
-    /// As there.
+    /// Any I/O error.
     pub fn take(
         &self,
         source: &File,
@@ -105,11 +105,11 @@ impl NewFile {
         Ok(())
     }
 
-    /// Gives it owner, group, permissions and access list of `model`, as far as this user can. It
-    /// is never more readable than that.
+    /// Copies owner, group, mode and ACL from `model`, as far as this user may. The file never
+    /// becomes readable for more users than `model` is.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Any I/O error.
     pub fn look_like(&self, model: &File) -> io::Result<()> {
         let wanted = model.metadata()?;
         let mut mode = wanted.mode() & 0o777;
@@ -117,12 +117,12 @@ impl NewFile {
         if (mine.uid(), mine.gid()) != (wanted.uid(), wanted.gid()) {
             let owner = fchown(&self.file, Some(wanted.uid()), Some(wanted.gid()));
             if owner.is_err() && fchown(&self.file, None, Some(wanted.gid())).is_err() {
-                // Those of another group, and those who are no longer kept out with the group.
+                // With another group, group and others get no more than the model's group had.
                 let group = mode >> 3 & 7;
                 mode &= 0o700 | group;
             }
         }
-        // A directory can have given it an access list of its own.
+        // The file may have inherited a default ACL from its directory.
         let copied = match xattr::read(model, ACCESS_LIST) {
             Ok(Some(list)) => xattr::write(&self.file, ACCESS_LIST, &list),
             Err(e) if !xattr::is_unsupported(e) => Err(e),
@@ -134,8 +134,8 @@ impl NewFile {
         self.file.set_permissions(fs::Permissions::from_mode(mode))
     }
 
-    /// Puts it in its place as a copy of `source`, with its owner, permissions and time. Nothing is
-    /// replaced.
+    /// Names the file as a copy of `source`, with its owner, permissions and modification time. No
+    /// existing file is replaced.
     ///
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file.
@@ -147,14 +147,14 @@ impl NewFile {
         self.put(Replace::Nothing)
     }
 
-    /// Puts it in its place, durably.
+    /// Gives the file its name, durably.
     ///
     /// # Errors
     /// [`PutError`]; of kind `AlreadyExists` where there is a file that it may not replace.
     pub fn put(mut self, over: Replace<'_>) -> Result<(), PutError> {
         self.file.sync_all().map_err(PutError::Not)?;
         self.link(over).map_err(PutError::Not)?;
-        // What took the hidden name in exchange is removed; if that fails, once more by `drop`.
+        // The replaced file has the hidden name now, and is removed; `drop` tries again on failure.
         let hidden = self.hidden.take();
         self.hidden = hidden.filter(|hidden| {
             matches!(over, Replace::This(_)) && fs::remove_file(hidden).is_err_and(is_there)
@@ -191,7 +191,7 @@ impl NewFile {
         }
     }
 
-    /// Gives the file without a name this one, which must be free.
+    /// Links the unnamed file to `name`, which must not exist.
     fn name(&self, name: &Path) -> io::Result<()> {
         let own = path_of_descriptor(&self.file);
         Ok(rustix::fs::linkat(
@@ -216,7 +216,7 @@ fn is_there(e: io::Error) -> bool {
     e.kind() != io::ErrorKind::NotFound
 }
 
-/// Renames as `flags` say. Returns `false` if the file system does not know them.
+/// Renames with `flags`. Returns `false` if the file system does not support them.
 fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
     match rustix::fs::renameat_with(CWD, from, CWD, to, flags) {
         Ok(()) => Ok(true),
@@ -225,8 +225,8 @@ fn rename(from: &Path, to: &Path, flags: RenameFlags) -> io::Result<bool> {
     }
 }
 
-/// Puts the file `new` in the place of `old`. Another program may put a file there at any moment:
-/// so the two are exchanged, and what has come out is looked at.
+/// Replaces `old` by the file `new`. Another program may put a file there at any moment, so the two
+/// paths are exchanged, and the file that comes out is verified to be `old`.
 fn replace(old: &File, place: &Path, new: &Path) -> io::Result<()> {
     let is_old =
         |path| Ok::<_, io::Error>(number(&fs::metadata(path)?) == number(&old.metadata()?));
@@ -244,17 +244,16 @@ fn replace(old: &File, place: &Path, new: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::AlreadyExists, what))
 }
 
-/// What tells a file from all others.
+/// Returns device and inode number.
 fn number(metadata: &fs::Metadata) -> (u64, u64) {
     (metadata.dev(), metadata.ino())
 }
 
-/// Makes the directory `partial`, which is to have another name when it is complete. One that a
-/// killed process has left is removed. It is locked as long as the returned file is open.
+/// Creates the directory `partial`, which is renamed when it is complete. A leftover of a killed
+/// process is removed first. The directory is locked as long as the returned file is open.
 ///
 /// # Errors
-/// [`io::ErrorKind::ResourceBusy`] if another process is writing it; what the operating system
-/// says.
+/// [`io::ErrorKind::ResourceBusy`] if another process is writing it; any I/O error.
 pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
     loop {
         match fs::DirBuilder::new().mode(0o700).create(partial) {
@@ -273,16 +272,15 @@ pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
     }
 }
 
-/// Number of names (hard links) that a file has beside the one that it was opened by. A new file
-/// that takes its place does not have them.
+/// Counts the other hard links of a file. They keep the old content when the file is replaced.
 pub fn other_names(file: &File) -> u64 {
     file.metadata().map_or(0, |m| m.nlink().saturating_sub(1))
 }
 
-/// The next bytes of `file` from `at` on, before `len`, that are not in a hole.
+/// Returns the next range of `file` between `at` and `len` that is not a hole (`SEEK_DATA`).
 ///
 /// # Errors
-/// What the operating system says.
+/// Any I/O error.
 pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<(u64, u64)>> {
     if at >= len {
         return Ok(None);
@@ -291,7 +289,7 @@ pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<(u64, u64)
         Ok(start) => start,
         // Nothing but a hole is left.
         Err(Errno::NXIO) => return Ok(None),
-        // This file system does not know of holes. If its disk fails, who reads is told.
+        // The file system does not report holes. A disk error shows up in the read.
         Err(_) => return Ok(Some((at, len))),
     };
     let end = rustix::fs::seek(file, SeekFrom::Hole(start))?;
@@ -304,13 +302,13 @@ fn copy_range(from: &File, to: &File, start: u64, end: u64) -> io::Result<()> {
     let mut to = to;
     from.seek(io::SeekFrom::Start(start))?;
     to.seek(io::SeekFrom::Start(start))?;
-    // Lets the kernel copy where it can. A file that is cut meanwhile has fewer bytes.
+    // The kernel copies where it can. A file that is truncated meanwhile has fewer bytes.
     io::copy(&mut from.take(end - start), &mut to)?;
     Ok(())
 }
 
-/// Makes a file without a name in `directory`; `None` if its file system cannot do that, or if it
-/// could not get a name later, which takes `/proc`.
+/// Creates an unnamed file in `directory`. Returns `None` if the file system does not support that,
+/// or if `/proc` is missing, which is needed to name the file later.
 #[cfg(target_os = "linux")]
 fn without_name(directory: &Path) -> io::Result<Option<File>> {
     use rustix::fs::{Mode, OFlags};
@@ -332,7 +330,7 @@ fn without_name(_directory: &Path) -> io::Result<Option<File>> {
     Ok(None)
 }
 
-/// Has `to` share all blocks of `from`. Returns `false` if their file system cannot do that.
+/// Reflinks all blocks of `from` into `to`. Returns `false` if the file system cannot do that.
 #[cfg(target_os = "linux")]
 pub fn share_blocks(to: &File, from: &File) -> bool {
     rustix::fs::ioctl_ficlone(to, from).is_ok()
@@ -344,7 +342,7 @@ pub fn share_blocks(_to: &File, _from: &File) -> bool {
     false
 }
 
-/// The same file with a position of its own, even if its name is gone.
+/// Reopens the file with an offset of its own, even if it was unlinked.
 #[cfg(target_os = "linux")]
 fn opened_anew(file: &File) -> io::Result<File> {
     match File::open(path_of_descriptor(file)) {
@@ -354,13 +352,13 @@ fn opened_anew(file: &File) -> io::Result<File> {
     }
 }
 
-/// The same file. It shares its position, which only one thread uses here.
+/// Duplicates the descriptor. The offset is shared, and only one thread uses it.
 #[cfg(not(target_os = "linux"))]
 fn opened_anew(file: &File) -> io::Result<File> {
     file.try_clone()
 }
 
-/// Makes the file `hidden`, locked: nobody takes it for one that a killed process has left.
+/// Creates and locks the file `hidden`, so that no other process removes it as a leftover.
 fn locked(hidden: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
@@ -385,7 +383,7 @@ fn lock(file: &File, hidden: &Path) -> io::Result<bool> {
             let what = format!("another process is writing {}", hidden.maybe_quote());
             return Err(io::Error::new(io::ErrorKind::ResourceBusy, what));
         }
-        // A file system without locks: there two at a time are not kept apart.
+        // On a file system without locks, concurrent writers are not excluded.
         Err(TryLockError::Error(e)) => log::debug!("{}: {e}", hidden.maybe_quote()),
         Ok(()) => {}
     }
@@ -396,11 +394,10 @@ fn lock(file: &File, hidden: &Path) -> io::Result<bool> {
     }
 }
 
-/// Removes what a process that was killed may have left beside `place`.
+/// Removes the temporary file that a killed process may have left next to `place`.
 ///
 /// # Errors
-/// [`io::ErrorKind::ResourceBusy`] if another process is writing it; what the operating system
-/// says.
+/// [`io::ErrorKind::ResourceBusy`] if another process is writing it; any I/O error.
 pub fn remove_stale(place: &Path) -> io::Result<()> {
     remove_left(&hidden_name(place)?)
 }
@@ -412,7 +409,7 @@ fn remove_left(hidden: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened,
     };
-    // What cannot be opened, such as a link, nobody is writing.
+    // An entry that cannot be opened, such as a symbolic link, is not being written.
     if let Ok(file) = &opened
         && !lock(file, hidden)?
     {

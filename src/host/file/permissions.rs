@@ -1,7 +1,7 @@
-//! The permissions of a database file, as far as a mode can tell them.
+//! The effective permissions of a database file, as a mode.
 //!
-//! A mount has no access lists. In the mode of a file that has one, the bits of the group are the
-//! list's mask: taken as they are they would let the group do what the list allows somebody else.
+//! A mount has no ACLs. In the mode of a file with an ACL, the group bits are the ACL's mask: taken
+//! as they are, they would give the group the rights of a named user.
 
 use std::fs::File;
 use std::io;
@@ -9,10 +9,10 @@ use std::os::unix::fs::MetadataExt;
 
 use crate::host::file::xattr::{self, ACCESS_LIST};
 
-/// The mode of `file`, without what its access list denies somebody whom the mode would let.
+/// Returns the mode of `file`, without the permissions that its ACL denies.
 ///
 /// # Errors
-/// What the operating system says.
+/// Any I/O error.
 pub fn mode(file: &File) -> io::Result<u32> {
     let mode = file.metadata()?.mode();
     match xattr::read(file, ACCESS_LIST) {
@@ -23,8 +23,8 @@ pub fn mode(file: &File) -> io::Result<u32> {
     }
 }
 
-/// `mode` without what `list` denies. An access list is a version, 2, and entries of a tag (u16),
-/// permissions (u16) and a user or group (u32), little-endian (linux/posix_acl_xattr.h).
+/// Removes from `mode` what the ACL `list` denies. An ACL is a version, 2, and entries of a tag
+/// (u16), permissions (u16) and a user or group (u32), little-endian (linux/posix_acl_xattr.h).
 fn narrowed(mode: u32, list: &[u8]) -> u32 {
     const NAMED_USER: u16 = 0x02;
     const GROUP: u16 = 0x04;
@@ -41,7 +41,7 @@ fn narrowed(mode: u32, list: &[u8]) -> u32 {
         let allowed = u32::from(u16::from_le_bytes([low, high])) & mask;
         match u16::from_le_bytes([tag_low, tag_high]) {
             GROUP => group &= allowed,
-            // He may be one of the group.
+            // The user may be a member of the group.
             NAMED_USER => (group, other) = (group & allowed, other & allowed),
             NAMED_GROUP => other &= allowed,
             _ => {}

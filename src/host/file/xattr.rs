@@ -9,10 +9,10 @@ use rustix::io::Errno;
 /// Longest extended attribute, in bytes (linux/limits.h).
 const LONGEST: usize = 64 << 10;
 
-/// The extended attribute that holds the access list.
+/// The extended attribute that holds the POSIX ACL.
 pub const ACCESS_LIST: &str = "system.posix_acl_access";
 
-/// Who asks for an attribute that is not there gets this.
+/// The errno for a missing attribute.
 #[cfg(not(target_vendor = "apple"))]
 const ABSENT: Errno = Errno::NODATA;
 #[cfg(target_vendor = "apple")]
@@ -21,7 +21,7 @@ const ABSENT: Errno = Errno::NOATTR;
 /// Returns the attribute `name` of `file`; `None` if it has none.
 ///
 /// # Errors
-/// [`is_unsupported`], and whatever else the operating system says.
+/// [`is_unsupported`], or any other errno.
 pub fn read(file: &File, name: &str) -> Result<Option<Vec<u8>>, Errno> {
     value(|buffer| rustix::fs::fgetxattr(file, name, buffer))
 }
@@ -49,7 +49,7 @@ fn value(get: impl FnOnce(&mut [u8]) -> Result<usize, Errno>) -> Result<Option<V
 /// Gives `file` an attribute.
 ///
 /// # Errors
-/// [`is_unsupported`], and whatever else the operating system says.
+/// [`is_unsupported`], or any other errno.
 pub fn write(file: &File, name: &str, value: &[u8]) -> Result<(), Errno> {
     rustix::fs::fsetxattr(file, name, value, XattrFlags::empty())
 }
@@ -57,7 +57,7 @@ pub fn write(file: &File, name: &str, value: &[u8]) -> Result<(), Errno> {
 /// Removes an attribute, if it is there.
 ///
 /// # Errors
-/// What the operating system says.
+/// Any I/O error.
 pub fn remove(file: &File, name: &str) -> Result<(), Errno> {
     match rustix::fs::fremovexattr(file, name) {
         Err(e) if e == ABSENT || is_unsupported(e) => Ok(()),
@@ -65,15 +65,15 @@ pub fn remove(file: &File, name: &str) -> Result<(), Errno> {
     }
 }
 
-/// Gives `to` the attributes that `from` has beside its access list, as far as this user can.
-/// Returns each that it lacks then, and why.
+/// Copies the attributes of `from` other than its ACL, as far as this user may. Returns those that
+/// could not be copied, with the reason.
 pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
     let mut names = vec![0; LONGEST];
     let length = rustix::fs::flistxattr(from, &mut names[..]).unwrap_or(0);
     names.truncate(length);
     let names = names.split(|&byte| byte == 0);
     let names = names.filter_map(|name| std::str::from_utf8(name).ok());
-    // Signatures of a content that is another one now.
+    // Signatures (IMA, EVM) of the old content would be wrong.
     let is_wanted = |name: &&str| {
         !name.is_empty() && ![ACCESS_LIST, "security.ima", "security.evm"].contains(name)
     };
@@ -87,7 +87,7 @@ pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
     missing.collect()
 }
 
-/// Whether the file system keeps no such attributes.
+/// Returns true if the error means that the file system has no extended attributes.
 pub fn is_unsupported(e: Errno) -> bool {
     e == Errno::OPNOTSUPP || e == Errno::NOTSUP
 }

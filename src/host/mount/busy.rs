@@ -1,4 +1,4 @@
-//! Who uses a mount, found without a question to the file system mounted.
+//! Finds the processes that use a mount, without sending a request to the mounted file system.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,11 +13,11 @@ use crate::host::process::procfs::{LEARN, all, argument, descriptors, mount_in, 
 /// A process that keeps a mount from being unmounted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// Its number.
+    /// The PID.
     pub pid: u32,
-    /// Its command's name.
+    /// The command name.
     pub name: String,
-    /// What it does there, as a verb phrase: "has its working directory in it".
+    /// How the process uses the mount, as a verb phrase: "has its working directory in it".
     pub does: String,
 }
 
@@ -27,11 +27,11 @@ impl fmt::Display for User {
     }
 }
 
-/// The other processes that use a mount.
+/// Lists the other processes that use a mount.
 pub fn users(mount: &Mount) -> Vec<User> {
     all()
         .into_iter()
-        // One that asks a mount who serves it is gone in a moment.
+        // The helper that reads a mount's secret exits in a moment.
         .filter(|&pid| argument(pid, 1).is_none_or(|word| word != LEARN))
         .filter_map(|pid| {
             Some(User {
@@ -49,7 +49,7 @@ fn use_of(pid: u32, mount: &Mount) -> Option<String> {
         ("root", "has its root directory in it"),
     ] {
         let link = format!("/proc/{pid}/{link}");
-        // By its name first: to open the place, another file system could have to be asked.
+        // Compare the path first: opening it could block on another file system.
         let below = fs::read_link(&link).is_ok_and(|place| place.starts_with(&mount.point));
         if below && mount_behind(&link) == Some(mount.id) {
             return Some(does.to_owned());
@@ -65,8 +65,7 @@ fn use_of(pid: u32, mount: &Mount) -> Option<String> {
     is_mapped.then(|| "has a file of it mapped".to_owned())
 }
 
-/// The numbers of the files of a mount that other processes have mapped, as far as this user may
-/// see that.
+/// Returns the inode numbers of the mount's files that visible processes have mapped.
 pub fn mapped(device: Device) -> BTreeSet<u64> {
     let pids = all().into_iter();
     pids.flat_map(|pid| mapped_by(pid, device)).collect()
@@ -85,8 +84,7 @@ fn mapped_by(pid: u32, device: Device) -> Vec<u64> {
         .collect()
 }
 
-/// The mount that a link of `/proc` leads to. Opening it as a place only asks our file system
-/// nothing.
+/// Returns the ID of the mount that a link in `/proc` leads to. `O_PATH` sends no FUSE request.
 fn mount_behind(link: &str) -> Option<u64> {
     let place: File = OpenOptions::new()
         .read(true)

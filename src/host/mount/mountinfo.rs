@@ -1,5 +1,5 @@
-//! The kernel's table of mounts, `/proc/self/mountinfo`, and paths resolved without touching what
-//! is mounted there: a mount whose process has died answers every question with an error.
+//! The kernel's mount table, `/proc/self/mountinfo`, and path resolution that does not touch the
+//! mounted file system: a mount whose daemon has died fails every request.
 
 use std::ffi::OsString;
 use std::fs;
@@ -7,10 +7,10 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Component, Path, PathBuf};
 
-/// The type our mounts carry in the table, for root too.
+/// The file system type of boltfs mounts, also of those made by root.
 pub const FSTYPE: &str = "fuse.boltfs";
 
-/// A device number, the name of a mounted file system while it is mounted.
+/// The device number that identifies a file system while it is mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Device {
     /// Major number; 0 for all file systems without a block device.
@@ -28,28 +28,28 @@ impl std::fmt::Display for Device {
 /// One line of the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
-    /// The kernel's number of this mount, as in the `mnt_id` of `/proc/PID/fdinfo`.
+    /// The mount ID, as in the `mnt_id` of `/proc/PID/fdinfo`.
     pub id: u64,
-    /// The file system mounted.
+    /// The device number of the file system.
     pub device: Device,
-    /// Where it is mounted.
+    /// The mount point.
     pub point: PathBuf,
-    /// Its type, such as `fuse.boltfs`.
+    /// The file system type, such as `fuse.boltfs`.
     pub fstype: String,
-    /// Its source: for ours the path of the database.
+    /// The mount source; for boltfs, the path of the database.
     pub source: PathBuf,
     /// The options of the file system (not of the mount), separated by commas.
     pub super_options: String,
 }
 
 impl Mount {
-    /// Whether boltfs serves it.
+    /// Returns true for a boltfs mount.
     pub fn is_ours(&self) -> bool {
         self.fstype == FSTYPE
     }
 
-    /// Whether it is the same line, as far as can be told: the numbers alone are given to the next
-    /// mount at once.
+    /// Returns true if `other` is probably the same mount. Mount ID and device number alone are
+    /// reused at once.
     pub fn is_same(&self, other: &Mount) -> bool {
         let key = |mount: &Mount| (mount.id, mount.device, mount.point.clone());
         key(self) == key(other) && self.source == other.source
@@ -83,24 +83,24 @@ pub fn table() -> io::Result<Vec<Mount>> {
 /// All mounts that another process sees.
 ///
 /// # Errors
-/// Those of reading its table: it may have ended, or be another user's.
+/// The table cannot be read: the process may have exited, or belong to another user.
 pub fn of_process(pid: u32) -> io::Result<Vec<Mount>> {
     Ok(parse(&fs::read(format!("/proc/{pid}/mountinfo"))?))
 }
 
-/// The mount at `point`, a path from [`resolve`]: the topmost if there are several.
+/// Returns the topmost mount at `point`, a path from [`resolve`].
 ///
 /// # Errors
-/// Those of reading the table.
+/// The mount table cannot be read.
 pub fn at(point: &Path) -> io::Result<Option<Mount>> {
     Ok(table()?.into_iter().rfind(|mount| mount.point == point))
 }
 
-/// The line of a mount as it is now; `None` if it is not mounted any more. The point may have got
-/// another path, and the number may be another mount's by now.
+/// Returns the current entry of `mount`, or `None` if it was unmounted. The mount point may have
+/// been renamed, and the mount ID reused.
 ///
 /// # Errors
-/// Those of reading the table.
+/// The mount table cannot be read.
 pub fn find(mount: &Mount) -> io::Result<Option<Mount>> {
     let same = |now: &Mount| {
         let new = (now.id, now.device, &now.fstype, &now.source);
@@ -109,7 +109,7 @@ pub fn find(mount: &Mount) -> io::Result<Option<Mount>> {
     Ok(table()?.into_iter().find(same))
 }
 
-/// Whether it is still mounted, as far as can be seen.
+/// Returns true if `mount` is still in the table.
 pub fn is_there(mount: &Mount) -> bool {
     find(mount).map_or(true, |found| found.is_some())
 }
@@ -176,11 +176,11 @@ fn path(field: &[u8]) -> PathBuf {
     PathBuf::from(OsString::from_vec(bytes))
 }
 
-/// The absolute path of a directory that may be a mount, as the table of mounts writes it. The
-/// directory itself is not looked into, only what leads to it.
+/// Returns the absolute path of a possible mount point, as the mount table has it. Only its
+/// ancestors are accessed.
 ///
 /// # Errors
-/// When a directory on the way to it cannot be resolved.
+/// An ancestor cannot be resolved.
 pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
     // As many links as the kernel follows.
@@ -201,20 +201,20 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::from_raw_os_error(libc::ELOOP))
 }
 
-/// Where a path leads, as the table of mounts tells it.
+/// The place that a path leads to, according to the mount table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PathLocation {
-    /// Into this mount of ours, or to its root.
+    /// The root or a descendant of this boltfs mount.
     Ours(Box<Mount>),
-    /// To this absolute path without links, which is in no mount of ours.
+    /// This canonical path, outside of all boltfs mounts.
     Elsewhere(PathBuf),
 }
 
-/// Follows `given` to a mount of ours in `table`. Such a mount is never looked into: its process
-/// may be dead or stopped, and there are no links in it that lead out.
+/// Resolves `given` until it reaches a boltfs mount in `table`. The mount itself is never accessed:
+/// its daemon may be dead or stopped, and it contains no symbolic links.
 ///
 /// # Errors
-/// When the way to it cannot be followed.
+/// The path cannot be resolved.
 pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     let start = if given.is_absolute() {
         PathBuf::from("/")
@@ -248,7 +248,7 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
             }
             // No link.
             Err(e) if e.raw_os_error() == Some(libc::EINVAL) => {}
-            // What is wanted need not be there: the table says what is mounted.
+            // The last component need not exist: the mount table decides.
             Err(e) if e.kind() == io::ErrorKind::NotFound && ahead.is_empty() => {}
             Err(e) => return Err(e),
         }
@@ -261,7 +261,7 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     )
 }
 
-/// The mount that a path without links lies in: of several at one place, the last.
+/// Returns the mount that contains a canonical path; of several on one mount point, the topmost.
 fn innermost<'a>(path: &Path, table: &'a [Mount]) -> Option<&'a Mount> {
     table
         .iter()

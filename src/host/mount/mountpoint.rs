@@ -1,5 +1,4 @@
-//! Whether a directory can serve as the mount point of a database: said before anything is
-//! mounted, with what to do about it.
+//! Validates the mount point of a database before anything is mounted.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -16,19 +15,18 @@ use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 use crate::host::process::procfs::path_of_descriptor;
 
-/// The mount point as an absolute path without links.
+/// Validates and opens the mount point `given`.
 ///
-/// `database` is the database's own absolute path without links.
+/// `database` is the canonical path of the database.
 ///
 /// # Errors
-/// When `given` does not exist, is no directory, has something mounted on it already, or holds
-/// the database.
+/// `given` does not exist, is not a directory, is a mount point already, or contains the database.
 pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
     let shown = given.maybe_quote();
     let point = mountinfo::resolve(given).map_err(|e| unusable(given, &e))?;
     let held = MountPoint::hold(&point).map_err(|e| unusable(given, &e))?;
     verify_free(given, &point)?;
-    // Not by its name, which may lead elsewhere by now.
+    // Use the descriptor: the path may lead elsewhere by now.
     let kind = rustix::fs::fstat(&held.directory).map_err(|e| unusable(given, &e.into()))?;
     if !FileType::from_raw_mode(kind.st_mode).is_dir() {
         return Err(Failure::new(
@@ -42,14 +40,14 @@ pub fn check(given: &Path, database: &Path) -> Result<MountPoint> {
                 "{shown} holds the database itself ({})",
                 database.maybe_quote()
             ),
-            "The mount would hide it: mount on another directory, such as an empty one beside it.",
+            "The mount would hide it: mount on another directory, such as an empty one next to it.",
         ));
     }
     warn_if_not_empty(&held);
     Ok(held)
 }
 
-/// Makes sure that nothing is mounted on `point`, which `given` leads to.
+/// Verifies that nothing is mounted on `point`, the resolved form of `given`.
 fn verify_free(given: &Path, point: &Path) -> Result<()> {
     let shown = given.maybe_quote();
     let Some(mount) = mountinfo::at(point).map_err(|e| no_table(&e))? else {
@@ -73,11 +71,11 @@ fn verify_free(given: &Path, point: &Path) -> Result<()> {
     Err(Failure::new(what, next))
 }
 
-/// How long to wait for another process that is mounting on the same directory. It takes less; a
-/// program that locks the directory for a reason of its own must not keep us.
+/// How long to wait for another boltfs that is mounting on the same directory. The limit is for
+/// other programs that lock the directory.
 const MOUNTING: Duration = Duration::from_secs(5);
 
-/// A directory to mount on. It is held open: whatever its name leads to later, it stays this one.
+/// A directory to mount on. It is held open, so a later rename or link does not change it.
 #[derive(Debug)]
 pub struct MountPoint {
     path: PathBuf,
@@ -85,30 +83,30 @@ pub struct MountPoint {
 }
 
 impl MountPoint {
-    /// Takes hold of what lies at `path`, which has no links.
+    /// Opens the directory at the canonical `path`.
     fn hold(path: &Path) -> io::Result<MountPoint> {
         let directory = open_place(path)?;
         let path = path.to_owned();
         Ok(MountPoint { path, directory })
     }
 
-    /// Its absolute path without links, as it was when it was checked.
+    /// Returns the canonical path at the time of the check.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// A path that leads to this directory as long as it is held.
+    /// Returns a path in `/proc` that leads to the open directory.
     pub fn handle(&self) -> PathBuf {
         path_of_descriptor(&self.directory)
     }
 
-    /// Keeps other processes of ours from mounting here as long as what is returned exists. Two
-    /// that mount at once would cover each other.
+    /// Locks the directory against other boltfs processes until the result is dropped. Two
+    /// concurrent mounts would cover each other.
     ///
     /// # Errors
-    /// Another one has just mounted here.
+    /// Another process has just mounted here.
     pub fn take_turn(&self) -> Result<Option<File>> {
-        // Who may not read it goes without.
+        // A user who may not read the directory goes without the lock.
         let directory = File::open(self.handle()).ok();
         let started = Instant::now();
         while let Some(directory) = &directory
@@ -121,7 +119,7 @@ impl MountPoint {
         Ok(directory)
     }
 
-    /// Its path now: somebody may have moved it.
+    /// Returns the current path, which differs if the directory was moved.
     ///
     /// # Errors
     /// Those of reading `/proc`.
@@ -130,16 +128,16 @@ impl MountPoint {
     }
 }
 
-/// Opens what lies at `path` as a place only, which asks no file system that is mounted there
-/// anything. No link is followed.
+/// Opens `path` with `O_PATH`, which sends no request to a file system mounted there. No symbolic
+/// link is followed.
 ///
 /// # Errors
-/// Those of the operating system; `ELOOP` where there is a link on the way.
+/// Any I/O error; `ELOOP` if the path contains a symbolic link.
 pub fn open_place(path: &Path) -> io::Result<OwnedFd> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let opened = rustix::fs::openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS);
     match opened {
-        // Linux before 5.6, or a container that does not let it through.
+        // Linux before 5.6, or a seccomp filter that blocks openat2(2).
         Err(Errno::NOSYS | Errno::PERM) => {}
         other => return Ok(other?),
     }
@@ -151,15 +149,15 @@ pub fn open_place(path: &Path) -> io::Result<OwnedFd> {
     }
 }
 
-/// A mount point of our own, removed on drop.
+/// A temporary mount point, removed on drop.
 #[derive(Debug)]
 pub struct TempMountPoint(PathBuf);
 
 impl TempMountPoint {
-    /// Makes an empty directory that only this user can enter.
+    /// Creates an empty directory with mode 0700.
     ///
     /// # Errors
-    /// When none can be made.
+    /// The directory cannot be created.
     pub fn new() -> Result<TempMountPoint> {
         let template = std::env::temp_dir().join("boltfs-XXXXXX");
         nix::unistd::mkdtemp(&template)
@@ -176,7 +174,7 @@ impl TempMountPoint {
             })
     }
 
-    /// Where it is.
+    /// Returns its path.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -184,7 +182,7 @@ impl TempMountPoint {
 
 impl Drop for TempMountPoint {
     fn drop(&mut self) {
-        // Never recursive: should it still be mounted, nothing in it is ours to remove.
+        // Never recursive: if it is still a mount point, that would delete keys.
         if let Err(e) = fs::remove_dir(&self.0) {
             log::warn!("cannot remove {}: {e}", self.0.maybe_quote());
         }
@@ -214,7 +212,7 @@ fn unusable(given: &Path, e: &io::Error) -> Failure {
             "Mount on a directory of your own.",
         ),
         io::ErrorKind::NotADirectory => Failure::new(
-            format!("the way to {shown} leads through a file"),
+            format!("a component of {shown} is not a directory"),
             "Give a directory to mount on, after the database: boltfs DB MOUNTPOINT",
         ),
         _ => Failure::new(
@@ -224,7 +222,7 @@ fn unusable(given: &Path, e: &io::Error) -> Failure {
     }
 }
 
-/// A table that cannot be read: nothing of a mount's life is safe without it.
+/// Returns the error for an unreadable mount table, without which no mount is safe.
 pub fn no_table(e: &io::Error) -> Failure {
     let next = match e.raw_os_error() {
         Some(libc::EMFILE | libc::ENFILE) => "Allow more open files: ulimit -n 1024",
@@ -233,7 +231,7 @@ pub fn no_table(e: &io::Error) -> Failure {
     Failure::new(format!("cannot read /proc/self/mountinfo: {e}"), next)
 }
 
-/// What this user types to unmount something that boltfs cannot be asked about.
+/// Returns the command with which this user unmounts `point` without its daemon.
 pub fn unmount_command(point: &Path) -> String {
     let program = if nix::unistd::geteuid().is_root() {
         "umount"
@@ -243,9 +241,8 @@ pub fn unmount_command(point: &Path) -> String {
     format!("{program} {}", point.maybe_quote())
 }
 
-/// The process behind the mount at `point` is gone. The kernel then answers ENOTCONN (ECONNREFUSED
-/// if it never said a word), but to what it need not ask that process it goes on answering what it
-/// knows.
+/// Returns true if the daemon of the mount at `point` is gone. The kernel then fails requests with
+/// ENOTCONN (ECONNREFUSED before `INIT`), but still answers from its caches.
 pub fn is_dead(point: &Path) -> bool {
     let gone = [Errno::NOTCONN, Errno::CONNREFUSED, Errno::CONNABORTED];
     rustix::fs::statvfs(point).is_err_and(|e| gone.contains(&e))

@@ -1,9 +1,8 @@
-//! The mount that this process serves, told from every other by its connection to the kernel.
+//! The mount that this daemon serves, identified by its FUSE connection.
 //!
-//! A device number, a mount's number in the table, and a path are free for the next mount at once
-//! when this one has ended. The connection is not: it belongs to one file system, and the kernel
-//! marks it the moment that file system ends, before the device number is free again. So whatever
-//! has our device number while the connection is alive is ours.
+//! Device number, mount ID and path are reused as soon as a mount has ended. The connection is not:
+//! it belongs to one file system, and the kernel marks it as dead before it frees the device
+//! number. So while the connection is alive, every mount with our device number is ours.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -24,24 +23,24 @@ use crate::host::process::procfs;
 
 /// The mount that this process serves.
 pub struct OwnMount {
-    /// `None` once this process has let go of it.
+    /// `None` once this process has closed the connection.
     connection: Mutex<Option<Arc<OwnedFd>>>,
     device: Device,
 }
 
-/// Why a place in the tree does not lead into our mount.
+/// Why a mount point does not lead to our mount.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Hidden {
-    /// Another mount hides it; this is the other's number in the table.
+    /// The mount with this ID covers it.
     Behind(Option<u64>),
     /// Our mount has ended.
     Ended,
-    /// Another reason, in words.
+    /// Another reason, as a message.
     Other(String),
 }
 
 impl OwnMount {
-    /// The mount with this device number, served over `connection`.
+    /// Describes `mount`, which is served over `connection`.
     pub fn new(connection: Arc<OwnedFd>, mount: &Mount) -> OwnMount {
         OwnMount {
             connection: Mutex::new(Some(connection)),
@@ -49,32 +48,31 @@ impl OwnMount {
         }
     }
 
-    /// Whether the kernel still has the file system, in the directory tree or out of it.
+    /// Returns true if the kernel still has the file system, attached or detached.
     pub fn is_alive(&self) -> bool {
         let connection = self.connection.lock();
         connection.as_ref().is_some_and(procfs::is_connected)
     }
 
-    /// Lets go of the connection: the kernel can end it when nobody else has it.
+    /// Closes our descriptor of the connection, so that the kernel can end it.
     pub fn let_go(&self) {
         *self.connection.lock() = None;
     }
 
-    /// Where it is mounted in the directory tree, as this process sees it, the last place first.
+    /// Lists the mount's entries in this mount namespace, the newest first.
     ///
     /// # Errors
-    /// Those of reading the table.
+    /// The mount table cannot be read.
     pub fn places(&self) -> io::Result<Vec<Mount>> {
         let mut table = mountinfo::table()?;
         table.retain(|mount| mount.device == self.device);
         table.reverse();
-        // Alive after the table was read, it was alive before: the lines are ours.
+        // If the connection is alive after the table was read, the entries are ours.
         Ok(if self.is_alive() { table } else { Vec::new() })
     }
 
-    /// Opens `place` without a question to the file system, and makes sure that it is ours. As
-    /// long as what is returned is open, nobody else can have the place's mount or its device
-    /// number, and the mount cannot be unmounted but lazily.
+    /// Opens `place` with `O_PATH`, and verifies that it is our mount. While the descriptor is
+    /// open, neither mount ID nor device number can be reused, and only a lazy unmount succeeds.
     fn hold(&self, place: &Mount) -> Result<OwnedFd, Hidden> {
         let other = |e: rustix::io::Errno| Hidden::Other(io::Error::from(e).to_string());
         let root = rustix::fs::open(
@@ -100,15 +98,15 @@ impl OwnMount {
         }
     }
 
-    /// Unmounts it at `place`, if that is where it still is.
+    /// Unmounts `place`, if our mount is still there.
     ///
     /// # Errors
-    /// Why it stays. What is mounted over it is left alone.
+    /// The mount stays. A mount that covers ours is left alone.
     pub fn unmount(&self, place: &Mount) -> Result<(), Refused> {
-        // Closed before the unmount, which it would keep from succeeding.
+        // Closed first: an open descriptor would make the unmount fail with EBUSY.
         drop(self.hold(place).map_err(|hidden| self.refused(&hidden))?);
         match syscall::unmount(&place.point, UnmountMode::Plain) {
-            // Something came in between.
+            // The mount table has changed in between.
             Err(Refused::NotMounted) if self.is_alive() => {
                 let hidden = self.hold(place).err();
                 Err(hidden.map_or(Refused::Busy, |hidden| self.refused(&hidden)))
@@ -117,26 +115,26 @@ impl OwnMount {
         }
     }
 
-    /// Takes it out of the directory tree at `place`. Those who use it keep what they have.
+    /// Detaches the mount at `place` (a lazy unmount). Open files stay usable.
     ///
     /// # Errors
-    /// Why it stays.
+    /// The mount stays.
     pub fn detach(&self, place: &Mount) -> Result<(), Refused> {
         let root = self.hold(place).map_err(|hidden| self.refused(&hidden))?;
         syscall::detach(root.as_fd(), &place.point)
     }
 
-    /// The numbers of the files in it that programs have mapped, as far as this user may see that.
+    /// Returns the inode numbers of the files that visible processes have mapped.
     pub fn mapped(&self) -> BTreeSet<u64> {
         busy::mapped(self.device)
     }
 
-    /// Has everything that programs wrote through it sent to us: the kernel may still hold pages of
-    /// mapped files back. That they have arrived is not sure when this returns. What of that is
-    /// refused is in the report of the next commit. Not for a thread that answers the kernel.
+    /// Starts writeback of the dirty pages of mapped files. The writes need not have arrived when
+    /// this returns; refused ones are in the report of the next commit. Must not be called from an
+    /// event loop.
     pub fn flush(&self) {
         let places = self.places().unwrap_or_default();
-        // One that another mount covers cannot be reached.
+        // A covered mount point cannot be reached.
         let root = places.iter().find_map(|place| self.hold(place).ok());
         if let Some(root) = root
             && let Ok(root) = File::open(procfs::path_of_descriptor(&root))
@@ -145,14 +143,14 @@ impl OwnMount {
         }
     }
 
-    /// Takes it out of the tree wherever it is, and says where that is not possible.
+    /// Detaches the mount everywhere, and warns where that fails.
     pub fn take_away(&self) {
         for place in self.places().unwrap_or_default() {
             self.take_away_from(&place);
         }
     }
 
-    /// Takes it out of the tree at `place`, or says why it stays there.
+    /// Detaches the mount at `place`, or warns that it stays.
     pub fn take_away_from(&self, place: &Mount) {
         match self.detach(place) {
             Ok(()) | Err(Refused::NotMounted) => {}
@@ -173,14 +171,14 @@ impl OwnMount {
     }
 }
 
-/// Where the mount with this number is.
+/// Returns the mount point of the mount with this ID.
 fn point_of(id: u64) -> Option<PathBuf> {
     let table = mountinfo::table().ok()?;
     let mount = table.into_iter().find(|mount| mount.id == id)?;
     Some(mount.point)
 }
 
-/// What hides `point`, in words, and what to do about it.
+/// Returns the message for a covered mount point, and the advice.
 pub fn covered(point: &Path, by: Option<&Path>) -> (String, String) {
     let point = point.maybe_quote();
     let Some(by) = by.map(|path| path.maybe_quote().to_string()) else {

@@ -1,8 +1,8 @@
 //! Mounting and unmounting, for root with mount(2) and umount2(2), for anybody else through
 //! `fusermount3`.
 //!
-//! We mount ourselves rather than through fuser: its mounts by root read `fuse` in the table of
-//! mounts, not `fuse.boltfs`, and `umount` could then not find our helper.
+//! fuser's own mount code is not used: its mounts by root have the type `fuse`, not `fuse.boltfs`,
+//! so `umount` would not find our helper.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::OpenOptions;
@@ -24,7 +24,7 @@ use crate::host::mount::mountinfo::{self, Device, Mount};
 use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
 
-/// Who may use the mount besides the user who made it.
+/// The users who may access the mount, besides the one who created it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Allow {
     /// Nobody, not even root: FUSE's default.
@@ -32,14 +32,14 @@ pub enum Allow {
     Owner,
     /// Root (`-o allow_root`).
     Root,
-    /// Everybody whom the owner and mode of the database file let (`-o allow_other`).
+    /// Every user whom the owner and mode of the database file permit (`-o allow_other`).
     Other,
 }
 
-/// What is to be mounted where.
+/// The source, mount point and options of a mount.
 #[derive(Debug)]
 pub struct MountPlan {
-    /// The database, absolute: the source shown in the table of mounts.
+    /// The absolute path of the database, shown as the source in the mount table.
     pub source: PathBuf,
     /// The mount point.
     pub point: MountPoint,
@@ -47,7 +47,7 @@ pub struct MountPlan {
     pub read_only: bool,
     /// The kernel refuses to execute files.
     pub no_exec: bool,
-    /// Who may use it.
+    /// The users who may access the mount.
     pub allow: Allow,
     /// Put small files into the kernel's cache before they are read.
     pub prefetch: bool,
@@ -56,10 +56,10 @@ pub struct MountPlan {
 /// The `fusermount3` that works for ordinary users, of package fuse3.
 const FUSERMOUNT: &str = "fusermount3";
 
-/// Mounts, and returns the connection to the kernel and the mount's line in the table.
+/// Mounts, and returns the FUSE connection and the entry in the mount table.
 ///
 /// # Errors
-/// Why it cannot be mounted; nothing is left mounted then.
+/// The mount failed; nothing is left mounted.
 pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     let before = mountinfo::table().map_err(|e| no_table(&e))?;
     let device = if nix::unistd::geteuid().is_root() {
@@ -80,8 +80,8 @@ pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     }
 }
 
-/// The mount that was just made, which must be on the directory that was checked: `fusermount3`
-/// asks for the name of that again, and what is held may have been moved. Elsewhere it is not left.
+/// Finds the new mount, and verifies that it is on the checked directory: `fusermount3` resolves
+/// the path again, and the directory may have been moved. A mount elsewhere is removed.
 fn made(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     let table = mountinfo::table().map_err(|e| no_table(&e))?;
     let ours =
@@ -113,11 +113,10 @@ fn made(plan: &MountPlan, before: &[Mount]) -> Result<Mount> {
     ))
 }
 
-/// Lets the kernel read ahead `most` bytes, what one request may ask for, not just its 128 KiB: a
-/// long value is read twice as fast. Only root may; where that is not possible all is well without
-/// it.
+/// Raises the kernel's read-ahead from 128 KiB to `most` bytes, which reads a large value twice as
+/// fast. Only root may do so; a failure is harmless.
 ///
-/// To be called once the kernel was answered what it asks at the start: that takes it back.
+/// Must be called after the reply to `INIT`, which resets the value.
 pub fn read_ahead(device: Device, most: u32) {
     let setting = format!("/sys/class/bdi/{device}/read_ahead_kb");
     let kib = most >> 10;
@@ -138,8 +137,8 @@ fn direct(plan: &MountPlan) -> Result<OwnedFd, Errno> {
         nix::unistd::getuid(),
         nix::unistd::getgid(),
     );
-    // Where root alone is let in, permissions forbid nothing but to execute, which the kernel and
-    // `access` look after. To look at those of a directory it would ask us for them again
+    // If only root has access, permissions restrict nothing but execution, which the kernel and
+    // `access` check. With `default_permissions` the kernel would fetch a directory's attributes
     // after each change in it: one request in three of an `rm -r`.
     if plan.allow != Allow::Owner {
         data.push_str(",default_permissions,allow_other");
@@ -163,12 +162,12 @@ fn open_device() -> Result<OwnedFd, Errno> {
         .map_err(|e| e.raw_os_error().map_or(Errno::EIO, Errno::from_raw))
 }
 
-/// Whether `/dev/fuse` can be opened here, so that each event loop can have a queue of its own.
+/// Returns true if `/dev/fuse` can be opened, so that each event loop can have its own queue.
 pub fn device_opens() -> bool {
     open_device().is_ok()
 }
 
-/// Says why nothing can be mounted here, and what to do.
+/// Returns the error for a system that cannot mount, with the commands that work without.
 fn without_mount(what: String, next: &str) -> Failure {
     let next = format!(
         "{next} Or do without a mount: boltfs ls, cat, put, mv and rm; boltfs export and apply."
@@ -185,8 +184,8 @@ fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
     match e {
         Errno::ENOENT | Errno::ENODEV | Errno::ENXIO => without_mount(
             what,
-            "The kernel's FUSE is not there: run `modprobe fuse`, or give the container --device \
-             /dev/fuse --cap-add SYS_ADMIN.",
+            "The kernel has no FUSE support loaded: run `modprobe fuse`, or give the container \
+                 --device /dev/fuse --cap-add SYS_ADMIN.",
         ),
         Errno::EPERM | Errno::EACCES => without_mount(
             what,
@@ -197,7 +196,7 @@ fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
     }
 }
 
-/// Mounts through `fusermount3`, which sends the connection to the kernel over a socket.
+/// Mounts through `fusermount3`, which passes the FUSE descriptor over a socket.
 fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     let mut options = OsString::from("nosuid,nodev,default_permissions,subtype=boltfs");
     if plan.read_only {
@@ -220,8 +219,7 @@ fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     };
     let (ours, theirs) = UnixStream::pair().map_err(cannot)?;
     rustix::io::fcntl_setfd(&theirs, rustix::io::FdFlags::empty()).map_err(|e| cannot(e.into()))?;
-    // Not by its name, which may lead elsewhere by now: it is started in the directory that is
-    // held.
+    // The path may lead elsewhere by now, so fusermount3 starts in the open directory.
     let args = [OsString::from("-o"), options, "--".into(), ".".into()];
     let output = fusermount(&args, Some((&theirs, &plan.point)))?;
     drop(theirs);
@@ -231,7 +229,7 @@ fn through_fusermount(plan: &MountPlan) -> Result<OwnedFd> {
     receive_device(&ours).map_err(cannot)
 }
 
-/// In the value of an option, `fusermount3` takes a backslash before a comma or a backslash.
+/// Escapes commas and backslashes in an option value for `fusermount3`.
 fn escape(value: &OsStr) -> OsString {
     let mut escaped = Vec::with_capacity(value.len());
     for &byte in value.as_bytes() {
@@ -303,8 +301,8 @@ fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
         "Ask root to let users open it (chmod 666 /dev/fuse, as most systems have it), or run \
          boltfs as root."
     } else if message.contains("/dev/fuse") || message.contains("device not found") {
-        "The kernel's FUSE is not there: run `modprobe fuse` as root, or give the container \
-         --device /dev/fuse --cap-add SYS_ADMIN."
+        "The kernel has no FUSE support loaded: run `modprobe fuse` as root, or give the container \
+             --device /dev/fuse --cap-add SYS_ADMIN."
     } else if message.contains("Operation not permitted") {
         "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add SYS_ADMIN; \
          or fusermount3 is not set-user-id root (as root: chmod u+s \"$(command -v fusermount3)\")."
@@ -346,24 +344,24 @@ fn receive_device(socket: &UnixStream) -> io::Result<OwnedFd> {
 /// How to unmount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnmountMode {
-    /// Only if nothing uses it.
+    /// Only if the mount is not busy.
     Plain,
-    /// Take it out of the directory tree now; processes that use it keep what they have.
+    /// Detach it now (`umount -l`); open files stay usable.
     Lazy,
-    /// End its connection to the process that serves it, then as plainly. Only root can.
+    /// Abort the FUSE connection, then unmount (`umount -f`). Only root may.
     Force,
 }
 
 /// Why something could not be unmounted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refused {
-    /// A process has a file of it open, or its working directory in it.
+    /// A process has an open file or its working directory in the mount.
     Busy,
     /// It is not mounted (any more).
     NotMounted,
-    /// Another mount hides it: the one there, if it is known.
+    /// Another mount covers it; with that mount's path, if known.
     Covered(Option<PathBuf>),
-    /// Another reason, in words.
+    /// Another reason, as a message.
     Other(String),
 }
 
@@ -384,7 +382,7 @@ impl std::fmt::Display for Refused {
 /// Unmounts what is mounted at `point`.
 ///
 /// # Errors
-/// Why it stays mounted.
+/// The mount stays.
 pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
     let mut flags = MntFlags::UMOUNT_NOFOLLOW;
     flags.set(MntFlags::MNT_DETACH, manner == UnmountMode::Lazy);
@@ -419,11 +417,11 @@ pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
     }
 }
 
-/// Takes the mount that `root` leads into out of the directory tree, whatever its place leads to by
-/// now. `point` is its place, for `fusermount3`, which knows mounts by that alone.
+/// Detaches the mount that `root` refers to, wherever its mount point leads by now. `point` is for
+/// `fusermount3`, which takes only paths.
 ///
 /// # Errors
-/// Why it stays mounted.
+/// The mount stays.
 pub fn detach(root: BorrowedFd<'_>, point: &Path) -> Result<(), Refused> {
     let root = procfs::path_of_descriptor(&root);
     match nix::mount::umount2(&root, MntFlags::MNT_DETACH) {

@@ -1,16 +1,16 @@
-//! Users and groups by name.
+//! Resolves user and group names.
 
 use std::fs;
 
 #[cfg(not(target_feature = "crt-static"))]
 use nix::unistd::{Group, User};
 
-/// The number of a user. `text` is a name or the number itself.
+/// Returns the UID for a user name or number.
 pub fn user(text: &str) -> Option<u32> {
     find(text, "/etc/passwd", known_user)
 }
 
-/// The number of a group. `text` is a name or the number itself.
+/// Returns the GID for a group name or number.
 pub fn group(text: &str) -> Option<u32> {
     find(text, "/etc/group", known_group)
 }
@@ -33,7 +33,7 @@ fn listed(lines: &str, name: &str) -> Option<u32> {
     })
 }
 
-/// Asks the system's name services, which may know more than the file.
+/// Asks NSS, which may know more names than the file.
 #[cfg(not(target_feature = "crt-static"))]
 fn known_user(name: &str) -> Option<u32> {
     Some(User::from_name(name).ok()??.uid.as_raw())
@@ -44,8 +44,7 @@ fn known_group(name: &str) -> Option<u32> {
     Some(Group::from_name(name).ok()??.gid.as_raw())
 }
 
-/// A static program has a C library of its own. It cannot load the system's name services, which
-/// need that of the system.
+/// A statically linked binary cannot load NSS modules, which need the system's C library.
 #[cfg(target_feature = "crt-static")]
 fn known_user(_name: &str) -> Option<u32> {
     None

@@ -1,9 +1,8 @@
-//! Into the background without fork(2), which a process with threads must not do: the command
-//! starts itself once more as the process that serves, waits until that one says that the mount
-//! is live, and ends.
+//! Starts the mount daemon without fork(2), which a multithreaded process must not use. The command
+//! executes itself again as the daemon, waits until that reports a live mount, and exits.
 //!
-//! The serving process's standard output is the pipe it says so on. Its standard error is the
-//! terminal's until the mount is live, so errors before that point need no other way.
+//! The daemon reports through its standard output, a pipe. Its standard error is the terminal until
+//! the mount is live, so earlier errors reach the user directly.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Read, Write};
@@ -20,23 +19,22 @@ use crate::host::mount::syscall::{self, UnmountMode};
 use crate::host::process::root_fs;
 use crate::host::terminal::logging::say;
 
-/// The hidden first argument of the process that serves.
+/// The hidden first argument of the mount daemon.
 pub const SERVING: &str = "--serving";
 
 const LIVE: &[u8] = b"live\n";
 
-/// Starts the serving process with these arguments, which is to mount on `point`, and returns when
-/// its mount is live. Returns the exit status: not 0 if it ended before that point and has said why
-/// itself.
+/// Starts the daemon with these arguments, and returns when its mount on `point` is live. Returns
+/// the exit status, which is not 0 if the daemon has printed an error and exited.
 ///
 /// # Errors
-/// There is no live mount, and nobody has told the person yet.
+/// There is no live mount, and no error was printed yet.
 pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     root_fs::check()?;
     let before = mountinfo::table().unwrap_or_default();
     let cannot = |e: io::Error| {
         Failure::new(
-            format!("cannot start the process that serves the mount: {e}"),
+            format!("cannot start the mount daemon: {e}"),
             "Run it in the foreground: boltfs -f DB MOUNTPOINT",
         )
     };
@@ -67,8 +65,8 @@ pub fn start(args: &[OsString], point: Option<&Path>) -> Result<u8> {
     Ok(0)
 }
 
-/// Takes away what a process that has ended without a live mount may have left on `point`. Returns
-/// whether nothing is mounted there; if not, how to mend that.
+/// Removes a stale mount that a failed daemon may have left on `point`. The error is the advice if
+/// one remains.
 fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<(), String> {
     let left = point
         .and_then(|point| mountinfo::resolve(point).ok())
@@ -77,7 +75,7 @@ fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<()
     let Some(mount) = left else {
         return Ok(());
     };
-    // Another process serves it, which was faster.
+    // Another daemon was faster, and serves this mount.
     if !mountpoint::is_dead(&mount.point) {
         return Ok(());
     }
@@ -86,7 +84,7 @@ fn remove_dead(point: Option<&Path>, before: &[Mount]) -> std::result::Result<()
         return Ok(());
     }
     Err(format!(
-        "a mount that nobody serves was left on {0}. Remove it: {1}",
+        "a stale mount was left on {0}. Remove it: {1}",
         mount.point.maybe_quote(),
         mountpoint::unmount_command(&mount.point)
     ))
@@ -97,7 +95,7 @@ fn not_live(status: ExitStatus, left: std::result::Result<(), String>) -> Result
         say(left);
     }
     match status.code() {
-        // It never ends well without a live mount.
+        // Without a live mount the exit status is never 0.
         Some(code) => Ok(u8::try_from(code).unwrap_or(1).max(1)),
         None => Err(Failure::new(
             format!(
@@ -116,8 +114,8 @@ fn not_live(status: ExitStatus, left: std::result::Result<(), String>) -> Result
     }
 }
 
-/// To be called first thing in the serving process, before it opens anything: leaves behind what
-/// the shell that started it had open (a script's lock file, say).
+/// Closes the descriptors inherited from the shell, such as a script's lock file. Must be called in
+/// the daemon before it opens anything.
 pub fn leave_callers_files() {
     let Ok(entries) = std::fs::read_dir("/proc/self/fd") else {
         return;
@@ -127,22 +125,22 @@ pub fn leave_callers_files() {
         .filter(|&number| number > 2)
         .collect();
     for number in numbers {
-        // One of them was the listing itself, closed by now.
+        // One of the descriptors was that of the listing, and is closed already.
         let _ = nix::unistd::close(number);
     }
     // Through /proc/self/exe the kernel named us "exe".
     let _ = nix::sys::prctl::set_name(c"boltfs");
 }
 
-/// The serving process leaves the terminal's session and directory and says that the mount is live.
+/// Detaches the daemon from the terminal's session and directory, and reports the live mount.
 ///
 /// From here on standard error stays only if it is a terminal: a pipe would keep
 /// `out=$(boltfs db mnt 2>&1)` waiting until the mount's end.
 ///
 /// # Errors
-/// When nobody waits for it any more: whoever started it was interrupted, and the mount is to go.
+/// The parent was interrupted and no longer waits; the mount must be removed.
 pub fn is_live() -> io::Result<()> {
-    // Fails only for a process that leads a group already, which is then away from the terminal.
+    // Fails only for a process group leader, which is detached from the terminal already.
     let _ = nix::unistd::setsid();
     std::env::set_current_dir("/")?;
     let null = std::fs::OpenOptions::new()

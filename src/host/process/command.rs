@@ -1,4 +1,4 @@
-//! A command that runs while a database is open for it.
+//! Runs the user's command of `boltfs DB -- COMMAND`.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -12,17 +12,17 @@ use nix::unistd::Pid;
 
 use crate::host::process::limits;
 
-/// The hidden first argument of the process that becomes the command. The limit of open files for
-/// that follows, then the command.
+/// The hidden first argument of the process that executes the command. The limit of open files and
+/// the command follow.
 pub const EXECUTE: &str = "--execute";
 
-/// The variable that tells a command where the database is shown.
+/// The environment variable with the mount point.
 pub const MOUNT: &str = "BOLTFS_MOUNT";
 
-/// The exit status where a command is there and cannot be run, as of a shell.
+/// The exit status for a command that cannot be executed, as in a shell.
 pub const NOT_RUN: u8 = 126;
 
-/// The exit status where there is no such command, as of a shell.
+/// The exit status for a command that is not found, as in a shell.
 const NOT_FOUND: u8 = 127;
 
 /// Replaces this process by `command`, with no signal blocked and with the limit of open files that
@@ -44,8 +44,8 @@ pub fn execute(open_files: &OsStr, command: &[OsString]) -> (u8, io::Error) {
     (status, e)
 }
 
-/// Where this program is. Through `/proc` it is the one that runs, even if the file was replaced
-/// meanwhile.
+/// Returns the path of this binary. Through `/proc` it is the running one, even if the file was
+/// replaced.
 fn own_program() -> io::Result<PathBuf> {
     match cfg!(target_os = "linux") {
         true => Ok(PathBuf::from("/proc/self/exe")),
@@ -53,14 +53,13 @@ fn own_program() -> io::Result<PathBuf> {
     }
 }
 
-/// A command that runs.
+/// A running command.
 pub struct Running {
     pid: Pid,
 }
 
 impl Running {
-    /// Starts `command`, with the directory where the database is shown in `BOLTFS_MOUNT`. Calls
-    /// `ended` when it ends.
+    /// Starts `command` with the mount point in `BOLTFS_MOUNT`. Calls `ended` when it exits.
     ///
     /// # Errors
     /// No process can be started. A command that cannot be run ends with 126 or 127, as in env(1).
@@ -69,7 +68,7 @@ impl Running {
         directory: &Path,
         ended: impl FnOnce(ExitStatus) + Send + 'static,
     ) -> io::Result<Running> {
-        // By way of `execute`: a process that is started directly inherits our blocked signals.
+        // Started through `execute`: a direct child would inherit our blocked signals.
         let mut child = Command::new(own_program()?)
             .arg(EXECUTE)
             .arg(limits::open_files_before())
@@ -82,7 +81,7 @@ impl Running {
             .name("command".to_owned())
             .spawn(wait);
         if let Err(e) = waiting {
-            // What it works on is about to be taken away, so the command must not run on.
+            // The mount is about to be removed, so the command must not continue.
             let _ = kill(pid, Signal::SIGKILL);
             let _ = nix::sys::wait::waitpid(pid, None);
             return Err(e);
@@ -90,12 +89,12 @@ impl Running {
         Ok(Running { pid })
     }
 
-    /// Its process number.
+    /// Returns the PID.
     pub fn id(&self) -> u32 {
         self.pid.as_raw().cast_unsigned()
     }
 
-    /// Passes a signal on. The terminal has already sent it those of Ctrl-C and Ctrl-\.
+    /// Forwards a signal, except those of Ctrl-C and Ctrl-\, which the terminal has sent already.
     pub fn signal(&self, signal: Signal) {
         if !matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
             let _ = kill(self.pid, signal);
@@ -106,14 +105,14 @@ impl Running {
 /// How a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Exit {
-    /// Its exit status as a shell reports it: 128 and the number of the signal, if one killed it.
+    /// The exit status as a shell reports it: 128 plus the signal number, if it was killed.
     pub status: u8,
-    /// Its terminal was closed (SIGHUP).
+    /// The terminal was closed (SIGHUP).
     pub hung_up: bool,
 }
 
 impl Exit {
-    /// `hung_up`: we got the signal ourselves.
+    /// Converts a child's status. `hung_up` is true if this process got SIGHUP itself.
     pub fn of(exit: ExitStatus, hung_up: bool) -> Exit {
         /// The exit status of a shell that got SIGHUP.
         const HUNG_UP: u8 = 128 + Signal::SIGHUP as u8;

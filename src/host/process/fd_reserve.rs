@@ -1,38 +1,37 @@
-//! Open files kept back for the end of a mount.
+//! File descriptors that are reserved for the unmount.
 //!
-//! A process may have few of them (`ulimit -n`), and journals, commands and whoever looks through
-//! `/proc` can take the last. An unmount needs some: to talk to the command that asks for it, and
-//! to find the mount and who uses it. So as many are held open, and let go of while a command is
-//! answered.
+//! A process may have few descriptors (`ulimit -n`), and journals, commands and searches in `/proc`
+//! can use up the last. An unmount needs some: for the control connection, and to find the mount
+//! and its users. So that many are held open, and closed while a command is answered.
 
 use std::fs::File;
 use std::io;
 
 use parking_lot::Mutex;
 
-/// What one unmount needs at a time: the connection, the mount, and a file of `/proc`.
+/// Descriptors that one unmount needs at a time: the connection, the mount, and a file in `/proc`.
 const FILES: usize = 3;
-/// What an edit needs: a journal and its map, and its folder for a moment.
+/// Descriptors that an edit needs: a journal, its map, and briefly its directory.
 const ROOM: usize = 4;
 
-/// The files that are kept back.
+/// The reserved descriptors.
 pub struct Reserve(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     files: Vec<File>,
-    /// How many need them just now.
+    /// Number of current borrowers.
     lent: usize,
 }
 
-/// While this is there others can open the files that were kept back.
+/// A guard during which the reserved descriptors are free for other uses.
 pub struct Lent<'a>(&'a Reserve);
 
 impl Reserve {
-    /// Keeps files back, and makes sure that a few more can be opened.
+    /// Reserves the descriptors, and verifies that a few more can be opened.
     ///
     /// # Errors
-    /// There are not so many to be had.
+    /// The limit of open files is too low.
     pub fn new() -> io::Result<Reserve> {
         let mut state = State::default();
         state.fill(FILES + ROOM)?;
@@ -40,7 +39,7 @@ impl Reserve {
         Ok(Reserve(Mutex::new(state)))
     }
 
-    /// Lets go of them for a while.
+    /// Frees the descriptors until the guard is dropped.
     pub fn lend(&self) -> Lent<'_> {
         let mut state = self.0.lock();
         state.lent += 1;
@@ -48,7 +47,7 @@ impl Reserve {
         Lent(self)
     }
 
-    /// Lets go of them for good.
+    /// Frees the descriptors permanently.
     pub fn release(&self) {
         std::mem::forget(self.lend());
     }
@@ -68,7 +67,7 @@ impl Drop for Lent<'_> {
         let mut state = self.0.0.lock();
         state.lent -= 1;
         if state.lent == 0 {
-            // What cannot be had now may be there the next time.
+            // If the reserve cannot be refilled now, the next attempt may succeed.
             let _ = state.fill(FILES);
         }
     }

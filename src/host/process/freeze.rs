@@ -1,7 +1,7 @@
-//! Stops other processes for a moment, and always lets them go on.
+//! Pauses other processes for `--freeze`, and always resumes them.
 //!
-//! They are stopped as a debugger stops them, with ptrace(2). So the kernel itself lets them go on
-//! when the process that has stopped them ends, in whatever way.
+//! They are stopped with ptrace(2), as by a debugger. So the kernel resumes them when this process
+//! exits, even if it is killed.
 
 use std::fs;
 use std::io;
@@ -20,23 +20,23 @@ use crate::host::process::procfs;
 /// How long a process may take to stop: a system call that waits for a disk ends first.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often to look whether a thread has stopped.
+/// The interval of polling for a stopped thread.
 const LOOK: Duration = Duration::from_micros(200);
 
-/// Processes that are stopped as long as this exists.
+/// Paused processes. They resume on drop.
 pub struct Frozen {
     threads: Vec<Stopped>,
     since: Instant,
-    /// Whether Ctrl-Z could stop us before.
+    /// SIGTSTP (Ctrl-Z) was not blocked before.
     could_stop: bool,
-    /// Only the thread that has stopped them can let them go on.
+    /// Only the tracing thread can resume them.
     _same_thread: PhantomData<*const ()>,
 }
 
-/// A thread that does not run.
+/// A stopped thread.
 struct Stopped {
     thread: Pid,
-    /// A signal that it was about to get, and still has to.
+    /// A signal that was about to be delivered, and must be delivered on resume.
     signal: Option<Signal>,
 }
 
@@ -44,9 +44,9 @@ impl Frozen {
     /// Stops these processes. When this returns, none of their threads runs.
     ///
     /// # Errors
-    /// One could not be stopped. All of them go on, at the latest when this process ends.
+    /// A process could not be stopped. All resume, at the latest when this process exits.
     pub fn new(pids: &[u32]) -> io::Result<Frozen> {
-        // If Ctrl-Z stopped us, they would stay stopped as well.
+        // If Ctrl-Z stopped this process, the others would stay paused as well.
         let stop = SigSet::from(Signal::SIGTSTP);
         let before = stop.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
         let mut frozen = Frozen {
@@ -61,7 +61,7 @@ impl Frozen {
         Ok(frozen)
     }
 
-    /// How long they have been stopped.
+    /// Returns how long the processes have been paused.
     pub fn elapsed(&self) -> Duration {
         self.since.elapsed()
     }
@@ -100,7 +100,7 @@ impl Drop for Frozen {
     }
 }
 
-/// The threads of a process; none if it has ended.
+/// Lists the threads of a process; none if it has exited.
 fn threads(pid: u32) -> impl Iterator<Item = Pid> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
     let numbers = tasks
@@ -123,7 +123,7 @@ fn ask(thread: Pid) -> io::Result<bool> {
     }
 }
 
-/// Whether a thread runs no code of its own any more.
+/// Returns true if a thread has exited or is exiting.
 fn has_ended(thread: Pid) -> bool {
     let thread = thread.as_raw().unsigned_abs();
     procfs::is_ending(thread) || !procfs::is_alive(thread)

@@ -1,4 +1,4 @@
-//! What this process may take of the machine.
+//! The limit of open files (`RLIMIT_NOFILE`).
 
 use std::sync::OnceLock;
 
@@ -7,8 +7,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// The limit before it was raised.
 static BEFORE: OnceLock<Option<u64>> = OnceLock::new();
 
-/// Lets this process have as many open files as it may. What is on unless somebody raises it, 1024,
-/// is made for programs that use select(2).
+/// Raises the soft limit to the hard limit. The default of 1024 exists for programs that use
+/// select(2).
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     if BEFORE.set(limit.current).is_err() || limit.current == limit.maximum {
@@ -23,7 +23,7 @@ pub fn raise_open_files() {
     }
 }
 
-/// So few open files are allowed that what only makes things faster does without.
+/// Returns true if the limit is so low that optimizations must not use descriptors.
 pub fn are_files_few() -> bool {
     const FEW: u64 = 64;
     getrlimit(Resource::Nofile)
@@ -31,20 +31,20 @@ pub fn are_files_few() -> bool {
         .is_some_and(|most| most < FEW)
 }
 
-/// How many open files were allowed before, for [`give_back_open_files`] in a program that we
-/// start: a number, or nothing where there was no limit.
+/// Returns the original limit, for [`give_back_open_files`] in a child: a number, or an empty
+/// string for no limit.
 pub fn open_files_before() -> String {
     let before = BEFORE.get().copied().flatten();
     before.map(|limit| limit.to_string()).unwrap_or_default()
 }
 
-/// Puts the limit to what [`open_files_before`] said.
+/// Restores the limit that [`open_files_before`] returned.
 pub fn give_back_open_files(before: &str) {
     let limit = getrlimit(Resource::Nofile);
     let limit = Rlimit {
         current: before.parse().ok(),
         ..limit
     };
-    // Where it cannot be, the program has more of them than it asked for.
+    // On failure the child merely has a higher limit.
     let _ = setrlimit(Resource::Nofile, limit);
 }

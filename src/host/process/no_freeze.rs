@@ -1,21 +1,21 @@
-//! Stops no process: that takes Linux's ptrace(2).
+//! The stand-in for `freeze` on systems without Linux's ptrace(2).
 
 use std::io;
 use std::time::Duration;
 
-/// Processes that are stopped: none.
+/// Paused processes; never constructed.
 pub enum Frozen {}
 
 impl Frozen {
-    /// Stops nobody.
+    /// Fails.
     ///
     /// # Errors
     /// Always.
     pub fn new(_pids: &[u32]) -> io::Result<Frozen> {
-        Err(io::Error::other("boltfs can do that on Linux alone"))
+        Err(io::Error::other("boltfs can do that only on Linux"))
     }
 
-    /// How long they have been stopped.
+    /// Returns how long the processes have been paused.
     pub fn elapsed(&self) -> Duration {
         match *self {}
     }

@@ -1,5 +1,5 @@
-//! Other processes, as `/proc` shows them: to name who is in the way. All of it is best effort:
-//! what this user may not see is left out.
+//! Reads `/proc` to name the processes that are in the way. All of it is best effort: processes
+//! that this user may not see are left out.
 
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd};
@@ -14,7 +14,7 @@ use crate::view::visible::line;
 /// The hidden first argument of the process that asks a mount for its identity.
 pub const LEARN: &str = "--learn";
 
-/// The name of a process's command, such as `etcd`.
+/// Returns the command name of a process, such as `etcd`.
 pub fn name(pid: u32) -> String {
     match fs::read(format!("/proc/{pid}/comm")) {
         Ok(comm) => line(String::from_utf8_lossy(&comm).trim_end()).into_owned(),
@@ -22,24 +22,24 @@ pub fn name(pid: u32) -> String {
     }
 }
 
-/// Word `number` of a process's command line, where word 0 is its own name.
+/// Returns `argv[number]` of a process.
 pub fn argument(pid: u32, number: usize) -> Option<String> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let word = line.split(|&byte| byte == 0).nth(number)?;
     Some(String::from_utf8_lossy(word).into_owned())
 }
 
-/// Whether there is such a process.
+/// Returns true if the process exists.
 pub fn is_alive(pid: u32) -> bool {
     Path::new(&format!("/proc/{pid}")).exists()
 }
 
-/// Whether somebody has stopped it, as Ctrl-Z and SIGSTOP do, or a debugger.
+/// Returns true if the process is stopped, by Ctrl-Z, SIGSTOP or a debugger.
 pub fn is_stopped(pid: u32) -> bool {
     matches!(state(format!("/proc/{pid}/stat")), Some('T' | 't'))
 }
 
-/// Whether it was killed or is exiting, and the kernel has not released all that it held yet.
+/// Returns true if the process was killed or is exiting, and still holds resources.
 pub fn is_ending(pid: u32) -> bool {
     const PF_EXITING: u64 = 0x4;
     const SIGKILL: u64 = 1 << (libc::SIGKILL - 1);
@@ -64,12 +64,12 @@ pub fn is_ending(pid: u32) -> bool {
     pending.fold(0, |all, signals| all | signals) & SIGKILL != 0
 }
 
-/// The state in a file `stat` of a process or thread; `None` if it has ended.
+/// Reads the state from the `stat` file of a process or thread; `None` if it has exited.
 fn state(path: impl AsRef<Path>) -> Option<char> {
     stat(path)?.chars().next()
 }
 
-/// A file `stat` of a process or thread from its third field on, the state.
+/// Reads the `stat` file of a process or thread from its third field on, the state.
 fn stat(path: impl AsRef<Path>) -> Option<String> {
     let stat = fs::read(path).ok()?;
     let stat = String::from_utf8_lossy(&stat);
@@ -77,18 +77,17 @@ fn stat(path: impl AsRef<Path>) -> Option<String> {
     Some(stat.rsplit_once(") ")?.1.to_owned())
 }
 
-/// A process that serves a mount, as far as can be seen from outside.
+/// A mount daemon, as `/proc` shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Serving {
-    /// Its number.
+    /// The PID.
     pub pid: u32,
-    /// Somebody has stopped it.
+    /// The process is stopped.
     pub stopped: bool,
 }
 
-/// The process that serves `mount`: of those that have its database and a connection to the
-/// kernel's FUSE open, one that is stopped, if there is one. For messages only: it may be
-/// another mount's of the same database.
+/// Guesses the daemon of `mount`, among the processes that have its database and `/dev/fuse` open;
+/// a stopped one is preferred. For messages only: it may serve another mount of the same database.
 pub fn serving(mount: &Mount) -> Option<Serving> {
     let serves = |&pid: &u32| has_open(pid, &mount.source) && serves_fuse(pid);
     let found = all().into_iter().filter(serves).map(|pid| Serving {
@@ -98,18 +97,18 @@ pub fn serving(mount: &Mount) -> Option<Serving> {
     found.max_by_key(|serving| serving.stopped)
 }
 
-/// Whether it has a connection to the kernel's FUSE.
+/// Returns true if the process has `/dev/fuse` open.
 pub fn serves_fuse(pid: u32) -> bool {
     has_open(pid, Path::new("/dev/fuse"))
 }
 
-/// Whether it has the file at `path` open. Touches no file.
+/// Returns true if the process has the file at `path` open. Touches no file.
 pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
     let leads_there = |(_, link): (_, PathBuf)| fs::read_link(link).is_ok_and(|to| to == path);
     descriptors(pid).into_iter().any(leads_there)
 }
 
-/// All others, in order.
+/// Lists the PIDs of all other processes, in order.
 pub fn all() -> Vec<u32> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
@@ -122,7 +121,7 @@ pub fn all() -> Vec<u32> {
     pids
 }
 
-/// The numbers and paths below `/proc/PID/fd`.
+/// Lists the names and paths of the entries in `/proc/PID/fd`.
 pub(in crate::host) fn descriptors(pid: u32) -> Vec<(String, PathBuf)> {
     let Ok(entries) = fs::read_dir(format!("/proc/{pid}/fd")) else {
         return Vec::new();
@@ -138,15 +137,15 @@ pub(in crate::host) fn descriptors(pid: u32) -> Vec<(String, PathBuf)> {
 /// A process that holds a lock of flock(2) on a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Holder {
-    /// Its number.
+    /// The PID.
     pub pid: u32,
-    /// The path of the file as it has it open.
+    /// The path by which the process has opened the file.
     pub path: Option<PathBuf>,
 }
 
-/// Those of the processes that hold a lock of flock(2) on the file with this number in
-/// `/proc/locks`. The kernel lists the locks of an open file in its `fdinfo`, whoever took them; to
-/// read that, or where a link of `/proc` leads, touches no file.
+/// Selects the processes that hold a flock(2) on the file with this `/proc/locks` identity.
+/// `fdinfo` lists the locks of an open file, whichever process took them, and reading it touches no
+/// file.
 pub fn holders(pids: impl IntoIterator<Item = u32>, number: &str) -> Vec<Holder> {
     let locks = |pid, descriptor: &str| {
         let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}"));
@@ -167,18 +166,18 @@ fn is_lock(line: &str, number: &str) -> bool {
     matches!(fields[..], ["lock:", _, "FLOCK", _, _, _, file, ..] if file == number)
 }
 
-/// The number of the mount that an open file lies on.
+/// Returns the mount ID of an open file.
 pub fn mount_of(file: &impl AsFd) -> Option<u64> {
     let number = file.as_fd().as_raw_fd();
     mount_in(&format!("/proc/self/fdinfo/{number}"))
 }
 
-/// A path to what one of our descriptors leads to, whatever its name leads to by now.
+/// Returns the path in `/proc` of one of our descriptors, which survives a rename.
 pub fn path_of_descriptor(place: &impl AsRawFd) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", place.as_raw_fd()))
 }
 
-/// Whether the other side of a connection, a process or the kernel, is still there.
+/// Returns true if the peer of a connection, a process or the kernel, has not closed it.
 #[cfg(mounts)]
 pub fn is_connected(connection: &impl AsFd) -> bool {
     let mut asked = [PollFd::new(connection.as_fd(), PollFlags::empty())];
@@ -188,7 +187,7 @@ pub fn is_connected(connection: &impl AsFd) -> bool {
     !(is_told && asked.revents().is_some_and(|e| e.intersects(gone)))
 }
 
-/// The number of the mount that a file `fdinfo` of `/proc` names.
+/// Parses the mount ID in an `fdinfo` file.
 pub(in crate::host) fn mount_in(fdinfo: &str) -> Option<u64> {
     fs::read_to_string(fdinfo)
         .ok()?

@@ -1,5 +1,4 @@
-//! The file tree that boltfs runs in. Somebody may have put nothing but the program into it, for a
-//! chroot or a rescue disk.
+//! Checks for `/proc` and `/dev`, which a chroot or a rescue disk may lack.
 
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
@@ -7,10 +6,10 @@ use std::path::Path;
 
 use crate::host::failure::{Failure, Result};
 
-/// Finds out whether the tree has what every mount uses.
+/// Verifies that the root file system has everything that a mount needs.
 ///
 /// # Errors
-/// What is missing, and how to put it there.
+/// Something is missing; the message says how to add it.
 pub fn check() -> Result<()> {
     let is_device = |at| fs::metadata(at).is_ok_and(|at| at.file_type().is_char_device());
     let needed = [

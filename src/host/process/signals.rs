@@ -17,20 +17,20 @@ const ENDING: [Signal; 4] = [
     Signal::SIGHUP,
 ];
 
-/// The ending signals, blocked.
+/// Proof that the terminating signals are blocked.
 #[derive(Debug, Clone, Copy)]
 pub struct Blocked(SigSet);
 
-/// Blocks them in this thread and all that it starts. To be called before any thread is started
-/// and before anything is mounted; one that arrives between waits for [`Blocked::wait_each`].
+/// Blocks the terminating signals in this thread and in those that it starts. Must be called before
+/// any thread is started and before mounting; a signal stays pending until [`Blocked::wait_each`].
 pub fn block() -> nix::Result<Blocked> {
     let set: SigSet = ENDING.into_iter().collect();
     set.thread_block()?;
     Ok(Blocked(set))
 }
 
-/// Makes a file past `ulimit -f` an error of the write, not the end of us, and takes as many open
-/// files as there may be. To be called before anything is written.
+/// Turns SIGXFSZ (`ulimit -f`) into a write error, and raises the limit of open files. Must be
+/// called before anything is written.
 pub fn survive_limits() {
     if let Err(e) = SigSet::from(Signal::SIGXFSZ).thread_block() {
         log::warn!("cannot block SIGXFSZ: {}", e.desc());
@@ -39,10 +39,10 @@ pub fn survive_limits() {
 }
 
 impl Blocked {
-    /// Calls `on_signal` for each that arrives, on a thread of its own.
+    /// Calls `on_signal` for each signal, on a thread of its own.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// No thread can be started.
     pub fn wait_each(self, on_signal: impl Fn(Signal) + Send + 'static) -> io::Result<()> {
         std::thread::Builder::new()
             .name("signals".to_owned())
@@ -55,22 +55,22 @@ impl Blocked {
     }
 }
 
-/// Long work that ends early, and cleans up, when an ending signal arrives.
+/// Lets a long operation stop early, and clean up, when a terminating signal arrives.
 #[derive(Clone, Default)]
 pub struct Interrupt(Arc<Mutex<Listener>>);
 
 #[derive(Default)]
 struct Listener {
-    /// The first that came while nobody took it.
+    /// The first signal that arrived without a handler.
     noted: Option<Signal>,
     takes: Option<Box<dyn Fn(Signal) + Send>>,
 }
 
 impl Interrupt {
-    /// Blocks the ending signals as [`block`] does, and notes them from now on.
+    /// Blocks the terminating signals as [`block`] does, and records them from now on.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// No thread can be started.
     pub fn listen() -> io::Result<Interrupt> {
         let interrupt = Interrupt::default();
         let noting = interrupt.clone();
@@ -84,10 +84,10 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    /// Fails if a signal was noted.
+    /// Fails if a signal was recorded.
     ///
     /// # Errors
-    /// Its name.
+    /// The error names the signal.
     pub fn check(&self) -> io::Result<()> {
         match self.0.lock().noted {
             Some(signal) => Err(io::Error::other(format!("interrupted by {signal}"))),
@@ -95,7 +95,7 @@ impl Interrupt {
         }
     }
 
-    /// Calls `takes` for each signal from now on, and for one that was noted.
+    /// Calls `takes` for a recorded signal, and for each later one.
     pub fn hand_to(&self, takes: impl Fn(Signal) + Send + 'static) {
         let mut listener = self.0.lock();
         if let Some(signal) = listener.noted.take() {

@@ -1,4 +1,4 @@
-//! What takes long says so, or is given up.
+//! Time limits for operations that may block, and notices about slow ones.
 
 use std::io::{self, IsTerminal};
 use std::path::Path;
@@ -14,11 +14,11 @@ use crate::host::process::procfs;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::{Listener, Phase, ProgressLine};
 
-/// How long somebody may be left without a word.
+/// The time after which a wait is explained to the user.
 pub const A_WHILE: Duration = Duration::from_secs(2);
 
-/// Runs `work` on a thread of its own and waits for it, but no longer than `limit`. Afterwards it
-/// is left to itself: what it waits for may never come.
+/// Runs `work` on a thread of its own, and waits at most `limit` for it. After that the thread is
+/// abandoned, since it may block indefinitely.
 pub fn within<T: Send + 'static>(
     limit: Duration,
     work: impl FnOnce() -> T + Send + 'static,
@@ -29,18 +29,17 @@ pub fn within<T: Send + 'static>(
     end.recv_timeout(limit).ok()
 }
 
-/// What to say; `None`: nothing. Made only when it is to be said.
+/// Builds the notice when it is due; `None` prints nothing.
 type Message = Box<dyn FnOnce() -> Option<String> + Send>;
 
 enum News {
-    /// This is waited for from now on.
+    /// A new wait begins.
     Waiting(Message),
-    /// Work on the database at this path has come so far, in percent.
+    /// The progress of work on the database at this path, in percent.
     Progress(Arc<Path>, Phase, u8),
 }
 
-/// Says what is waited for where that takes longer than people wait without wondering. Dropped
-/// when the wait is over; nothing is said after that.
+/// Explains a wait that takes longer than [`A_WHILE`]. Nothing is printed after it is dropped.
 pub struct SlowNotice {
     /// `None` when it is dropped.
     news: Option<Sender<News>>,
@@ -48,25 +47,25 @@ pub struct SlowNotice {
 }
 
 impl SlowNotice {
-    /// Nothing is waited for yet.
+    /// Creates a notice without a wait.
     pub fn new() -> SlowNotice {
         let (news, next) = mpsc::channel();
-        // Without a thread nothing is said, and nothing else is different.
+        // If the thread cannot be started, only the notices are missing.
         SlowNotice {
             news: Some(news),
             teller: thread::Builder::new().spawn(move || tell(&next)).ok(),
         }
     }
 
-    /// From now on this is waited for.
+    /// Begins a wait that `message` explains.
     pub fn wait_for(&self, message: impl FnOnce() -> Option<String> + Send + 'static) {
         if let Some(news) = &self.news {
             let _ = news.send(News::Waiting(Box::new(message)));
         }
     }
 
-    /// Returns what shows on the terminal how far work on the database at `path` has come. To be
-    /// dropped before this.
+    /// Returns a listener that shows the progress of work on the database at `path`. It must be
+    /// dropped before `self`.
     pub fn listener(&self, path: &Path) -> Listener {
         let path: Arc<Path> = path.into();
         let news = self.news.clone().filter(|_| io::stderr().is_terminal());
@@ -102,14 +101,14 @@ impl Drop for SlowNotice {
     fn drop(&mut self) {
         self.news = None;
         if let Some(teller) = self.teller.take() {
-            // What it says must not come after the outcome.
+            // A notice must not be printed after the outcome.
             let _ = teller.join();
         }
     }
 }
 
-/// What is said of a commit to `database`, or of the rehearsal of one; `reads_all`: all of the
-/// database is read before it.
+/// Returns the notice for a slow commit or dry run. `reads_all`: the whole database is checked
+/// first.
 pub fn committing(database: &Path, reads_all: bool) -> String {
     let why = if reads_all {
         ": all of a database is read before the first commit to it"
@@ -119,8 +118,8 @@ pub fn committing(database: &Path, reads_all: bool) -> String {
     format!("still at work on {}{why}", database.maybe_quote())
 }
 
-/// What is said of the process that serves `mount` and does not answer; `then` is what comes of
-/// giving up, a sentence.
+/// Returns the notice for a mount daemon that does not answer. `then` is a sentence on the effect
+/// of giving up.
 pub fn unanswered(mount: &Mount, then: &str) -> String {
     let point = mount.point.maybe_quote();
     match procfs::serving(mount) {

@@ -1,6 +1,6 @@
-//! Where our messages go: to standard error, and, once a mount lives in the background, to syslog
-//! too. The terminal that it was started from may be gone by then, and the report of a commit
-//! after a plain `umount` must be found by somebody.
+//! Log messages go to standard error and, once a mount daemon is in the background, to syslog too.
+//! Its terminal may be gone by then, and the report of a commit after a plain `umount` must still
+//! be available.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use crate::host::terminal::message::Message;
 use crate::host::terminal::progress;
 use crate::view::visible::{line, visible};
 
-/// Where the system's log daemon listens. It need not be there.
+/// The socket of the syslog daemon, which need not be running.
 const SOCKET: &str = "/dev/log";
 
 /// The facility of a background process (`LOG_DAEMON`).
@@ -23,7 +23,7 @@ const FACILITY: u8 = 3;
 /// Log daemons cut longer lines, or drop them.
 const LONGEST: usize = 8000;
 
-/// How bad a line in syslog is.
+/// The severity of a syslog message.
 #[derive(Debug, Clone, Copy)]
 enum Severity {
     Critical = 2,
@@ -45,11 +45,11 @@ impl From<Level> for Severity {
     }
 }
 
-/// Set when the mount lives in the background.
+/// Set when the mount daemon is in the background.
 static SYSLOG: OnceLock<Syslog> = OnceLock::new();
 
-/// Starts logging to standard error. Warnings and errors are shown; with `verbose` 1 more, with 2
-/// every request. `RUST_LOG` decides over it.
+/// Starts logging to standard error: warnings and errors; with `verbose` 1 also information, with 2
+/// every request. `RUST_LOG` overrides that.
 pub fn start(verbose: u8) {
     let mut builder = env_logger::Builder::new();
     let level = match verbose {
@@ -60,7 +60,7 @@ pub fn start(verbose: u8) {
     builder
         .filter_level(LevelFilter::Warn)
         .filter_module("boltfs", level);
-    // It warns of each kind of request that is answered by its default: nothing for a terminal.
+    // fuser warns of each request type that gets its default reply.
     let of_fuser = if verbose > 1 {
         level
     } else {
@@ -80,8 +80,7 @@ pub fn start(verbose: u8) {
     }
 }
 
-/// From now on what is logged goes to syslog too, and a panic's message as well: standard error
-/// may lead nowhere.
+/// Sends log and panic messages to syslog too from now on: standard error may lead nowhere.
 pub fn start_syslog() {
     if SYSLOG.set(Syslog::new()).is_err() {
         return;
@@ -93,8 +92,8 @@ pub fn start_syslog() {
     }));
 }
 
-/// Says something on standard error, which may be a terminal that has been closed. Nothing in it
-/// acts on that.
+/// Prints a message to standard error, with control characters escaped. A closed terminal is
+/// ignored.
 pub fn say(message: &impl Display) {
     let message = message.to_string();
     let line = format!("boltfs: {}\n", visible(&plain(&message)));
@@ -102,7 +101,7 @@ pub fn say(message: &impl Display) {
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
-/// Puts into syslog what became of the edits: a line, and one more for each note.
+/// Logs the outcome of a mount to syslog: one line, and one more for each note.
 pub fn record_end(failed: bool, message: &Message) {
     let severity = if failed {
         Severity::Error
@@ -115,7 +114,7 @@ pub fn record_end(failed: bool, message: &Message) {
     }
 }
 
-/// Puts an event in the life of a mount into syslog.
+/// Logs an event of a mount to syslog.
 pub fn record_event(message: &impl Display) {
     send(Severity::Info, message);
 }
@@ -126,7 +125,7 @@ fn send(severity: Severity, message: &impl Display) {
     }
 }
 
-/// A log line reads like our other messages.
+/// Formats a log record like the other messages.
 fn text(record: &Record<'_>) -> String {
     match record.level() {
         Level::Error | Level::Info => record.args().to_string(),
@@ -140,7 +139,7 @@ fn text(record: &Record<'_>) -> String {
     }
 }
 
-/// Writes each message to both.
+/// A logger that writes to standard error and to syslog.
 struct TerminalAndSyslog {
     terminal: env_logger::Logger,
 }
@@ -164,10 +163,9 @@ impl Log for TerminalAndSyslog {
     }
 }
 
-/// A socket to the log daemon. Each message is a datagram of one line, whatever is in it (a path
-/// may hold a line feed, and what follows that would pass for a message of its own). It is sent
-/// without waiting: a log daemon that hangs, or is not there, must never keep a commit from being
-/// made.
+/// A socket to the syslog daemon. Each message is one datagram of one line: a line feed in a path
+/// could otherwise forge a second message. Sending never blocks, because a daemon that hangs or is
+/// missing must not delay a commit.
 #[derive(Debug)]
 struct Syslog(Option<UnixDatagram>);
 
@@ -184,7 +182,7 @@ impl Syslog {
         let Some(socket) = &self.0 else { return };
         // The daemon adds the time.
         let datagram = datagram(std::process::id(), severity, message);
-        // By path each time: the daemon may have been started anew.
+        // Addressed by path each time: the daemon may have been restarted.
         let _ = socket.send_to(datagram.as_bytes(), SOCKET);
     }
 }

@@ -1,13 +1,13 @@
-//! What is told of something that was done.
+//! The report of a completed operation.
 
 use std::fmt;
 
-/// A message, and what a person should know beside it. As text each note has a line of its own.
+/// A message with notes. Each note is printed on a line of its own.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Message {
-    /// What happened, without the leading `boltfs: `.
+    /// The outcome, without the leading `boltfs: `.
     pub text: String,
-    /// What to look at.
+    /// Things that the user should check or know.
     pub notes: Vec<String>,
 }
 

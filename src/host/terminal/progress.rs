@@ -1,5 +1,4 @@
-//! How far long work has come: told by what does it, and shown in one line on the terminal of who
-//! waits for it.
+//! Progress of long operations: reported by the worker, and shown in one line on the terminal.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, IsTerminal, Stderr, Write};
@@ -9,30 +8,30 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// What can take long.
+/// A step that can take long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// To read all of a database.
+    /// Reading the whole database to check it.
     Checking,
-    /// To write it without free pages.
+    /// Writing the database without free pages.
     Compacting,
-    /// To compare it with another database.
+    /// Comparing two databases.
     Comparing,
-    /// To copy it.
+    /// Copying the file.
     Copying,
-    /// To write it as plain files.
+    /// Writing the database as plain files.
     Exporting,
-    /// To compute the hash of an etcd snapshot.
+    /// Computing the hash of an etcd snapshot.
     Hashing,
-    /// To count what takes the room, or to look for what was deleted.
+    /// Measuring disk usage, or searching for deleted data.
     Reading,
-    /// To write what can be read of a damaged one.
+    /// Writing the readable parts of a damaged database.
     Salvaging,
-    /// To look for what can be read of it.
+    /// Searching for those parts.
     Searching,
-    /// To overwrite what was deleted.
+    /// Overwriting deleted data.
     Wiping,
-    /// To write what was edited.
+    /// Writing the edits.
     Writing,
 }
 
@@ -51,30 +50,30 @@ impl Phase {
         (Phase::Writing, "writing"),
     ];
 
-    /// The word for it.
+    /// Returns the name of the phase, as it is printed and sent.
     pub fn word(self) -> &'static str {
         let found = Phase::WORDS.iter().find(|(doing, _)| *doing == self);
         found.map_or("working on", |(_, word)| word)
     }
 
-    /// What this word stands for.
+    /// Parses the name of a phase.
     pub fn of(word: &str) -> Option<Phase> {
         let found = Phase::WORDS.iter().find(|(_, its)| *its == word);
         found.map(|(doing, _)| *doing)
     }
 }
 
-/// Gets what is done, and how much of that is done, in percent.
+/// Receives the phase and its progress in percent.
 pub type Listener = Arc<dyn Fn(Phase, u8) + Send + Sync>;
 
-/// Tells whoever listens how far work has come. Nobody does at first.
+/// Reports progress to a listener. The default has none.
 #[derive(Default)]
 pub struct Progress(Mutex<Option<Listener>>);
 
 impl Progress {
-    /// Has `listener` told of `work`.
+    /// Runs `work`, with its progress reported to `listener`.
     pub fn during<T>(&self, listener: Listener, work: impl FnOnce() -> T) -> T {
-        /// Nobody may be told when this is over, even if the work panics.
+        /// Removes the listener on drop, even if the work panics.
         struct Listening<'a>(&'a Progress);
         impl Drop for Listening<'_> {
             fn drop(&mut self) {
@@ -86,7 +85,7 @@ impl Progress {
         work()
     }
 
-    /// Shows it on the terminal, if there is one, for work on the database at `path`.
+    /// Returns a reporter that shows progress on the terminal, for the database at `path`.
     pub fn shown(path: &Path) -> Progress {
         let line = Mutex::new(ProgressLine::new(path));
         let listener: Listener = Arc::new(move |doing, percent| {
@@ -95,8 +94,8 @@ impl Progress {
         Progress(Mutex::new(Some(listener)))
     }
 
-    /// Returns what is to be called with the parts that are done, and all parts. Each percentage is
-    /// told once.
+    /// Returns a callback that takes the completed and the total amount of work. Each percentage is
+    /// reported once.
     pub fn of(&self, doing: Phase) -> impl FnMut(u64, u64) + '_ {
         let mut told = None;
         move |done, all| {
@@ -111,7 +110,7 @@ impl Progress {
         }
     }
 
-    /// Returns what is to be called for each of `all` parts when it is done.
+    /// Returns a callback to call once for each of `all` completed items.
     pub fn each(&self, doing: Phase, all: u64) -> impl Fn() + '_ {
         let (done, tell) = (Cell::new(0), RefCell::new(self.of(doing)));
         move || {
@@ -128,17 +127,17 @@ fn percent(done: u64, all: u64) -> u8 {
     u8::try_from(percent).unwrap_or(100).min(100)
 }
 
-/// Work takes this long before it is shown how far it has come.
+/// Progress is shown only for work that takes longer than this.
 const PATIENCE: Duration = Duration::from_millis(500);
 const REFRESH: Duration = Duration::from_millis(100);
 
-/// Whether a line is shown on the terminal.
+/// True while a progress line is on the terminal.
 type Shown = Mutex<bool>;
 
 static SHOWN: Shown = Mutex::new(false);
 
-/// Takes away the line that may be shown, for something else that is to be written to the terminal.
-/// It comes back with the next news, but not while what is returned is held.
+/// Erases the progress line, so that other output can be written. The line returns with the next
+/// update after the guard is dropped.
 pub fn erase() -> MutexGuard<'static, bool> {
     let mut shown = SHOWN.lock();
     erase_from(&mut io::stderr(), &mut shown);
@@ -151,17 +150,17 @@ fn erase_from(out: &mut impl Write, shown: &mut bool) {
     }
 }
 
-/// The line. It goes away when it is dropped.
+/// The progress line. It is erased on drop.
 pub(in crate::host) struct ProgressLine<W: Write = Stderr> {
     out: W,
     name: String,
-    /// When to show it next; `None` where nobody looks.
+    /// The time of the next update; `None` without a terminal.
     next: Option<Instant>,
     shown: &'static Shown,
 }
 
 impl ProgressLine {
-    /// For work on the database at `path`: on standard error, if that is a terminal.
+    /// Creates the line for the database at `path`, on standard error if that is a terminal.
     pub(in crate::host) fn new(path: &Path) -> ProgressLine {
         let on_terminal = io::stderr().is_terminal();
         let first = on_terminal.then(|| Instant::now() + PATIENCE);
@@ -180,7 +179,7 @@ impl<W: Write> ProgressLine<W> {
         }
     }
 
-    /// Says that so much is done.
+    /// Updates the line.
     pub(in crate::host) fn show(&mut self, doing: Phase, percent: u8) {
         let now = Instant::now();
         if self.next.is_some_and(|next| next <= now) {

@@ -17,23 +17,22 @@ pub fn print(text: &str) -> Result<()> {
     printed(written.and_then(|()| out.flush()))
 }
 
-/// The outcome of writing to standard output, up to the last flush. It is no error that a reader
-/// such as `head` closes the pipe when it has enough.
+/// Converts the result of writing to standard output, up to the last flush. A closed pipe, as after
+/// `head`, is not an error.
 ///
 /// # Errors
-/// Not all was written. On a full disk a file would end anywhere.
+/// The output is incomplete, as on a full disk.
 pub fn printed(written: io::Result<()>) -> Result<()> {
     match written {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(
             format!("cannot write to standard output: {e}"),
-            "What is there is not all of it: write it to another place.",
+            "The output is incomplete: write it to another place.",
         )),
         _ => Ok(()),
     }
 }
 
-/// Whether colours are wanted on standard output: it is a terminal that knows them, and `NO_COLOR`
-/// is not set.
+/// Returns true if standard output is a terminal with colours, and `NO_COLOR` is not set.
 pub fn wants_colours() -> bool {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty());
     std::io::stdout().is_terminal()
