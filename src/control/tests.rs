@@ -166,7 +166,7 @@ fn whoever_unmounts_decides_and_all_are_told() {
         if first_discards {
             assert_eq!(second, report("a\nb \"c\""));
         } else {
-            assert!(second.failed && second.message.text.starts_with("NOT DISCARDED, for "));
+            assert!(second.failed && second.message.text.starts_with("NOT DISCARDED, because "));
         }
         // The name is given up with the mount.
         let late = Client::with(&mounted.secret, None);
@@ -290,7 +290,7 @@ fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
         heard(&mut late)
             .message
             .text
-            .starts_with("NOT DISCARDED, for ")
+            .starts_with("NOT DISCARDED, because ")
     );
 }
 

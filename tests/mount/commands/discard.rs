@@ -153,12 +153,12 @@ fn the_first_of_two_unmounts_decides() {
         let late = |line: &str| line.starts_with("boltfs: nothing is mounted on ");
         match (late(one), late(two)) {
             // It was heard, when the first had unmounted already.
-            (false, false) if two.contains("NOT DISCARDED, for ") => {
+            (false, false) if two.contains("NOT DISCARDED, because ") => {
                 assert_eq!((ended, ended_too), ("0", "1"), "{text}");
                 assert_eq!(
                     two.split_once(" before: "),
                     Some((
-                        "boltfs: NOT DISCARDED, for somebody else had unmounted",
+                        "boltfs: NOT DISCARDED, because another process had unmounted",
                         &one[8..]
                     ))
                 );
@@ -175,7 +175,7 @@ fn the_first_of_two_unmounts_decides() {
             discarded || one.contains("committed transaction "),
             "{text}"
         );
-        let missed = late(two) || two.contains("NOT DISCARDED, for ");
+        let missed = late(two) || two.contains("NOT DISCARDED, because ");
         assert_eq!(discarded, !missed, "{text}");
         let value = case.value("b", "text");
         let expected = if discarded { "some text" } else { "x" };
