@@ -15,8 +15,8 @@ pub(super) fn guarded(vfs: &Vfs, answer: impl FnOnce()) {
     if vfs.give_up() {
         log::error!(
             "boltfs failed in its own code ({}); please report this. Further edits and commits are \
-                 refused, because an edit may be half done; the journal has all acknowledged edits. \
-                 Unmount, and mount again with --recover",
+             refused, because an edit may be half done; the journal has all acknowledged edits. \
+             Unmount, and mount again with --recover",
             panic_message::of(&*panic)
         );
     }

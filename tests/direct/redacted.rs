@@ -35,8 +35,8 @@ fn etcd_serves_the_same_keys_without_their_secrets() {
     let found = case.sh("grep -la bm90IGEgcmVhbCBrZXk db out");
     assert_eq!(found.expect_success().text(), "db\n");
     let changed = text.lines().filter(|line| line.contains(" | "));
-    let keyring = changed.filter(|line| line.starts_with(" .etcd/registry/secrets/"));
-    assert!(keyring.count() > 0, "{output}");
+    let secrets = changed.filter(|line| line.starts_with(" .etcd/registry/secrets/"));
+    assert!(secrets.count() > 0, "{output}");
     assert!(!text.contains(".etcd/registry/configmaps/"), "{output}");
 
     let everything = ["db", "out"].map(|file| {

@@ -72,8 +72,8 @@ fn a_mount_is_found_by_every_name_of_its_database() {
     ))
     .expect_success();
     let hidden = format!(
-        "/db is in use by boltfs (pid {server}). It was unmounted, and ends by itself: when \
-         it has committed, which it begins when nothing uses the mount any more. (--wait SECONDS \
+        "/db is in use by boltfs (pid {server}). It was unmounted. Its daemon commits and \
+         exits as soon as no process uses the mount any more. (--wait SECONDS \
          waits for the lock.)\n"
     );
     assert_failed(&case.boltfs(&["db", "other"]), 1, &hidden);

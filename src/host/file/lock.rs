@@ -159,7 +159,7 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
     let next = if processes.iter().any(|process| process.is_hidden_mount) {
         format!(
             "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
-                 any more. {wait}"
+             any more. {wait}"
         )
     } else if processes.iter().any(|process| process.name == "etcd") {
         format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait} {look}")

@@ -185,7 +185,7 @@ fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
         Errno::ENOENT | Errno::ENODEV | Errno::ENXIO => without_mount(
             what,
             "The kernel has no FUSE support loaded: run `modprobe fuse`, or give the container \
-                 --device /dev/fuse --cap-add SYS_ADMIN.",
+             --device /dev/fuse --cap-add SYS_ADMIN.",
         ),
         Errno::EPERM | Errno::EACCES => without_mount(
             what,
@@ -302,7 +302,7 @@ fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
          boltfs as root."
     } else if message.contains("/dev/fuse") || message.contains("device not found") {
         "The kernel has no FUSE support loaded: run `modprobe fuse` as root, or give the container \
-             --device /dev/fuse --cap-add SYS_ADMIN."
+         --device /dev/fuse --cap-add SYS_ADMIN."
     } else if message.contains("Operation not permitted") {
         "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add SYS_ADMIN; \
          or fusermount3 is not set-user-id root (as root: chmod u+s \"$(command -v fusermount3)\")."
