@@ -1,22 +1,22 @@
-//! Finds values that were a structure before an edit and are none any more.
+//! Detects edits that corrupt a gob, MessagePack or protobuf value.
 //!
-//! Such a value holds the length of each text in it before that text. `sed` changes the text alone,
-//! and the program that reads the value fails.
+//! These formats store a length prefix before each string. `sed` changes the string but not the
+//! prefix, and the application then fails to decode the value.
 
 use std::ops::Range;
 
 use super::out::{Out, Part};
-use super::{LONGEST, gob, inner, msgpack, protobuf};
+use super::{MAX_INPUT, gob, inner, msgpack, protobuf};
 use crate::view::text::is_text;
 
-/// A structure that an edit has broken.
+/// A structured value that an edit has corrupted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
-    /// The name of its format.
+    /// The name of the format.
     pub format: &'static str,
-    /// Where it was changed first: names, or the number of a byte.
+    /// The location of the first change: a field path, or a byte offset.
     pub place: String,
-    /// The length of the text there in bytes, as it is still stored before it, and as it is now.
+    /// The length prefix of the changed string, and its actual length, in bytes.
     pub lengths: Option<[usize; 2]>,
 }
 
@@ -28,7 +28,7 @@ enum Format {
 }
 
 impl Format {
-    /// What `value` certainly is. Few bytes can be a message by chance.
+    /// Detects the format of `value`, conservatively: short data can parse as protobuf by chance.
     fn of(value: &[u8]) -> Option<Format> {
         if gob::is_structure(value) {
             Some(Format::Gob)
@@ -55,7 +55,7 @@ impl Format {
         }
     }
 
-    /// The text of `value` that has the byte `at`, or ends there.
+    /// Returns the string field of `value` that contains offset `at` or ends there.
     fn part(self, value: &[u8], at: usize) -> Option<Part> {
         Out::part(value, at, |out| match self {
             Format::Gob => gob::structure(out, value, 0, inner),
@@ -65,24 +65,24 @@ impl Format {
     }
 }
 
-/// What an edit that has made `new` of `old` has broken. `None` if `old` was no structure, or `new`
-/// is still one.
+/// Describes the corruption that the edit from `old` to `new` caused. Returns `None` if `old` was
+/// not a structured value, or if `new` is still valid.
 pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
-    if old.len() > LONGEST || old == new {
+    if old.len() > MAX_INPUT || old == new {
         return None;
     }
     let format = Format::of(old)?;
     let changed = changed(old, new);
     let part = format.part(old, changed.start);
-    // The length before the text is as it was, and the text is longer or shorter.
+    // The length prefix is unchanged, but the string is longer or shorter.
     let part = part.filter(|part| {
         let is_inside = part.bytes.start <= changed.start && changed.end <= part.bytes.end;
         is_inside && old.len() != new.len()
     });
     let is_whole = match (&part, format) {
-        // Bytes that have moved can be other fields by chance.
+        // Shifted bytes can parse as other fields by chance.
         (Some(_), Format::Protobuf) => format.can_be(new) && differ_by_fields(old, new, &changed),
-        // More values need another count before them.
+        // Additional values would need a different count before them.
         (Some(_), _) => false,
         (None, _) => format.can_be(new),
     };
@@ -99,10 +99,10 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     })
 }
 
-/// Whether one of two messages is the other with more fields in it, from `changed` on. These can
-/// begin earlier, if they begin as what they stand before.
+/// Returns true if one message is the other with whole fields inserted at `changed`. The insertion
+/// can start earlier if its first bytes equal those of the field that follows it.
 fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
-    /// Most places to begin at that are tried.
+    /// The number of start offsets that are tried.
     const TRIED: usize = 1000;
     let (longer, shorter) = if old.len() < new.len() {
         (new, old)
@@ -119,7 +119,7 @@ fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     pieces.any(|piece| protobuf::is_message(piece) && !is_text(piece))
 }
 
-/// The bytes of `old` that are others in `new`; empty if something was only added there.
+/// Returns the range of `old` that differs in `new`; it is empty for a pure insertion.
 fn changed(old: &[u8], new: &[u8]) -> Range<usize> {
     let same = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let rest = old.len().min(new.len()) - same;

@@ -1,29 +1,29 @@
-//! Gob, in which programs in Go store their own types: bolthold and storm, for two. A value is
-//! preceded by the names and types of its fields.
+//! Decodes Go's `encoding/gob`, which bolthold and storm use, among others. The names and types of
+//! the fields precede each value.
 //!
 //! ```text
-//! stream      message…: its length, and that many bytes
-//! message     a type's number below zero and its definition, or the number of a type and a value
-//! number      below 128 one byte; else the count of its bytes, negated, and these, highest first
-//! signed      the lowest bit says that all others are inverted
-//! struct      for each field that is not zero: how many fields further it is, its value; then 0
+//! stream    messages, each with a length prefix
+//! message   a negated type ID and its definition, or a type ID and a value
+//! unsigned  one byte if below 128; else the negated byte count, then the bytes, big-endian
+//! signed    an unsigned whose lowest bit is set if the other bits are complemented
+//! struct    for each non-zero field: the field number delta and the value; then 0
 //! ```
 //!
-//! A value in an interface names its type where it stands, and a message may end there.
+//! An interface value defines its type inline, and a message may end at that point.
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::numbers;
-use super::out::{DEEPEST, Inner, Out};
+use super::out::{Inner, MAX_DEPTH, Out};
 
-/// Values that are nested deeper are not read.
-const MOST_NESTED: usize = 64;
+/// The deepest nesting that is parsed.
+const MAX_NESTING: usize = 64;
 
-/// Bytes of the longest number of other programs, which can be gob by chance.
+/// The size of a 64-bit integer. Values up to this size can parse as gob by chance.
 const NUMBER: usize = 8;
 
-/// The numbers of the types that need no definition.
+/// The IDs of the predefined types.
 const BOOL: i64 = 1;
 const INT: i64 = 2;
 const UINT: i64 = 3;
@@ -33,58 +33,58 @@ const TEXT: i64 = 6;
 const COMPLEX: i64 = 7;
 const INTERFACE: i64 = 8;
 
-/// A type that the value defines.
+/// A type that the stream defines.
 enum Type {
-    /// Its name, and the name and type of each field.
+    /// The type name, and the name and type ID of each field.
     Struct(String, Vec<(String, i64)>),
     /// A slice or an array of this type.
     List(i64),
     /// The types of keys and values.
     Map(i64, i64),
-    /// It writes itself as bytes, as a time does.
+    /// A type with its own binary encoding, such as `time.Time`.
     Opaque,
 }
 
 struct Stream<'a> {
-    /// What follows the current message.
+    /// The messages after the current one.
     rest: &'a [u8],
-    /// What is left of it.
+    /// The unread part of the current message.
     message: &'a [u8],
     types: HashMap<i64, Rc<Type>>,
 }
 
-/// Whether all of `value` is gob, and defines a type.
+/// Returns true if all of `value` is gob and defines a type.
 pub(super) fn is_structure(value: &[u8]) -> bool {
     value.len() > NUMBER && kind(value).is_some_and(|kind| kind.defines)
 }
 
-/// What a value says of itself.
+/// The type information of a gob value.
 struct Kind {
-    /// The name of its type, if that is a struct.
+    /// The name of the type, if it is a struct.
     name: String,
-    /// It defines types.
+    /// True if the stream defines types.
     defines: bool,
 }
 
-/// What `value` says of itself, if all of it is gob.
+/// Returns the type information of `value`, if all of it is gob.
 fn kind(value: &[u8]) -> Option<Kind> {
     read(value, &mut Out::silent(), 0, |_, _, _, _| {})
 }
 
-/// Writes `value` as gob, if it can be that. Returns whether it is nothing else.
+/// Writes `value` as gob, if it parses. Returns true if that rules out other readings.
 pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) -> bool {
     let Some(kind) = kind(value) else {
         return false;
     };
     match &*kind.name {
         "" => out.line(format_args!("can be gob:")),
-        name => out.line(format_args!("can be gob, of Go's type {name}:")),
+        name => out.line(format_args!("can be gob, Go type {name}:")),
     }
     out.inside(|out| structure(out, value, depth, inner));
     value.len() > NUMBER
 }
 
-/// Writes what is in `value`.
+/// Writes the content of the gob `value`.
 pub(super) fn structure(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
     let _ = read(value, out, depth, inner);
 }
@@ -98,7 +98,7 @@ fn read(value: &[u8], out: &mut Out, depth: usize, inner: Inner) -> Option<Kind>
     let id = stream.type_of_next(false)?;
     let name = match stream.types.get(&id).cloned().as_deref() {
         Some(Type::Struct(name, _)) => name.clone(),
-        // Anything else is the only field of its message.
+        // Any other type is encoded as the only field of a struct.
         _ if stream.number()? == 0 => String::new(),
         _ => return None,
     };
@@ -107,7 +107,7 @@ fn read(value: &[u8], out: &mut Out, depth: usize, inner: Inner) -> Option<Kind>
     (stream.message.is_empty() && stream.rest.is_empty()).then_some(Kind { name, defines })
 }
 
-/// Takes a number off the front.
+/// Consumes an unsigned integer.
 fn number(bytes: &mut &[u8]) -> Option<u64> {
     let (&first, rest) = bytes.split_first()?;
     let len = usize::from(first.wrapping_neg());
@@ -155,7 +155,7 @@ impl<'a> Stream<'a> {
         Some(text.escape_debug().to_string())
     }
 
-    /// Takes definitions of types, and returns the type of the value that follows them.
+    /// Consumes type definitions, and returns the type ID of the value that follows them.
     fn type_of_next(&mut self, in_interface: bool) -> Option<i64> {
         loop {
             if self.message.is_empty() {
@@ -167,13 +167,13 @@ impl<'a> Stream<'a> {
             }
             self.define(id.checked_neg()?)?;
             if !self.message.is_empty() {
-                // The length of what follows.
+                // The length of the following data.
                 self.number().filter(|_| in_interface)?;
             }
         }
     }
 
-    /// Hands the number of each field of a struct to `each`, which takes the value.
+    /// Calls `each` with the number of each field of a struct. `each` consumes the field's value.
     fn fields(&mut self, each: &mut dyn FnMut(&mut Self, u64) -> Option<()>) -> Option<()> {
         let mut next = 0u64;
         loop {
@@ -185,7 +185,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Takes the definition of type `id`.
+    /// Consumes the definition of type `id`.
     fn define(&mut self, id: i64) -> Option<()> {
         let mut defined = None;
         self.fields(&mut |stream, kind| {
@@ -196,7 +196,8 @@ impl<'a> Stream<'a> {
         Some(())
     }
 
-    /// Go's `arrayType`, `sliceType`, `structType`, `mapType`, or one of three `gobEncoderType`.
+    /// Consumes an `arrayType`, `sliceType`, `structType`, `mapType` or `gobEncoderType` (three
+    /// kinds).
     fn definition(&mut self, kind: u64) -> Option<Type> {
         let (mut name, mut members, mut types) = (String::new(), Vec::new(), [0, 0]);
         self.fields(&mut |stream, field| {
@@ -222,7 +223,7 @@ impl<'a> Stream<'a> {
         })
     }
 
-    /// A struct of a name and the number of a type.
+    /// Consumes a struct of a name and a type ID.
     fn named(&mut self) -> Option<(String, i64)> {
         let mut named = (String::new(), 0);
         self.fields(&mut |stream, field| {
@@ -236,7 +237,8 @@ impl<'a> Stream<'a> {
         Some(named)
     }
 
-    /// Takes a value of type `id`, and writes it. `None` if it is damaged or there is no room.
+    /// Consumes and writes a value of type `id`. Returns `None` if it is malformed or the output is
+    /// full.
     fn value(
         &mut self,
         out: &mut Out,
@@ -245,10 +247,10 @@ impl<'a> Stream<'a> {
         depth: usize,
         inner: Inner,
     ) -> Option<()> {
-        if depth > MOST_NESTED || out.is_full() {
+        if depth > MAX_NESTING || out.is_full() {
             return None;
         }
-        if depth == DEEPEST && id >= INTERFACE {
+        if depth == MAX_DEPTH && id >= INTERFACE {
             out.value(name, format_args!("…"));
             return out.silently(|out| self.value(out, name, id, depth + 1, inner));
         }
@@ -335,7 +337,7 @@ impl<'a> Stream<'a> {
         Some(())
     }
 
-    /// Takes a key of a map and its value.
+    /// Consumes and writes a key and its value in a map.
     fn pair(
         &mut self,
         out: &mut Out,
@@ -354,7 +356,7 @@ impl<'a> Stream<'a> {
                 });
             }
         };
-        // A value without a name would look like one of a list.
+        // An empty name would look like a list item.
         let name = if name.is_empty() { "\"\"" } else { &name };
         self.value(out, name, value, depth, inner)
     }

@@ -1,13 +1,14 @@
-//! Values of other programs, as a text that says what they can be, for people and for `grep`.
+//! Best-guess decoding of binary values into text, for users and for `grep`.
 //!
-//! A value does not say of what kind it is. So there can be several readings; the likeliest comes
-//! first, and none is a claim. The bytes may be hostile: 4 MiB are read and written at most, and no
-//! value is looked into deeper than 16 levels.
+//! A value does not carry its type, so it can have several readings. The likeliest comes first, and
+//! none is certain. The input is untrusted: at most 4 MiB are read and written, and nesting is
+//! followed to 16 levels.
 //!
 //! - `numbers`: times, integers, floats, UUIDs
-//! - `protobuf`, `msgpack`, `gob`: structures
-//! - `packed`: compressed values, with what is in them, and encrypted ones
-//! - `broken`: structures that an edit has broken
+//! - `protobuf`, `msgpack`, `gob`: structured formats
+//! - `packed`: compressed values, and values encrypted by Vault
+//! - `broken`: detects structured values that an edit has corrupted
+//! - `out`: the output buffer
 
 mod broken;
 mod gob;
@@ -21,12 +22,12 @@ use std::borrow::Cow;
 
 use crate::view::{json, text};
 pub use broken::{Broken, broken};
-use out::{DEEPEST, Out, hex};
+use out::{MAX_DEPTH, Out, hex};
 
-/// Longer values, in bytes, are shown as they are.
-const LONGEST: usize = 4 << 20;
+/// Values longer than this many bytes are not decoded.
+const MAX_INPUT: usize = 4 << 20;
 
-/// What `value` is shown as: text as in a mount, anything else by what it can be.
+/// Renders `value`: text as in a mount, binary data as its possible readings.
 pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
     if is_passed_through(value) {
         return text::shown(value, false);
@@ -34,17 +35,14 @@ pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
     let mut out = Out::default();
     readings(&mut out, value, 0);
     if out.is_empty() {
-        out.line(format_args!(
-            "{} bytes of no kind that is known:",
-            value.len()
-        ));
+        out.line(format_args!("{} bytes in an unknown format:", value.len()));
         out.inside(|out| hex_lines(out, value));
     }
     Cow::Owned(out.into_bytes())
 }
 
-/// Says what a binary `key` most likely is, as in "a number: 14". Returns `None` for text, and if
-/// there is no reading.
+/// Returns the likeliest reading of a binary `key`, such as "a number: 14". Returns `None` for
+/// text, and if there is no reading.
 pub fn decoded_key(key: &[u8]) -> Option<String> {
     numbers::key(key).filter(|_| !text::is_text(key))
 }
@@ -56,16 +54,19 @@ pub fn key_line(key: &[u8]) -> Option<String> {
 
 /// Returns true if [`decoded`] shows `value` as the mount does, so that programs can parse it.
 pub fn is_passed_through(value: &[u8]) -> bool {
-    value.len() > LONGEST || text::is_text(value)
+    value.len() > MAX_INPUT || text::is_text(value)
 }
 
 /// Writes all readings of `value`, the likeliest first.
 fn readings(out: &mut Out, value: &[u8], depth: usize) {
-    if depth > DEEPEST {
+    if depth > MAX_DEPTH {
         return;
     }
-    if let Some((kind, content)) = packed::open(value) {
-        out.line(format_args!("can be {kind}, of {} bytes:", content.len()));
+    if let Some((kind, content)) = packed::decompress(value) {
+        out.line(format_args!(
+            "can be {kind}, {} bytes uncompressed:",
+            content.len()
+        ));
         out.inside(|out| match text::is_text(&content) {
             true => out.text(&text::shown(&content, false)),
             false => readings(out, &content, depth + 1),
@@ -88,7 +89,7 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
     if let Some(uuid) = numbers::uuid(value) {
         out.line(format_args!("can be a UUID: {uuid}"));
     }
-    // A short number is also a message, by chance.
+    // A short integer can parse as protobuf by chance.
     let is_short = matches!(value.len(), 1..=4 | 8);
     let is_likely = protobuf::is_likely(value);
     if is_likely {
@@ -103,7 +104,7 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
     numbers::varints(out, value);
 }
 
-/// JSON behind a number, as libkv stores it (8 bytes), or behind a byte that says its kind.
+/// Writes JSON that follows an 8-byte index, as libkv stores it, or a 1-byte type tag.
 fn prefixed_json(out: &mut Out, value: &[u8]) {
     for len in [8, 1] {
         let Some((prefix, rest)) = value.split_at_checked(len) else {
@@ -113,16 +114,16 @@ fn prefixed_json(out: &mut Out, value: &[u8]) {
         if json::render(rest, &mut shown).is_some() {
             let bytes = prefix.iter().rev();
             let number = bytes.fold(0u64, |number, &byte| number << 8 | u64::from(byte));
-            out.line(format_args!("can be JSON behind the number {number}:"));
+            out.line(format_args!("can be JSON after the prefix {number}:"));
             out.inside(|out| out.text(&shown));
             return;
         }
     }
 }
 
-/// Writes a value that is inside of another one, and is called `name` there.
+/// Writes a nested value: the field `name` of a structure.
 fn inner(out: &mut Out, name: &str, value: &[u8], depth: usize) {
-    if !out.goes_into(name, value) {
+    if !out.enters(name, value) {
         return;
     }
     let mut shown = Vec::new();
@@ -134,18 +135,18 @@ fn inner(out: &mut Out, name: &str, value: &[u8], depth: usize) {
         out.value(name, format_args!("{quoted}"));
     } else if let Some(time) = numbers::go_time(value) {
         out.value(name, format_args!("{time}"));
-    } else if depth < DEEPEST && gob::is_structure(value) {
+    } else if depth < MAX_DEPTH && gob::is_structure(value) {
         out.block(name, |out| gob::structure(out, value, depth + 1, inner));
-    } else if depth < DEEPEST && msgpack::is_structure(value) {
+    } else if depth < MAX_DEPTH && msgpack::is_structure(value) {
         out.block(name, |out| msgpack::reading(out, value, depth + 1, inner));
-    } else if depth < DEEPEST && protobuf::is_message(value) {
+    } else if depth < MAX_DEPTH && protobuf::is_message(value) {
         out.block(name, |out| protobuf::fields(out, value, depth + 1, inner));
     } else {
         out.value(name, format_args!("{}", hex(value)));
     }
 }
 
-/// The first bytes, as `xxd` prints them.
+/// Writes a hex dump of the first bytes, in the style of `xxd`.
 fn hex_lines(out: &mut Out, value: &[u8]) {
     const SHOWN: usize = 1024;
     for (index, line) in value.chunks(16).take(SHOWN / 16).enumerate() {

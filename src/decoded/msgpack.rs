@@ -1,13 +1,13 @@
-//! MessagePack, which Consul, Nomad and Vault store, often behind a byte that says the type.
+//! Decodes MessagePack, which Consul, Nomad and Vault store, often after a type byte.
 
 use jiff::Timestamp;
 use rmp::Marker;
 
 use super::numbers;
-use super::out::{DEEPEST, Inner, Out, hex};
+use super::out::{Inner, MAX_DEPTH, Out, hex};
 use crate::view::text::is_text;
 
-/// One value, or how many follow inside of it.
+/// A scalar, or the header of an array or map with its length.
 enum Item<'a> {
     Plain(String),
     Bytes(&'a [u8]),
@@ -15,7 +15,7 @@ enum Item<'a> {
     Map(usize),
 }
 
-/// Takes a number of `len` bytes off the front, the highest first.
+/// Consumes a big-endian integer of `len` bytes.
 fn number(rest: &mut &[u8], len: usize) -> Option<u64> {
     let (bytes, after) = rest.split_at_checked(len)?;
     *rest = after;
@@ -37,7 +37,7 @@ fn bytes<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
     Some(Item::Bytes(bytes))
 }
 
-/// Takes an item off the front.
+/// Consumes one item.
 fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
     let plain = |text: String| Some(Item::Plain(text));
     let count = |len: Option<u64>| usize::try_from(len?).ok();
@@ -83,7 +83,7 @@ fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
 }
 
 fn extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
-    /// The type of a time.
+    /// The extension type of a timestamp.
     const TIME: i64 = -1;
     let kind = signed(rest, 1)?;
     let Item::Bytes(bytes) = bytes(rest, len)? else {
@@ -96,9 +96,9 @@ fn extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
     )))
 }
 
-/// Takes a whole value off the front, however deep it is. `None` if it is damaged.
+/// Consumes a whole value of any depth. Returns `None` if it is malformed.
 fn skip(rest: &mut &[u8]) -> Option<()> {
-    // Each item takes a byte at least, so this ends with the input.
+    // Each item takes at least one byte, so the loop ends with the input.
     let mut left = 1usize;
     while left > 0 {
         left -= 1;
@@ -114,8 +114,8 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Where the structure begins in `value`, if all of it is one: a map whose first key is text, or an
-/// array of such maps.
+/// Returns the offset of the structure that fills the rest of `value`: a map whose first key is a
+/// string, or an array of such maps.
 fn start(value: &[u8]) -> Option<usize> {
     let begins = |mut rest: &[u8]| {
         let mut item = next(&mut rest);
@@ -133,27 +133,29 @@ fn start(value: &[u8]) -> Option<usize> {
     })
 }
 
-/// Whether all of `value` is a structure.
+/// Returns true if all of `value` is a MessagePack structure, after an optional type byte.
 pub(super) fn is_structure(value: &[u8]) -> bool {
     start(value).is_some()
 }
 
-/// Writes `value` as a structure, if it can be one.
+/// Writes `value` as MessagePack, if it parses as a structure.
 pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
     let (Some(start), Some(kind)) = (start(value), value.first()) else {
         return;
     };
     match start {
         0 => out.line(format_args!("can be MessagePack:")),
-        _ => out.line(format_args!("can be MessagePack behind the type {kind}:")),
+        _ => out.line(format_args!(
+            "can be MessagePack after the type byte {kind}:"
+        )),
     }
     let mut rest = value.get(start..).unwrap_or_default();
     let _ = out.inside(|out| item(out, "", &mut rest, depth, inner));
 }
 
-/// Writes the next item, which is called `name` where it is; in a list it has no name.
+/// Writes the next item as the field `name`, which is empty for a list item.
 fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner) -> Option<()> {
-    if depth > DEEPEST {
+    if depth > MAX_DEPTH {
         out.value(name, format_args!("…"));
         return skip(rest);
     }
@@ -185,7 +187,7 @@ fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner)
     Some(())
 }
 
-/// A value that is a time by its name. HashiCorp's raft log stores it as bytes of no type.
+/// Parses a field whose name suggests a timestamp. HashiCorp's raft log stores it as plain bytes.
 fn time(name: &str, value: &[u8]) -> Option<Timestamp> {
     let is_time = (name.ends_with("At") || name.ends_with("Time")) && !is_text(value);
     is_time.then(|| numbers::msgpack_time(value))?

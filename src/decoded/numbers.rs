@@ -6,11 +6,11 @@ use super::out::Out;
 use crate::codec::{hex, varint};
 use crate::view::binary_number::{ByteOrder, Layout, timestamp_unit};
 
-/// Seconds from the year 1, where Go counts from, to 1970.
+/// Seconds from Go's epoch, the year 1, to the Unix epoch.
 const YEAR_1_TO_1970: i64 = 62_135_596_800;
 
-/// A time as Go's `MarshalBinary` writes it: a version, seconds, nanoseconds, and minutes to UTC;
-/// in version 2 seconds too.
+/// Parses the output of Go's `time.Time.MarshalBinary`: version, seconds, nanoseconds, and the zone
+/// offset in minutes; version 2 adds the offset's seconds.
 pub(super) fn go_time(value: &[u8]) -> Option<Timestamp> {
     if !matches!((value.first()?, value.len()), (1, 15) | (2, 16)) {
         return None;
@@ -21,8 +21,8 @@ pub(super) fn go_time(value: &[u8]) -> Option<Timestamp> {
     (0..1_000_000_000).contains(&nanos).then_some(time)
 }
 
-/// A time as MessagePack stores it: seconds since 1970 in 4 bytes; nanoseconds in 30 bits and
-/// seconds in 34; or nanoseconds in 4 bytes and seconds in 8.
+/// Parses a MessagePack timestamp: Unix seconds in 4 bytes; nanoseconds in 30 bits and seconds in
+/// 34; or nanoseconds in 4 bytes and seconds in 8.
 pub(super) fn msgpack_time(value: &[u8]) -> Option<Timestamp> {
     let (seconds, nanos) = match value.len() {
         4 => (u32::from_be_bytes(value.try_into().ok()?).into(), 0),
@@ -43,7 +43,7 @@ pub(super) fn msgpack_time(value: &[u8]) -> Option<Timestamp> {
     Timestamp::new(seconds, nanos).ok()
 }
 
-/// A UUID of a version that is in use.
+/// Formats `value` as a UUID if it has a valid version and variant.
 pub(super) fn uuid(value: &[u8]) -> Option<String> {
     let bytes: &[u8; 16] = value.try_into().ok()?;
     let is_known = matches!(bytes[6] >> 4, 1..=8) && bytes[8] >> 6 == 0b10;
@@ -61,14 +61,11 @@ pub(super) fn uuid(value: &[u8]) -> Option<String> {
     })
 }
 
-/// Writes what a value of at most eight bytes is as a number, the likeliest reading first.
+/// Writes the readings of a value of one to eight bytes as a number, the likeliest first.
 pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
     use ByteOrder::{BigEndian, LittleEndian};
     let guess = Layout::guess(value);
-    let mut orders = [
-        (BigEndian, "the highest byte first"),
-        (LittleEndian, "the lowest byte first"),
-    ];
+    let mut orders = [(BigEndian, "big-endian"), (LittleEndian, "little-endian")];
     orders.sort_by_key(|&(order, _)| guess.is_some_and(|guess| guess.order != order));
     let floats = |out: &mut Out| {
         for (order, words) in orders {
@@ -81,14 +78,18 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
     if is_float {
         floats(out);
     }
+    let bits = value.len() * 8;
     let [first, second] = orders.map(|(order, words)| (order.read(value), words));
     if first.0 == second.0 {
-        out.line(format_args!("can be a number: {}", first.0));
+        out.line(format_args!("can be a uint{bits}: {}", first.0));
     } else {
         // The second reading is a time only by chance.
         let number = with_any_time(first.0);
-        out.line(format_args!("can be a number, {}: {number}", first.1));
-        out.line(format_args!("can be a number, {}: {}", second.1, second.0));
+        out.line(format_args!("can be a uint{bits}, {}: {number}", first.1));
+        out.line(format_args!(
+            "can be a uint{bits}, {}: {}",
+            second.1, second.0
+        ));
     }
     if !is_float {
         floats(out);
@@ -116,7 +117,7 @@ pub(super) fn key(key: &[u8]) -> Option<String> {
     Some(match (layout.order, layout.is_float) {
         (order @ ByteOrder::BigEndian, true) => format!("a float64: {}", order.read_float(key)?),
         (order @ ByteOrder::LittleEndian, false) => format!(
-            "a number, the lowest byte first: {}",
+            "a number, little-endian: {}",
             with_any_time(order.read(key))
         ),
         _ => format!("a number: {}", number(key)),
@@ -129,7 +130,7 @@ fn time(number: u64) -> Option<Timestamp> {
     Timestamp::from_nanosecond(nanos.into()).ok()
 }
 
-/// Formats a number, with the time that it can be.
+/// Formats a number, followed by the time if it is a plausible Unix time in any unit.
 fn with_any_time(number: u64) -> String {
     match time(number) {
         Some(time) => format!("{number} ({time})"),
@@ -137,7 +138,7 @@ fn with_any_time(number: u64) -> String {
     }
 }
 
-/// A number that is inside of a value, with the time if it can be nanoseconds.
+/// Formats a nested number, followed by the time if it is a plausible Unix time in nanoseconds.
 pub(super) fn with_time(number: u64) -> String {
     match timestamp_unit(number) {
         Some(1_000_000_000) => with_any_time(number),
@@ -145,7 +146,7 @@ pub(super) fn with_time(number: u64) -> String {
     }
 }
 
-/// Writes a number of variable length, as protobuf and Go's `PutVarint` store it.
+/// Writes the reading as a varint: unsigned as in protobuf, and zigzag as in Go's `PutVarint`.
 pub(super) fn varints(out: &mut Out, value: &[u8]) {
     let mut rest = value;
     if let Some(number) = varint::take(&mut rest)
@@ -153,7 +154,7 @@ pub(super) fn varints(out: &mut Out, value: &[u8]) {
     {
         let signed = (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
         out.line(format_args!(
-            "can be a number of variable length: {number}; with a sign: {signed}"
+            "can be a varint: {number}; signed (zigzag): {signed}"
         ));
     }
 }

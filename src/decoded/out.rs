@@ -1,76 +1,77 @@
-//! The text that is written, in lines, and of a bounded length. Or nothing is written, to find out
-//! whether a value can be read, or which part of it holds a byte.
+//! The size-limited output buffer of the decoders. It can also discard the text, to test whether a
+//! value parses or to find the field that contains a given byte.
 
 use std::fmt::{Arguments, Write};
 use std::ops::Range;
 
 use crate::codec::hex;
 
-/// Most bytes that are written; what comes later is left out.
-pub(super) const MOST: usize = 4 << 20;
+/// The output limit in bytes. Later lines are dropped.
+pub(super) const MAX_OUTPUT: usize = 4 << 20;
 
-/// Levels of values in values.
-pub(super) const DEEPEST: usize = 16;
+/// The deepest nesting that is shown.
+pub(super) const MAX_DEPTH: usize = 16;
 
-/// Writes a value that is inside of another one, and is called so there, at this depth.
+/// A function that writes a nested value, given its field name, its bytes and the depth.
 pub(super) type Inner = fn(&mut Out, &str, &[u8], usize);
 
-/// What is wanted of a value.
+/// The purpose of a decoding pass.
 #[derive(Default)]
-enum Wanted {
-    /// The text.
+enum Mode {
+    /// Produce the text.
     #[default]
     Text,
-    /// Nothing but to know that it can be read.
-    Nothing,
-    /// The innermost part that has the byte at this address, or ends before it.
-    Part(usize),
+    /// Only test whether the value parses.
+    Validate,
+    /// Find the innermost field that contains the byte at this address, or ends just before it.
+    Locate(usize),
 }
 
-/// A text or other bytes in a value.
+/// A string or bytes field inside a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Part {
-    /// The names that lead to it.
+    /// The path of field names, such as `Data.Tags[1]`.
     pub path: String,
-    /// Where its bytes are in the value.
+    /// The field's byte range in the value.
     pub bytes: Range<usize>,
 }
 
-/// One level of the path to what is written.
+/// One segment of the path to the current field.
 #[derive(Default)]
 struct Step {
     name: String,
-    /// The number of items there so far, if it is a list.
+    /// The number of items so far, if the field is a list.
     items: usize,
 }
 
-/// The text.
+/// The output buffer.
 #[derive(Default)]
 pub(super) struct Out {
     text: String,
     level: usize,
-    /// How many lists have an item that begins with the next line.
+    /// The number of nested list items that begin on the next line.
     dashes: usize,
-    wanted: Wanted,
-    /// Where it is, if a part is wanted; and that part, with addresses.
+    mode: Mode,
+    /// With [`Mode::Locate`]: the current path, and the best match so far, as memory addresses.
     path: Vec<Step>,
     found: Option<Part>,
 }
 
 impl Out {
-    /// Writes nothing.
+    /// Creates a buffer that discards all output.
     pub fn silent() -> Out {
         Out {
-            wanted: Wanted::Nothing,
+            mode: Mode::Validate,
             ..Out::default()
         }
     }
 
-    /// The innermost part of `value` that has the byte `at`, or ends there. `read` reads the value.
+    /// Returns the innermost field of `value` that contains offset `at` or ends there. `read`
+    /// decodes the value.
     pub fn part(value: &[u8], at: usize, read: impl FnOnce(&mut Out)) -> Option<Part> {
         let start = value.as_ptr().addr();
         let mut out = Out {
-            wanted: Wanted::Part(start.wrapping_add(at)),
+            mode: Mode::Locate(start.wrapping_add(at)),
             path: vec![Step::default()],
             ..Out::default()
         };
@@ -81,13 +82,13 @@ impl Out {
         })
     }
 
-    /// To be asked before anything is written of `value`, a part that is called `name` where it is:
-    /// whether there is anything to write.
-    pub fn goes_into(&mut self, name: &str, value: &[u8]) -> bool {
-        let at = match self.wanted {
-            Wanted::Text => return true,
-            Wanted::Nothing => return false,
-            Wanted::Part(at) => at,
+    /// Returns true if the decoder should descend into `value`, the field `name`. Must be called
+    /// before any part of the field is written.
+    pub fn enters(&mut self, name: &str, value: &[u8]) -> bool {
+        let at = match self.mode {
+            Mode::Text => return true,
+            Mode::Validate => return false,
+            Mode::Locate(at) => at,
         };
         let start = value.as_ptr().addr();
         let bytes = start..start.wrapping_add(value.len());
@@ -109,19 +110,19 @@ impl Out {
         has_it
     }
 
-    /// Lets `read` go on without a text.
+    /// Runs `read` with text output disabled.
     pub fn silently<T>(&mut self, read: impl FnOnce(&mut Out) -> T) -> T {
-        let wanted = match self.wanted {
-            Wanted::Text => std::mem::replace(&mut self.wanted, Wanted::Nothing),
-            Wanted::Nothing => Wanted::Nothing,
-            Wanted::Part(at) => Wanted::Part(at),
+        let mode = match self.mode {
+            Mode::Text => std::mem::replace(&mut self.mode, Mode::Validate),
+            Mode::Validate => Mode::Validate,
+            Mode::Locate(at) => Mode::Locate(at),
         };
         let done = read(self);
-        self.wanted = wanted;
+        self.mode = mode;
         done
     }
 
-    /// Lets `write` write what is at `name`.
+    /// Runs `write` with `name` appended to the path.
     fn at<T>(&mut self, name: String, write: impl FnOnce(&mut Out) -> T) -> T {
         self.path.push(Step { name, items: 0 });
         let written = write(self);
@@ -133,14 +134,14 @@ impl Out {
         self.text.is_empty()
     }
 
-    /// Whether there is no more room.
+    /// Returns true if the output limit is reached.
     pub fn is_full(&self) -> bool {
-        self.text.len() > MOST
+        self.text.len() > MAX_OUTPUT
     }
 
     /// Adds a line.
     pub fn line(&mut self, line: Arguments<'_>) {
-        if self.is_full() || !matches!(self.wanted, Wanted::Text) {
+        if self.is_full() || !matches!(self.mode, Mode::Text) {
             return;
         }
         let dashes = std::mem::take(&mut self.dashes);
@@ -151,14 +152,14 @@ impl Out {
         }
     }
 
-    /// Adds lines that were text before.
+    /// Adds the lines of `text`.
     pub fn text(&mut self, text: &[u8]) {
         for line in String::from_utf8_lossy(text).lines() {
             self.line(format_args!("{line}"));
         }
     }
 
-    /// Adds a value that takes one line. In a list it has no name.
+    /// Adds a single-line value. `name` is empty for a list item.
     pub fn value(&mut self, name: &str, value: Arguments<'_>) {
         match name {
             "" => self.line(value),
@@ -166,21 +167,21 @@ impl Out {
         }
     }
 
-    /// Lets `write` add the lines of a value that takes more than one. In a list it has no name.
+    /// Adds a multi-line value through `write`. `name` is empty for a list item.
     pub fn block<T>(&mut self, name: &str, write: impl FnOnce(&mut Out) -> T) -> T {
         if name.is_empty() {
             return write(self);
         }
-        if let Wanted::Part(_) = self.wanted {
+        if let Mode::Locate(_) = self.mode {
             return self.at(name.to_owned(), write);
         }
         self.line(format_args!("{name}:"));
         self.inside(write)
     }
 
-    /// Lets `write` add an item of a list.
+    /// Adds a list item through `write`.
     pub fn item<T>(&mut self, write: impl FnOnce(&mut Out) -> T) -> T {
-        if let (Wanted::Part(_), Some(list)) = (&self.wanted, self.path.last_mut()) {
+        if let (Mode::Locate(_), Some(list)) = (&self.mode, self.path.last_mut()) {
             let name = format!("[{}]", list.items);
             list.items += 1;
             return self.at(name, write);
@@ -189,7 +190,7 @@ impl Out {
         self.inside(write)
     }
 
-    /// Lets `write` add lines that are indented further.
+    /// Runs `write` with one more level of indentation.
     pub fn inside<T>(&mut self, write: impl FnOnce(&mut Out) -> T) -> T {
         self.level += 1;
         let written = write(self);
@@ -202,7 +203,7 @@ impl Out {
     }
 }
 
-/// Bytes in hex, the first ones if there are many.
+/// Formats bytes in hex, truncated if there are many.
 pub(super) fn hex(bytes: &[u8]) -> String {
     const SHOWN: usize = 64;
     match bytes.get(..SHOWN) {

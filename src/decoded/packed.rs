@@ -1,18 +1,18 @@
-//! Compressed values: gzip, zlib, zstd and snappy. And encrypted ones, which stay closed.
+//! Decompresses gzip, zlib, zstd and snappy values, and recognizes Vault's ciphertexts.
 
 use std::io::Read;
 
 use miniz_oxide::inflate::{decompress_to_vec_with_limit, decompress_to_vec_zlib_with_limit};
 use ruzstd::decoding::StreamingDecoder;
 
-/// Most bytes that are unpacked.
-const MOST: usize = 4 << 20;
+/// The limit for the decompressed size, in bytes.
+const MAX_SIZE: usize = 4 << 20;
 
-/// What is in a compressed value, and how it was compressed.
-pub(super) fn open(value: &[u8]) -> Option<(&'static str, Vec<u8>)> {
+/// Returns the name of the compression format and the decompressed content.
+pub(super) fn decompress(value: &[u8]) -> Option<(&'static str, Vec<u8>)> {
     match value {
         [0x1f, 0x8b, 8, ..] => gzip(value).map(|content| ("gzip", content)),
-        [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => decompress_to_vec_zlib_with_limit(value, MOST)
+        [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => decompress_to_vec_zlib_with_limit(value, MAX_SIZE)
             .ok()
             .map(|content| ("zlib", content)),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => zstd(value).map(|content| ("zstd", content)),
@@ -26,12 +26,12 @@ pub(super) fn open(value: &[u8]) -> Option<(&'static str, Vec<u8>)> {
 
 fn limited(decoder: impl Read) -> Option<Vec<u8>> {
     let mut content = Vec::new();
-    let limit = MOST as u64 + 1;
+    let limit = MAX_SIZE as u64 + 1;
     decoder.take(limit).read_to_end(&mut content).ok()?;
-    (content.len() <= MOST).then_some(content)
+    (content.len() <= MAX_SIZE).then_some(content)
 }
 
-/// RFC 1952: after ten bytes come the parts that the flags name, then the data.
+/// Decompresses RFC 1952: a 10-byte header, the optional parts that its flags name, then the data.
 fn gzip(value: &[u8]) -> Option<Vec<u8>> {
     const CHECKSUM: u8 = 2;
     const EXTRA: u8 = 4;
@@ -52,30 +52,30 @@ fn gzip(value: &[u8]) -> Option<Vec<u8>> {
     if flags & CHECKSUM != 0 {
         rest = rest.get(2..)?;
     }
-    decompress_to_vec_with_limit(rest, MOST).ok()
+    decompress_to_vec_with_limit(rest, MAX_SIZE).ok()
 }
 
 fn zstd(value: &[u8]) -> Option<Vec<u8>> {
-    let decoder = StreamingDecoder::new_with_max_window_size(value, MOST as u64).ok()?;
+    let decoder = StreamingDecoder::new_with_max_window_size(value, MAX_SIZE as u64).ok()?;
     limited(decoder)
 }
 
-/// Without a frame nothing tells snappy from other bytes but that it can be unpacked, and is
-/// shorter for it.
+/// Decompresses raw snappy. It has no magic number, so a value counts as snappy only if it
+/// decompresses to more bytes than it has.
 fn snappy(value: &[u8]) -> Option<Vec<u8>> {
     let len = snap::raw::decompress_len(value).ok()?;
-    let is_likely = len > value.len() && len <= MOST && len / 64 <= value.len();
+    let is_likely = len > value.len() && len <= MAX_SIZE && len / 64 <= value.len();
     is_likely.then(|| snap::raw::Decoder::new().decompress_vec(value).ok())?
 }
 
-/// The number of the key that Vault has encrypted a value with. It writes that (u32, big-endian), a
-/// version, a nonce of 12 bytes, and the content with a tag of 16 bytes (its `barrier_aes_gcm.go`).
+/// Returns the key term of a Vault ciphertext. The layout (Vault's `barrier_aes_gcm.go`) is: key
+/// term (u32, big-endian), version, 12-byte nonce, ciphertext, 16-byte tag.
 pub(super) fn vault_key(value: &[u8]) -> Option<u32> {
     const SHORTEST: usize = 4 + 1 + 12 + 16;
-    /// The keys are changed a few times a year, so there are not many.
-    const MOST_KEYS: u32 = 10_000;
+    /// Keys are rotated a few times a year, so the term is small.
+    const MAX_TERM: u32 = 10_000;
     let (key, rest) = value.split_first_chunk()?;
     let key = u32::from_be_bytes(*key);
     let is_likely = matches!(rest.first(), Some(1 | 2)) && value.len() > SHORTEST;
-    (is_likely && (1..MOST_KEYS).contains(&key)).then_some(key)
+    (is_likely && (1..MAX_TERM).contains(&key)).then_some(key)
 }

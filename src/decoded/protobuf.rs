@@ -1,40 +1,41 @@
-//! Protobuf messages without their definition: field numbers, and what they can hold.
+//! Decodes protobuf messages without a schema: field numbers and their possible values.
 
 use super::numbers;
-use super::out::{DEEPEST, Inner, Out};
+use super::out::{Inner, MAX_DEPTH, Out};
 use crate::codec::protobuf::{Fields, Payload};
 use crate::view::text::is_text;
 
-/// Messages have fewer fields than this; other bytes are messages by chance.
-const HIGHEST: u32 = 10_000;
+/// The highest plausible field number. Data with higher ones parses as protobuf only by chance.
+const MAX_FIELD_NUMBER: u32 = 10_000;
 
-/// Whether all of `value` is a message.
+/// Returns true if all of `value` parses as a message.
 pub(super) fn is_message(value: &[u8]) -> bool {
     let mut fields = Fields::new(value);
-    !value.is_empty() && fields.all(|field| field.is_ok_and(|field| field.number <= HIGHEST))
+    !value.is_empty()
+        && fields.all(|field| field.is_ok_and(|field| field.number <= MAX_FIELD_NUMBER))
 }
 
-/// Whether it is a message that begins with its fields 1 and 2, as few numbers do by chance.
+/// Returns true for a message that begins with fields 1 and 2, which few integers do by chance.
 pub(super) fn is_likely(value: &[u8]) -> bool {
     let numbers = Fields::new(value).map_while(|field| field.ok().map(|field| field.number));
     is_message(value) && numbers.take(2).eq([1, 2])
 }
 
-/// Whether it is a message with words in it, as no other bytes are by chance.
+/// Returns true for a message that contains a string, which other data rarely does by chance.
 pub(super) fn has_text(value: &[u8]) -> bool {
-    /// Shorter texts are no proof.
+    /// Shorter strings occur by chance.
     const SHORTEST: usize = 3;
-    // Of what a person could read, only the first field of one text looks like a message.
+    // Plain text counts only if it starts with the tag of a string in field 1, a newline.
     if !is_message(value) || (is_text(value) && !value.starts_with(b"\n")) {
         return false;
     }
-    // What is in a message is in `todo` once at each level: the levels are few.
+    // Each byte is scanned once per nesting level, and the depth is limited.
     let mut todo = vec![(value, 0)];
     while let Some((message, depth)) = todo.pop() {
         for field in Fields::new(message).flatten() {
             match field.payload {
                 Payload::Bytes(bytes) if bytes.len() >= SHORTEST && is_text(bytes) => return true,
-                Payload::Bytes(bytes) if depth < DEEPEST && is_message(bytes) => {
+                Payload::Bytes(bytes) if depth < MAX_DEPTH && is_message(bytes) => {
                     todo.push((bytes, depth + 1));
                 }
                 _ => {}
@@ -44,7 +45,7 @@ pub(super) fn has_text(value: &[u8]) -> bool {
     false
 }
 
-/// Writes `value` as a message, if it can be one.
+/// Writes `value` as a message, if it parses as one.
 pub(super) fn reading(out: &mut Out, value: &[u8], depth: usize, inner: Inner) {
     if is_message(value) {
         out.line(format_args!("can be a protobuf message:"));
@@ -66,11 +67,11 @@ pub(super) fn fields(out: &mut Out, message: &[u8], depth: usize, inner: Inner) 
             },
             Payload::Fixed64(bits) => {
                 let double = f64::from_bits(bits);
-                out.line(format_args!("{number}: {bits} (as a fraction: {double:e})"));
+                out.line(format_args!("{number}: {bits} (as a float: {double:e})"));
             }
             Payload::Fixed32(bits) => {
                 let float = f32::from_bits(bits);
-                out.line(format_args!("{number}: {bits} (as a fraction: {float:e})"));
+                out.line(format_args!("{number}: {bits} (as a float: {float:e})"));
             }
             Payload::Bytes(bytes) => inner(out, &number.to_string(), bytes, depth),
         }

@@ -21,11 +21,11 @@ fn text_is_shown_as_in_a_mount() {
 fn numbers_and_times() {
     check(
         &14u64.to_be_bytes(),
-        "can be a number, the highest byte first: 14\ncan be a number, the lowest byte first: \
+        "can be a uint64, big-endian: 14\ncan be a uint64, little-endian: \
          1008806316530991104\n",
     );
     let seconds = 1_700_000_000u32.to_le_bytes();
-    let first = "can be a number, the lowest byte first: 1700000000 (2023-11-14T22:13:20Z)\n";
+    let first = "can be a uint32, little-endian: 1700000000 (2023-11-14T22:13:20Z)\n";
     assert!(String::from_utf8_lossy(&decoded(&seconds)).contains(first));
     // time.Date(2024, 1, 2, 3, 4, 5, 6, time.UTC).MarshalBinary()
     let time = [
@@ -42,7 +42,7 @@ fn numbers_and_times() {
     );
     check(
         b"\x80\x80\x80\x80\x01",
-        "can be a number of variable length: 268435456; with a sign: 134217728\n",
+        "can be a varint: 268435456; signed (zigzag): 134217728\n",
     );
 }
 
@@ -53,9 +53,9 @@ fn floats() {
         let shown = String::from_utf8_lossy(&decoded(value)).into_owned();
         shown.lines().next().unwrap().to_owned()
     };
-    let wanted = "can be a float64, the highest byte first: 21.5";
+    let wanted = "can be a float64, big-endian: 21.5";
     assert_eq!(first(&21.5f64.to_be_bytes()), wanted);
-    let wanted = "can be a float64, the lowest byte first: -0.1";
+    let wanted = "can be a float64, little-endian: -0.1";
     assert_eq!(first(&(-0.1f64).to_le_bytes()), wanted);
 }
 
@@ -103,7 +103,7 @@ fn msgpack_behind_a_type() {
     check(value, &format!("can be MessagePack:\n{inside}"));
     check(
         &[b"\x03", &value[..]].concat(),
-        &format!("can be MessagePack behind the type 3:\n{inside}"),
+        &format!("can be MessagePack after the type byte 3:\n{inside}"),
     );
 }
 
@@ -134,7 +134,7 @@ fn msgpack_lists_and_times() {
     );
 }
 
-/// What Vault's `latest_indexes` has: the term and the index.
+/// Vault's `latest_indexes` holds the term and the index.
 #[test]
 fn a_short_message() {
     let shown = decoded(b"\x08\x03\x10\x3f");
@@ -150,7 +150,7 @@ fn json_behind_a_number() {
     let value = [&7u64.to_le_bytes()[..], br#"{"a":1}"#].concat();
     check(
         &value,
-        "can be JSON behind the number 7:\n  {\n    \"a\": 1\n  }\n",
+        "can be JSON after the prefix 7:\n  {\n    \"a\": 1\n  }\n",
     );
 }
 
@@ -174,7 +174,10 @@ fn compressed_values_are_opened() {
         ("snappy", snappy),
         ("zstd", zstd),
     ] {
-        check(&value, &format!("can be {kind}, of 300 bytes:\n{lines}"));
+        check(
+            &value,
+            &format!("can be {kind}, 300 bytes uncompressed:\n{lines}"),
+        );
     }
 }
 
@@ -197,7 +200,7 @@ fn what_nobody_knows_is_shown_in_hex() {
     );
     check(
         &[0xff; 18],
-        &format!("18 bytes of no kind that is known:\n{lines}"),
+        &format!("18 bytes in an unknown format:\n{lines}"),
     );
 }
 
@@ -215,7 +218,7 @@ fn hostile_values_end() {
     }
     let bomb = miniz_oxide::deflate::compress_to_vec_zlib(&vec![0; 100 << 20], 1);
     for value in [deep, wide, nested, bomb] {
-        assert!(decoded(&value).len() < 2 * out::MOST);
+        assert!(decoded(&value).len() < 2 * out::MAX_OUTPUT);
     }
 }
 

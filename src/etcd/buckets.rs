@@ -1,16 +1,16 @@
-//! The buckets of etcd that its key space is made of.
+//! The root buckets of etcd's MVCC store.
 
 use crate::bolt::{Bucket, Result, Snapshot};
 
-/// The bucket of records.
+/// The bucket of MVCC records.
 pub const KEY_BUCKET: &[u8] = b"key";
-/// The bucket of numbers that concern all records.
+/// The bucket with the consistent index, the raft term and the compaction revisions.
 pub const META_BUCKET: &[u8] = b"meta";
 
-/// The bucket `name` in the root; `None` if there is none, or what is there is no bucket.
+/// Returns the root bucket `name`; `None` if it is missing or is not a bucket.
 ///
 /// # Errors
-/// Damage on the way to it.
+/// A page on the path to the bucket is damaged.
 pub fn bucket<'a>(snapshot: &'a Snapshot, name: &[u8]) -> Result<Option<Bucket<'a>>> {
     let root = snapshot.root();
     match root.get(name)? {

@@ -1,10 +1,10 @@
-//! Finds what would end etcd at start, what it would serve wrongly, and what would end Kubernetes.
+//! Consistency checks: finds data that stops etcd from starting, that etcd would serve incorrectly,
+//! or that breaks kube-apiserver.
 //!
-//! etcd trusts its own database: it panics on what it cannot decode, and it serves versions and
-//! revisions as they stand.
+//! etcd trusts its database: it panics on data that it cannot decode, and serves stored versions
+//! and revisions without validating them.
 
 use std::collections::HashSet;
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 
 use hashbrown::HashTable;
@@ -23,79 +23,89 @@ const MEMBERS: &[u8] = b"members";
 const CLUSTER: &[u8] = b"cluster";
 const ALARMS: &[u8] = b"alarm";
 
-/// What a finding means for etcd.
+/// The consequence of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// etcd works, and serves something that is not as it should be.
+    /// etcd runs, but serves inconsistent data.
     ServedWrongly,
-    /// etcd works, and kube-apiserver does not get ready, or does not serve a kind of objects.
+    /// etcd runs, but kube-apiserver does not become ready, or cannot serve one resource.
     EndsKubernetes,
-    /// etcd ends at start.
+    /// etcd fails to start.
     EndsEtcd,
 }
 
-/// One thing that is wrong.
+/// A problem and its location.
 #[derive(Debug)]
 pub struct Finding {
-    /// The bucket of the root that it is in.
+    /// The root bucket.
     pub bucket: &'static [u8],
-    /// The key of the element; empty where the bucket as a whole is concerned.
+    /// The bbolt key; empty if the finding is about the whole bucket.
     pub element: Vec<u8>,
-    /// etcd's key, where the record tells one.
+    /// The etcd key, if the record has one.
     pub key: Option<Vec<u8>>,
-    /// What.
+    /// The problem.
     pub problem: Problem,
 }
 
 impl Finding {
-    /// Whether a part of the file cannot be read, which a check of the file finds, too.
+    /// Returns true for damage to the bbolt file, which `boltfs check` also finds.
     pub fn is_unreadable(&self) -> bool {
         matches!(self.problem, Problem::Unreadable(_))
     }
 }
 
-/// What can be wrong.
-#[derive(Debug)]
+/// A problem in etcd's data.
+#[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// A part of the database cannot be read.
+    #[error("{0}")]
     Unreadable(Error),
-    /// An element of bucket `key` is no record.
+    /// An element of bucket `key` is not an MVCC record.
+    #[error("{0}")]
     Record(RecordError),
-    /// The record says that another revision made it.
+    /// `mod_revision` differs from the revision in the record's key.
+    #[error("mod_revision is {stored} in the record of revision {record}")]
     ModRevision {
-        /// What it says.
-        says: i64,
+        /// The stored `mod_revision`.
+        stored: i64,
         /// The main revision of the record.
         record: i64,
     },
-    /// The version does not follow from the record before.
+    /// `version` does not follow from the key's previous record.
+    #[error("version is {stored}, expected {expected} from the key's previous record")]
     Version {
-        /// What the record says.
-        says: i64,
-        /// What follows.
-        follows: i64,
+        /// The stored `version`.
+        stored: i64,
+        /// The `version` that follows from the previous record.
+        expected: i64,
     },
-    /// The key is said to have been made at another revision than the record before says.
+    /// `create_revision` does not follow from the key's previous record.
+    #[error("create_revision is {stored}, expected {expected} from the key's previous record")]
     CreateRevision {
-        /// What the record says.
-        says: i64,
-        /// What follows.
-        follows: i64,
+        /// The stored `create_revision`.
+        stored: i64,
+        /// The `create_revision` that follows from the previous record.
+        expected: i64,
     },
-    /// The last record of a live key names a lease that the database does not have.
+    /// A live key is attached to a lease that does not exist.
+    #[error("lease {0:x} does not exist: the key will never expire")]
     Lease(i64),
-    /// An element of another bucket has a form that etcd cannot read.
+    /// An element of another bucket is malformed; the text names the required format.
+    #[error("{0}")]
     Form(&'static str),
-    /// A message in another bucket cannot be decoded.
+    /// A protobuf message in another bucket cannot be decoded.
+    #[error("it cannot be decoded: {0}")]
     Message(WireError),
-    /// The database has no such bucket.
+    /// A required bucket is missing.
+    #[error("the bucket is missing")]
     NoBucket,
-    /// A live key among Kubernetes' objects has a value that kube-apiserver cannot decode.
+    /// kube-apiserver cannot decode the value of a live Kubernetes key.
+    #[error("kube-apiserver cannot decode it: {0}")]
     Object(Unreadable),
 }
 
 impl Problem {
-    /// What it means for etcd.
+    /// Returns the consequence of the problem.
     pub fn severity(&self) -> Severity {
         match self {
             Problem::Unreadable(_)
@@ -112,50 +122,14 @@ impl Problem {
     }
 }
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Problem::Unreadable(e) => e.fmt(f),
-            Problem::Record(e) => e.fmt(f),
-            Problem::ModRevision { says, record } => {
-                write!(
-                    f,
-                    "mod_revision is {says} in the record of revision {record}"
-                )
-            }
-            Problem::Version { says, follows } => {
-                write!(
-                    f,
-                    "version is {says}; after the record before it must be {follows}"
-                )
-            }
-            Problem::CreateRevision { says, follows } => {
-                write!(
-                    f,
-                    "create_revision is {says}; after the record before it must be {follows}"
-                )
-            }
-            Problem::Lease(id) => write!(
-                f,
-                "lease {:x} does not exist: the key will never expire",
-                id.cast_unsigned()
-            ),
-            Problem::Form(what) => f.write_str(what),
-            Problem::Message(e) => write!(f, "it cannot be decoded: {e}"),
-            Problem::NoBucket => f.write_str("the bucket is missing"),
-            Problem::Object(e) => write!(f, "kube-apiserver cannot decode it: {e}"),
-        }
-    }
-}
-
-/// Reports everything that is wrong, in the order of the database; lost leases after the records.
+/// Reports all findings in database order. Missing leases are reported after the records.
 pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     let leases = check_leases(snapshot, report);
     check_records(snapshot, &leases, report);
     check_others(snapshot, report);
 }
 
-/// The first thing beside the records of keys that ends etcd at start.
+/// Returns the first finding outside bucket `key` that stops etcd from starting.
 pub fn first_end(snapshot: &Snapshot) -> Option<Finding> {
     let mut first = None;
     let mut note = |finding: Finding| {
@@ -168,7 +142,7 @@ pub fn first_end(snapshot: &Snapshot) -> Option<Finding> {
     first
 }
 
-/// The elements of a bucket; what cannot be read of it is reported.
+/// Calls `each` for the elements of a root bucket, and reports the unreadable parts.
 fn walk(
     snapshot: &Snapshot,
     name: &'static [u8],
@@ -207,19 +181,19 @@ fn finding(bucket: &'static [u8], element: &Element<'_>, problem: Problem) -> Fi
     }
 }
 
-/// What the last record of a key said.
-struct State {
+/// The state of a key after its last record so far.
+struct KeyState {
     hash: u64,
     offset: u64,
-    /// `None` after a tombstone.
+    /// `create_revision` and `version`; `None` after a tombstone.
     live: Option<(i64, i64)>,
-    /// The database does not have its lease.
+    /// The key is attached to a lease that does not exist.
     has_lost_lease: bool,
 }
 
 fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn FnMut(Finding)) {
     let compacted = meta::Compaction::read(snapshot).lowest_shown();
-    let mut states: HashTable<State> = HashTable::new();
+    let mut states: HashTable<KeyState> = HashTable::new();
     let hasher = RandomState::new();
     walk(snapshot, KEY_BUCKET, true, report, |element, report| {
         let record = match Record::read(element) {
@@ -227,7 +201,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
             Err(e) => return report(finding(KEY_BUCKET, element, Problem::Record(e))),
         };
         let hash = hasher.hash_one(record.kv.key);
-        let is_same = |state: &State| {
+        let is_same = |state: &KeyState| {
             state.hash == hash
                 && element_key(snapshot, state.offset).is_some_and(|key| key == record.kv.key)
         };
@@ -238,7 +212,7 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
         };
         let kv = record.kv;
         let is_live = !record.key.is_tombstone;
-        entry.insert(State {
+        entry.insert(KeyState {
             hash,
             offset: element.offset,
             live: is_live.then_some((kv.create_revision, kv.version)),
@@ -260,9 +234,13 @@ fn check_records(snapshot: &Snapshot, leases: &HashSet<i64>, report: &mut dyn Fn
     check_objects(snapshot, &states, report);
 }
 
-/// Reports the live objects of Kubernetes that cannot be decoded.
-fn check_objects(snapshot: &Snapshot, states: &HashTable<State>, report: &mut dyn FnMut(Finding)) {
-    // What its keys start with is for each cluster to say.
+/// Reports the live Kubernetes objects that cannot be decoded.
+fn check_objects(
+    snapshot: &Snapshot,
+    states: &HashTable<KeyState>,
+    report: &mut dyn FnMut(Finding),
+) {
+    // The key prefix (`--etcd-prefix`) differs between clusters.
     let root = |key: &[u8]| {
         let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
         Some(key.get(..slash + 2)?.to_vec())
@@ -297,11 +275,11 @@ fn check_objects(snapshot: &Snapshot, states: &HashTable<State>, report: &mut dy
     }
 }
 
-/// Reports the live keys whose lease does not exist. Only the last record of a key tells: etcd
-/// leaves the leases of older ones behind.
+/// Reports the live keys whose lease does not exist. Only the last record of a key counts: older
+/// records routinely name expired leases.
 fn check_last_leases(
     snapshot: &Snapshot,
-    states: &HashTable<State>,
+    states: &HashTable<KeyState>,
     report: &mut dyn FnMut(Finding),
 ) {
     let lost = states.iter().filter(|state| state.has_lost_lease);
@@ -325,8 +303,8 @@ fn element_key(snapshot: &Snapshot, offset: u64) -> Option<&[u8]> {
     Some(Record::read(&element).ok()?.kv.key)
 }
 
-/// What is wrong with the record of a live key. `before`: whether there is a record of the key
-/// before it, and what that said.
+/// Validates the record of a put. `before` is `None` if the key has no previous record, and
+/// otherwise [`KeyState::live`].
 fn problems(
     record: &Record<'_>,
     before: Option<Option<(i64, i64)>>,
@@ -336,36 +314,36 @@ fn problems(
     let mut problems = Vec::new();
     if kv.mod_revision != main {
         problems.push(Problem::ModRevision {
-            says: kv.mod_revision,
+            stored: kv.mod_revision,
             record: main,
         });
     }
-    let follows = match before {
+    let expected = match before {
         Some(Some((create, version))) => Some((create, version.wrapping_add(1))),
         Some(None) => Some((main, 1)),
-        // The first record of a key may have lost those before it by a compaction.
+        // A compaction may have removed the earlier records of the key.
         None if compacted.is_some_and(|compacted| main <= compacted) => None,
-        // Made after the last compaction: either new, or its one older record was kept.
+        // A compaction keeps the last record of a live key, so this key is new.
         None => Some((main, 1)),
     };
-    if let Some((create, version)) = follows {
+    if let Some((create, version)) = expected {
         if kv.create_revision != create {
             problems.push(Problem::CreateRevision {
-                says: kv.create_revision,
-                follows: create,
+                stored: kv.create_revision,
+                expected: create,
             });
         }
         if kv.version != version {
             problems.push(Problem::Version {
-                says: kv.version,
-                follows: version,
+                stored: kv.version,
+                expected: version,
             });
         }
     }
     problems
 }
 
-/// Checks bucket `lease`, and returns the numbers of all leases.
+/// Checks bucket `lease`, and returns all lease IDs.
 fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet<i64> {
     let mut leases = HashSet::new();
     walk(
@@ -381,7 +359,7 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
     leases
 }
 
-/// The number of a lease: Lease {1 ID, 2 TTL, 3 RemainingTTL}. etcd goes by that in the value.
+/// Returns the ID in a `leasepb.Lease` {1 ID, 2 TTL, 3 RemainingTTL}. etcd ignores the bbolt key.
 fn lease(value: &[u8]) -> Result<i64, WireError> {
     let mut id = 0;
     for field in Fields::new(value) {
@@ -394,7 +372,7 @@ fn lease(value: &[u8]) -> Result<i64, WireError> {
     Ok(id)
 }
 
-/// Checks bucket `meta`, and the buckets of the cluster: members, its version, alarms.
+/// Checks the buckets `meta`, `members`, `cluster` and `alarm`.
 fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     for name in [META_BUCKET, MEMBERS, CLUSTER, ALARMS] {
         walk(
@@ -411,7 +389,7 @@ fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     }
 }
 
-/// Why etcd would end at its start if `element` were in this bucket of the root.
+/// Returns the reason why etcd would fail to start with `element` in this root bucket.
 pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     let (key, value) = (element.key, element.value);
     let (is_right, wanted) = match (bucket, key) {
@@ -423,7 +401,7 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
         (META_BUCKET, FINISHED | SCHEDULED) => {
             let is_revision = match Revision::from_bytes(value) {
                 Ok(_) => true,
-                // etcd takes the mark of a tombstone along.
+                // etcd accepts a trailing tombstone mark.
                 Err(KeyError::Length(len)) => len > super::mvcc::record::KEY_LEN,
                 Err(_) => false,
             };
@@ -431,7 +409,7 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
         }
         (MEMBERS, _) => (
             meta::member(element).is_some(),
-            "it must be a member in JSON, with its number in hex as the key",
+            "it must be a member in JSON, with its member ID in hex as the key",
         ),
         (CLUSTER, b"clusterVersion") => (
             is_version(value),
@@ -443,12 +421,12 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     (!is_right).then_some(Problem::Form(wanted))
 }
 
-/// Whether etcd does not start without this bucket of the root.
+/// Returns true if etcd cannot start without this root bucket.
 pub fn is_needed(bucket: &[u8]) -> bool {
     matches!(bucket, KEY_BUCKET | META_BUCKET)
 }
 
-/// Three numbers with points between, as etcd's version parser demands.
+/// Returns true for three numbers separated by dots, as etcd's version parser requires.
 fn is_version(value: &[u8]) -> bool {
     let parts: Vec<_> = value.split(|&byte| byte == b'.').collect();
     parts.len() == 3

@@ -1,7 +1,7 @@
-//! What the buckets beside `key` say: how far etcd has applied its log, what has been compacted,
-//! the members, alarms and versions of the cluster, and whether clients must log in.
+//! Reads the buckets other than `key`: consistent index, compaction revisions, members, alarms,
+//! cluster and storage version, and whether authentication is enabled.
 //!
-//! Every part is read for itself: one that is damaged or missing hides no other.
+//! Each item is read independently, so a damaged or missing one does not hide the others.
 
 use serde_json::Value;
 
@@ -10,30 +10,30 @@ use super::mvcc::record::{KEY_LEN, Revision};
 use crate::bolt::{Element, Snapshot};
 use crate::codec::protobuf::Fields;
 
-/// In bucket `meta`: the last entry of the log that the database holds.
+/// In bucket `meta`: the index of the last raft entry applied to the database.
 pub const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-/// In bucket `meta`: the term of that entry (since etcd 3.5).
+/// In bucket `meta`: the raft term of that entry (since etcd 3.5).
 pub const TERM: &[u8] = b"term";
-/// In bucket `meta`: the revision of the last compaction that was begun.
+/// In bucket `meta`: the revision of the last scheduled compaction.
 pub const SCHEDULED: &[u8] = b"scheduledCompactRev";
-/// In bucket `meta`: the revision of the last compaction that was finished.
+/// In bucket `meta`: the revision of the last finished compaction.
 pub const FINISHED: &[u8] = b"finishedCompactRev";
-/// In bucket `meta`: the members as raft knows them, in JSON (since etcd 3.5).
+/// In bucket `meta`: the `raftpb.ConfState`, in JSON (since etcd 3.5).
 pub const CONF_STATE: &[u8] = b"confState";
-/// In bucket `meta`: the version of the storage's form (since etcd 3.6).
+/// In bucket `meta`: the storage schema version (since etcd 3.6).
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
 
-/// The two revisions that tell of a compaction.
+/// The compaction state of the MVCC store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Compaction {
-    /// What the last compaction that was begun goes up to.
+    /// The revision of the last scheduled compaction.
     pub scheduled: Option<Revision>,
-    /// What the last compaction that was finished goes up to.
+    /// The revision of the last finished compaction.
     pub finished: Option<Revision>,
 }
 
 impl Compaction {
-    /// Reads both. One that is damaged counts as missing; the check tells of it.
+    /// Reads both revisions. A damaged one counts as missing; `etcd::check` reports it.
     pub fn read(snapshot: &Snapshot) -> Compaction {
         let revision = |name| {
             let value = value(snapshot, META_BUCKET, name)?;
@@ -45,14 +45,14 @@ impl Compaction {
         }
     }
 
-    /// Lowest revision at which all keys can be shown; `None` if nothing was compacted.
+    /// Returns the compact revision, the oldest that can be read; `None` if nothing was compacted.
     pub fn lowest_shown(&self) -> Option<i64> {
         self.scheduled
             .max(self.finished)
             .map(|revision| revision.main)
     }
 
-    /// The revision that the store has at least. etcd's first one is 1.
+    /// Returns a lower bound for the current revision. An empty etcd is at revision 1.
     pub fn revision(&self) -> i64 {
         self.lowest_shown().unwrap_or(0).max(1)
     }
@@ -61,40 +61,40 @@ impl Compaction {
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Member {
-    /// Its number.
+    /// The member ID.
     pub id: u64,
-    /// Its name; empty until it has started once.
+    /// The name; empty until the member has started once.
     pub name: String,
-    /// Where other members reach it.
+    /// The URLs for raft traffic from other members.
     pub peer_urls: Vec<String>,
-    /// Where clients reach it.
+    /// The URLs for clients.
     pub client_urls: Vec<String>,
-    /// It does not vote yet.
+    /// True for a raft learner, which does not vote.
     pub is_learner: bool,
 }
 
-/// An alarm that is on. With one, etcd refuses to write.
+/// An active alarm. etcd refuses writes until it is disarmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Alarm {
-    /// The member that raised it.
+    /// The ID of the member that raised the alarm.
     pub member: u64,
-    /// What it is about.
+    /// The alarm type.
     pub kind: AlarmKind,
 }
 
-/// What an alarm is about.
+/// An `etcdserverpb.AlarmType`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlarmKind {
     /// The database has reached its quota.
     NoSpace,
     /// Members hold different data.
     Corrupt,
-    /// A kind that a later etcd knows.
+    /// A type from a later version of etcd.
     Other(u64),
 }
 
 impl AlarmKind {
-    /// The kind that etcd has this number for.
+    /// Converts from the protobuf enum value.
     pub(super) fn of(number: u64) -> AlarmKind {
         match number {
             1 => AlarmKind::NoSpace,
@@ -103,7 +103,7 @@ impl AlarmKind {
         }
     }
 
-    /// etcd's number for it.
+    /// Returns the protobuf enum value.
     pub(super) fn number(self) -> u64 {
         match self {
             AlarmKind::NoSpace => 1,
@@ -123,33 +123,33 @@ impl std::fmt::Display for AlarmKind {
     }
 }
 
-/// What the buckets beside `key` say. `None`: not there, or damaged.
+/// The cluster metadata in a database. A field is `None` if it is missing or damaged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Cluster {
-    /// Last entry of the log that the database holds.
+    /// The index of the last raft entry applied to the database.
     pub consistent_index: Option<u64>,
-    /// Term of that entry.
+    /// The raft term of that entry.
     pub term: Option<u64>,
-    /// What has been compacted.
+    /// The compaction revisions.
     pub compaction: Compaction,
-    /// Version of the storage's form.
+    /// The storage schema version.
     pub storage_version: Option<String>,
-    /// Version that all members of the cluster speak.
+    /// The cluster version, which all members support.
     pub cluster_version: Option<String>,
     /// The members, in the order of their keys.
     pub members: Vec<Member>,
-    /// Numbers of members that were removed.
+    /// The IDs of removed members.
     pub removed: Vec<u64>,
-    /// The alarms that are on.
+    /// The active alarms.
     pub alarms: Vec<Alarm>,
-    /// Clients must log in.
+    /// True if authentication is enabled.
     pub auth: bool,
     /// Number of leases.
     pub leases: u64,
 }
 
 impl Cluster {
-    /// Reads all of it.
+    /// Reads the cluster metadata.
     pub fn read(snapshot: &Snapshot) -> Cluster {
         let number = |name| {
             let value = value(snapshot, META_BUCKET, name)?;
@@ -181,13 +181,13 @@ impl Cluster {
     }
 }
 
-/// The value of `key` in the bucket `name` of the root.
+/// Returns the value of `key` in the root bucket `name`.
 pub(super) fn value<'a>(snapshot: &'a Snapshot, name: &[u8], key: &[u8]) -> Option<&'a [u8]> {
     let element = bucket(snapshot, name).ok()??.get(key).ok()??;
     (!element.is_bucket()).then_some(element.value)
 }
 
-/// The keys and values of the bucket `name` of the root that can be read.
+/// Iterates over the readable keys and values of the root bucket `name`.
 pub(super) fn elements<'a>(
     snapshot: &'a Snapshot,
     name: &[u8],
@@ -197,7 +197,7 @@ pub(super) fn elements<'a>(
     elements.flatten().filter(|element| !element.is_bucket())
 }
 
-/// A number in lower-case hex, as bucket `members` has it.
+/// Parses a member ID in hex, as in the keys of bucket `members`.
 fn hex_id(text: &[u8]) -> Option<u64> {
     u64::from_str_radix(std::str::from_utf8(text).ok()?, 16).ok()
 }
@@ -208,7 +208,7 @@ pub(super) fn member(element: &Element<'_>) -> Option<Member> {
 }
 
 impl Member {
-    /// Reads the member with this number; `None` if that is no object in JSON.
+    /// Parses the JSON of the member with this ID. Returns `None` if it is not a JSON object.
     pub(super) fn from_json(id: u64, json: &[u8]) -> Option<Member> {
         let json: Value = serde_json::from_slice(json).ok()?;
         let json = json.as_object()?;
@@ -229,7 +229,7 @@ impl Member {
     }
 }
 
-/// Reads a key of bucket `alarm`: AlarmMember {1 member, 2 alarm}.
+/// Parses a key of bucket `alarm`: `etcdserverpb.AlarmMember` {1 member ID, 2 alarm type}.
 pub(super) fn alarm(key: &[u8]) -> Option<Alarm> {
     let (mut member, mut kind) = (0, 0);
     for field in Fields::new(key) {

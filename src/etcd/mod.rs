@@ -1,49 +1,35 @@
-//! etcd's key space in a bbolt database, and the Kubernetes objects in it.
+//! etcd's storage: the MVCC store in its bbolt database, the raft WAL, and cluster membership.
 //!
-//! This room knows nothing of FUSE, staged edits or mounts; it reads a [`Snapshot`](crate::bolt)
-//! and returns values, so it could be a library. Floors, lower first:
+//! This module reads a [`Snapshot`] and returns values or edits. It does not depend on FUSE, staged
+//! edits or mounts. Kubernetes objects are decoded by [`crate::k8s`].
 //!
-//! | module | owns |
+//! | module | content |
 //! | --- | --- |
-//! | [`buckets`] | the buckets of the root that matter here |
-//! | [`crate::codec::protobuf`] | protobuf's wire format |
-//! | [`mvcc::record`] | a record of bucket `key` and its bytes |
-//! | [`mvcc::index`], `mvcc::key_sort` | the live keys at a revision, in order |
-//! | [`mvcc::history`] | when a key was deleted |
-//! | [`tree::directories`] | the directories that keys make |
-//! | [`tree::mounted`], [`tree::appended`] | the keys as a mount shows and edits them |
-//! | [`program`] | all this as the layers above know it |
-//! | [`meta`] | what the other buckets say about the cluster |
-//! | [`check`] | records that etcd would end at or serve wrongly |
-//! | [`mvcc::append`], [`mvcc::compact`] | the records that a commit appends; those that a compaction drops |
-//! | [`tree::originals`] | the records that new keys are copies of |
-//! | [`crate::k8s::object_key`], [`cluster::discovery`] | where an object belongs; which versions of it the cluster knows |
-//! | [`crate::k8s::server_defaults`] | what a server sets in an object that is written |
-//! | [`cluster::manifests`] | the objects that somebody would apply to another cluster |
-//! | [`cluster::validation`] | what is wrong with a set of changes, though each is right by itself |
-//! | [`mvcc::usage`] | what takes the room |
-//! | [`cluster::redact`] | values without what is secret in them |
-//! | [`directory`] | where a member keeps its database and its log |
-//! | [`salvage`] | which records of a damaged database can be brought back |
-//! | [`wal`] | etcd's write-ahead log: read, applied to a database, begun anew |
-//! | [`crate::k8s`] | Kubernetes objects: stored bytes, an object model, JSON and YAML |
-//! | [`crate::k8s::resources`] | what people call the kinds, and where etcd has their objects |
-//! | [`crate::k8s::encryption`] | objects that the server has encrypted |
+//! | [`buckets`], [`meta`] | the root buckets; consistent index, compaction, members, alarms |
+//! | [`directory`] | the layout of a data directory |
+//! | [`mvcc`] | bucket `key`: records, key index, history, appends, compaction |
+//! | [`wal`] | the WAL: parsing, replay, and rebuilding compacted revisions |
+//! | [`membership`] | member IDs, the v2 store, and the files of a new cluster |
+//! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests, redaction |
+//! | [`tree`] | the keys as the directory tree `.etcd/` |
+//! | [`check`] | consistency checks of etcd's data |
+//! | [`salvage`] | which records of a damaged database can be recovered |
+//! | [`program`] | the implementation of the [`crate::keyspace`] traits |
 //!
-//! How a mount uses it. The room has no state: whoever shows the tree keeps one
-//! [`Index`](mvcc::index::Index) for the latest revision, built at the first look-up, and one for
-//! each older revision that is looked at.
+//! The module keeps no state. A mount keeps one [`Index`](mvcc::index::Index) for the latest
+//! revision, built at the first lookup, and one for each older revision that is accessed:
 //!
 //! 1. [`is_etcd`] decides whether a database gets the tree.
-//! 2. A directory is a [`Directory`](tree::directories::Directory): a position in the index and the
-//!    length of a prefix. An inode number can carry both. A file is a position in the index. List
-//!    one with [`tree::directories::children`], find one name with [`tree::directories::find`].
-//! 3. A file's content is [`Shown::of`](crate::k8s::display::Shown::of) the value.
-//! 4. Saved content becomes a value by [`save`](crate::k8s::display::save), which returns no
-//!    change, a new value, or why a server would refuse it.
-//! 5. A commit passes the staged changes (etcd's key to value or deletion) to
-//!    [`cluster::validation`](cluster::validation::review), and if nothing is fatal to
-//!    [`mvcc::append::append`]. It writes what that returns into buckets `key` and `meta`.
+//! 2. A [`Directory`](tree::directories::Directory) is a position in the index and a prefix length;
+//!    an inode number can carry both. A file is a position in the index.
+//!    [`tree::directories::children`] lists a directory, [`tree::directories::find`] looks up a
+//!    name.
+//! 3. [`Shown::of`](crate::k8s::display::Shown::of) renders a value as file content.
+//! 4. [`save`](crate::k8s::display::save) converts saved content back. It returns no change, a new
+//!    value, or the reason why kube-apiserver would reject the object.
+//! 5. A commit passes the staged puts and deletions to [`cluster::validation::review`] and, if no
+//!    finding is fatal, to [`mvcc::append::append`], which returns the edits of the buckets `key`
+//!    and `meta`.
 
 pub mod buckets;
 pub mod check;
@@ -61,8 +47,8 @@ use buckets::{KEY_BUCKET, META_BUCKET, bucket};
 
 use crate::bolt::Snapshot;
 
-/// Whether the database looks like etcd's: it has buckets `key` and `meta`, and the first record
-/// of `key`, if it has any, reads as one. It takes the same short time for every database.
+/// Returns true if the database looks like etcd's: it has the buckets `key` and `meta`, and the
+/// first element of `key`, if any, is an MVCC record. The time does not depend on the size.
 pub fn is_etcd(snapshot: &Snapshot) -> bool {
     let (Ok(Some(key)), Ok(Some(meta))) =
         (bucket(snapshot, KEY_BUCKET), bucket(snapshot, META_BUCKET))
@@ -71,7 +57,7 @@ pub fn is_etcd(snapshot: &Snapshot) -> bool {
     };
     match key.iter().next() {
         Some(Ok(element)) => mvcc::record::Record::read(&element).is_ok(),
-        // In its first moments etcd has made its buckets alone.
+        // A new etcd has created its buckets, but no records yet.
         None => {
             matches!(meta.get(meta::CONSISTENT_INDEX), Ok(Some(_)))
                 || matches!(bucket(snapshot, b"members_removed"), Ok(Some(_)))

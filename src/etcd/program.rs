@@ -1,4 +1,4 @@
-//! etcd, as the layers that edit a database know it.
+//! Implements [`Program`] for etcd: all that the generic layers know about it.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use crate::keyspace::tree::Tree;
 use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
 use crate::view::name::Style;
 
-/// etcd.
+/// etcd, as the application that owns a database.
 pub struct Etcd;
 
 impl From<IndexError> for OpenError {
@@ -110,7 +110,7 @@ impl Program for Etcd {
     }
 
     fn has_started(&self, member: &[u8]) -> bool {
-        // It gets a name when it starts.
+        // A member publishes its name when it first starts.
         let member: Option<Value> = serde_json::from_slice(member).ok();
         let name = member
             .as_ref()
@@ -152,7 +152,7 @@ impl Program for Etcd {
             problem,
             ..
         } = check::first_end(snapshot)?;
-        // Without an element it is the bucket.
+        // An empty element means that the finding is about the bucket.
         let element = Some(element).filter(|element| !element.is_empty());
         Some(StartupError {
             path: [bucket.to_vec()].into_iter().chain(element).collect(),

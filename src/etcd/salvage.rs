@@ -1,9 +1,8 @@
-//! What a salvage of a damaged database may rely on in bucket `key`, and what it cannot bring back.
+//! Rules for salvaging bucket `key` of a damaged database, and the revisions that stay lost.
 //!
-//! etcd never changes a record. Only a compaction removes some, up to its revision. So a later
-//! record that is found anywhere is part of the database. Of an earlier one nobody knows whether
-//! it was removed: to bring it back could bring back a deleted key. So that is done only if it is
-//! asked for.
+//! etcd never modifies an MVCC record. Only a compaction removes records, up to its revision. So a
+//! later record belongs to the database, wherever it is found. An earlier record may have been
+//! removed, and restoring it could resurrect a deleted key, so that is done only on request.
 
 use std::ops::RangeInclusive;
 
@@ -13,9 +12,9 @@ use super::mvcc::record::{KEY_LEN, Record, Revision};
 use crate::bolt::salvage::{About, Log};
 use crate::bolt::{Element, Snapshot};
 
-/// What is known of bucket `key` in `state`, which may be damaged; `None` if it is not etcd's.
-/// `before`: the state before, if it can be read. `likely`: put back earlier records too, where
-/// they were probably kept.
+/// Describes bucket `key` of `state`, which may be damaged, as an append-only bucket. Returns
+/// `None` if the database is not etcd's. `before` is the previous transaction, if readable. With
+/// `likely`, records older than the last compaction are restored if they were probably live.
 pub fn log(state: &Snapshot, before: Option<&Snapshot>, likely: bool) -> Option<Log> {
     let is_bucket = |name: &[u8]| {
         let element = state.root().get(name);
@@ -31,8 +30,8 @@ pub fn log(state: &Snapshot, before: Option<&Snapshot>, likely: bool) -> Option<
             .to_vec(),
         None => Vec::new(),
     });
-    // A compaction removes records in several transactions, and its revision is the finished one
-    // when all are gone.
+    // A compaction removes records in several transactions, and sets `finishedCompactRev` in the
+    // last one.
     let is_idle = |compaction: &Compaction| compaction.scheduled == compaction.finished;
     let has_only_grown = now.filter(is_idle).is_some() && before.and_then(compaction) == now;
     Some(Log {
@@ -52,7 +51,7 @@ fn about<'a>(element: &Element<'a>) -> Option<About<'a>> {
     })
 }
 
-/// As [`Compaction::read`]; `None` where something that it says cannot be read.
+/// Like [`Compaction::read`], but returns `None` if either revision is damaged.
 fn compaction(snapshot: &Snapshot) -> Option<Compaction> {
     let meta = bucket(snapshot, META_BUCKET).ok()??;
     let revision = |name| {
@@ -69,8 +68,8 @@ fn compaction(snapshot: &Snapshot) -> Option<Compaction> {
     })
 }
 
-/// The revisions after the last compaction that have no record, or not their first ones. What they
-/// changed is as it was before.
+/// Returns the revisions after the last compaction that lack all their records, or some before the
+/// last one found. The keys that those records changed keep their previous state.
 pub fn missing_revisions(snapshot: &Snapshot) -> Vec<RangeInclusive<i64>> {
     let Ok(Some(records)) = bucket(snapshot, KEY_BUCKET) else {
         return Vec::new();

@@ -8,51 +8,51 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Longest piece, in bytes. To verify one byte of a piece all of it must be read.
-const LONGEST: usize = 128 << 10;
-/// Number of pieces that are read one by one before the file, which has grown, is mapped again. A
-/// map costs more than one read, and far less than many.
-const BEFORE_MAP: u32 = 32;
+/// The maximum size of a piece in bytes. Verifying one byte requires reading the whole piece.
+const MAX_PIECE: usize = 128 << 10;
+/// The number of reads past the end of the memory map after which the grown file is mapped again.
+/// Mapping costs more than one read, and far less than many.
+const REMAP_AFTER: u32 = 32;
 
-/// The file of a journal, to read back what was appended. It can be read as long as this value
-/// lives, even if the journal was removed meanwhile.
+/// A reader for content in a journal file. It keeps working after the file is removed.
 pub struct ContentReader(Mutex<Source>);
 
 struct Source {
-    /// `None` once it is closed.
+    /// `None` once the file is closed.
     disk: Option<Arc<dyn Disk>>,
     map: Option<Map>,
-    /// Pieces read since the file was mapped that lie after the end of the map.
+    /// The number of reads past the end of the map since the file was mapped.
     missed: u32,
     /// Offsets of the pieces that the last attempt could not read.
     lost: BTreeSet<u64>,
 }
 
-/// A part of some content that lies in a journal without a gap.
+/// A contiguous part of a file's content, stored in the journal.
 #[derive(Debug, Clone, Copy)]
 pub struct Piece {
-    /// Where they start in the file.
+    /// The start offset in the journal.
     at: u64,
-    /// Where they end in the content.
+    /// The end offset in the content.
     end: u32,
     crc: u32,
 }
 
-/// Why bytes that were written cannot be read back.
+/// Why written content cannot be read back.
 #[derive(Debug)]
 pub enum ReadError {
-    /// There is no memory for them.
+    /// Memory allocation failed.
     NoMemory,
-    /// The journal does not have them any more: somebody has changed or cut it, or its disk fails.
+    /// The content is lost: another program changed or truncated the journal, or the disk is
+    /// failing.
     Lost(io::Error),
 }
 
 impl ReadError {
-    /// The journal does not have what was written. `e` is what the disk says, if it says anything.
+    /// Creates [`ReadError::Lost`] from the I/O error, or from `None` for a checksum mismatch.
     fn lost(e: Option<io::Error>) -> ReadError {
         ReadError::Lost(match e {
             Some(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
-                io::Error::new(e.kind(), "the journal was cut by another program")
+                io::Error::new(e.kind(), "the journal was truncated by another program")
             }
             Some(e) => e,
             None => {
@@ -84,12 +84,12 @@ impl ContentReader {
         }))
     }
 
-    /// To be called when the file was removed and nothing is appended any more. Maps the file,
-    /// which is enough to read it back, and closes it, since there may be many like it.
+    /// Maps the file and closes its descriptor, since a mount can accumulate many old journals.
+    /// Call this once the file is removed and no longer appended to.
     pub(super) fn settle(&self) {
         let mut source = self.0.lock();
         let map = source.disk.as_ref().and_then(|disk| disk.map().ok());
-        // If it cannot be mapped it stays open.
+        // A file that cannot be mapped stays open.
         if let Some(map) = map {
             (source.disk, source.map) = (None, Some(map));
             if let Some(map) = &mut source.map {
@@ -98,16 +98,16 @@ impl ContentReader {
         }
     }
 
-    /// Closes the file, which ends the lock on it. Nothing can be read back any more.
+    /// Closes the file, which releases its lock. All later reads fail.
     pub fn close(&self) {
         let mut source = self.0.lock();
         (source.disk, source.map) = (None, None);
     }
 
-    /// Appends the bytes of `piece`, which starts at `start` of its content, to `out`.
+    /// Appends the bytes of `piece`, which starts at offset `start` of the content, to `out`.
     ///
     /// # Errors
-    /// `out` is as before then.
+    /// Allocation fails, or the piece is unreadable or corrupted. `out` is then unchanged.
     pub fn read(&self, piece: Piece, start: u32, out: &mut Vec<u8>) -> Result<(), ReadError> {
         let read = self.try_read(piece, start, out);
         match &read {
@@ -118,7 +118,7 @@ impl ContentReader {
         read
     }
 
-    /// Whether the last attempt to read one of these pieces failed.
+    /// Returns true if the last attempt to read one of these pieces failed.
     pub fn has_lost(&self, pieces: &[Piece]) -> bool {
         let source = self.0.lock();
         !source.lost.is_empty() && pieces.iter().any(|piece| source.lost.contains(&piece.at))
@@ -129,16 +129,16 @@ impl ContentReader {
         let before = out.len();
         out.try_reserve(len)?;
         let range = piece.range(len);
-        // The disk may be waited for, so it is read without the lock.
+        // I/O can block, so it runs without the lock.
         let (map, disk) = self.0.lock().source(&range);
         let mapped = map.as_ref().and_then(|map| map.get(range));
         if let Some(bytes) = mapped {
-            // A copy is taken before it is verified: others can still write to the file.
+            // Copy before verifying: other processes can still write to the file.
             out.extend_from_slice(bytes);
             if crc32fast::hash(&out[before..]) == piece.crc {
                 return Ok(());
             }
-            // Bytes that the map has lost stay lost in it, but the disk may still have them.
+            // The map never recovers bytes that it has lost, but the disk may still have them.
             out.truncate(before);
         }
         out.resize(before + len, 0);
@@ -166,13 +166,13 @@ impl Source {
         }
     }
 
-    /// The map, which may end before `range`, and the file.
+    /// Returns the map, which may end before `range`, and the file.
     fn source(&mut self, range: &Range<usize>) -> (Option<Map>, Option<Arc<dyn Disk>>) {
         let reaches = |map: &Option<Map>| map.as_ref().is_some_and(|map| range.end <= map.len());
         if !reaches(&self.map) {
             self.missed += 1;
-            if self.missed >= BEFORE_MAP {
-                // If it cannot be mapped it is read.
+            if self.missed >= REMAP_AFTER {
+                // If mapping fails, reads go to the file.
                 self.map = self.disk.as_ref().and_then(|disk| disk.map().ok());
                 self.missed = 0;
             }
@@ -182,12 +182,12 @@ impl Source {
 }
 
 impl Piece {
-    /// The number of pieces that `len` bytes make.
+    /// Returns the number of pieces for `len` bytes.
     pub fn count(len: usize) -> usize {
-        len.div_ceil(LONGEST)
+        len.div_ceil(MAX_PIECE)
     }
 
-    /// The pieces of `data`, which lies at `at` in the file and follows `start` bytes of the
+    /// Splits `data` into pieces. It is at offset `at` in the journal and at `start` in the
     /// content.
     pub fn of(data: &[u8], at: u64, start: u32) -> impl Iterator<Item = Piece> {
         let mut piece = Piece {
@@ -196,10 +196,10 @@ impl Piece {
             crc: 0,
         };
         let mut next = at;
-        data.chunks(LONGEST).map(move |chunk| {
+        data.chunks(MAX_PIECE).map(move |chunk| {
             piece = Piece {
                 at: next,
-                // A content is shorter than 2 GiB.
+                // Content is shorter than 2 GiB.
                 end: piece.end + chunk.len() as u32,
                 crc: crc32fast::hash(chunk),
             };
@@ -208,13 +208,13 @@ impl Piece {
         })
     }
 
-    /// Where its `len` bytes are in the file.
+    /// Returns the range of the piece's `len` bytes in the journal.
     fn range(&self, len: usize) -> Range<usize> {
         let start = usize::try_from(self.at).unwrap_or(usize::MAX);
         start..start.saturating_add(len)
     }
 
-    /// Where it ends in the content.
+    /// Returns the end offset in the content.
     pub fn end(&self) -> u32 {
         self.end
     }

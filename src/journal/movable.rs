@@ -1,6 +1,5 @@
-//! The file of a journal. Another file with the same bytes can take its place while the journal is
-//! read and written: a file on the disk if the journal was only in memory, or a fresh file if the
-//! disk failed to make the first one durable.
+//! A journal file that can be replaced by a copy while it is in use: by a file on disk if the
+//! journal was only in memory, or by a new file if `fsync` failed on the first one.
 
 use super::reader::is_whole;
 use crate::bolt::{Disk, Map};
@@ -9,18 +8,18 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// Bytes that are copied at once.
+/// The size of the copy buffer.
 const CHUNK: usize = 1 << 20;
 
-/// Room is made for as many bytes at a time.
+/// Space is preallocated in multiples of this size.
 const PAGE: u64 = 4096;
 
-/// A disk that can be replaced. Each call goes to the one that is there when the call begins.
+/// A replaceable [`Disk`]. Each call goes to the disk that is current when the call begins.
 pub(super) struct Movable {
     disk: RwLock<Arc<dyn Disk>>,
-    /// A sync of it has failed. The next one could succeed, and mean nothing.
+    /// True after a failed sync. A later sync could succeed although data was lost.
     failed: AtomicBool,
-    /// Up to where it has room, in bytes, as far as that was made beforehand.
+    /// The end of the preallocated space, in bytes.
     room: AtomicU64,
 }
 
@@ -33,7 +32,7 @@ impl Movable {
         }
     }
 
-    /// The lock is not held while the disk works.
+    /// Returns the current disk, so that the lock is not held during I/O.
     fn disk(&self) -> Arc<dyn Disk> {
         Arc::clone(&self.disk.read())
     }
@@ -53,7 +52,7 @@ impl Disk for Movable {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        // This gives the room behind the end back.
+        // This releases the preallocated space after the end.
         self.room.store(0, Ordering::Release);
         self.disk().set_len(len)
     }
@@ -69,9 +68,7 @@ impl Disk for Movable {
 
     fn sync(&self) -> io::Result<()> {
         if self.failed.load(Ordering::Acquire) {
-            return Err(io::Error::other(
-                "the disk failed to make it durable before",
-            ));
+            return Err(io::Error::other("an earlier fsync of the journal failed"));
         }
         let disk = self.disk();
         disk.sync().inspect_err(|_| {
@@ -90,7 +87,7 @@ impl Disk for Movable {
 /// Copies the first `len` bytes of a journal to `to`, which is empty, and makes them durable there.
 ///
 /// # Errors
-/// What one of the disks says, or that the bytes are no whole records.
+/// An I/O operation fails, or the copy does not consist of valid records.
 pub(super) fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
     let (mut at, mut chunk) = (0, vec![0; CHUNK]);
     while at < len {
@@ -107,7 +104,7 @@ pub(super) fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
     }
 }
 
-/// A journal on its way to another file.
+/// A handle for moving a journal to another file.
 pub struct Mover {
     disk: Arc<Movable>,
     len: u64,
@@ -118,16 +115,16 @@ impl Mover {
         Mover { disk, len }
     }
 
-    /// Writes all of the journal to `new`, and makes it durable there.
+    /// Copies the whole journal to `new`, and makes the copy durable.
     ///
     /// # Errors
-    /// What one of the disks says, or that the bytes cannot be read as they were appended.
+    /// An I/O operation fails, or the copy does not consist of valid records.
     pub fn copy_to(&self, new: &dyn Disk) -> io::Result<()> {
         copy(&*self.disk, new, self.len)
     }
 
-    /// Continues the journal in `new`, to which it was [copied](Self::copy_to). What was appended
-    /// before can still be read back. If the file is not `durable`, every sync of it fails.
+    /// Continues the journal in `new`, to which it was [copied](Self::copy_to). Earlier content
+    /// stays readable. Unless `durable`, every later sync fails.
     pub fn switch(self, new: Box<dyn Disk>, durable: bool) {
         let mut disk = self.disk.disk.write();
         *disk = Arc::from(new);

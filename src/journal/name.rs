@@ -1,4 +1,4 @@
-//! What the journal of a database is called.
+//! The file name of a database's journal.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use crate::view::side_file;
 
-/// The end of its name.
+/// The suffix of a journal's file name.
 pub const SUFFIX: &str = ".boltfs-journal";
 
-/// The journal of the database at `database`: beside it. A name that leaves no room for
-/// [`SUFFIX`] is shortened.
+/// Returns the path of the journal, next to `database`. A name that is too long for [`SUFFIX`] is
+/// shortened.
 pub fn path_of(database: &Path) -> PathBuf {
     side_file::path(database, SUFFIX)
 }

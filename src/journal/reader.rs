@@ -1,26 +1,26 @@
-//! Reading a journal. Nothing in it is trusted.
+//! Reads a journal as untrusted input.
 
 use super::record::{HEADER, Op, Origin, Payload, RECORD};
 use super::search::{self, Search};
 
-/// The records of a journal whose header is damaged. Returns `None` if no record follows the
-/// header.
+/// Searches a journal with a damaged header for records. Returns `None` if no valid record follows
+/// the header.
 pub fn without_header(bytes: &[u8]) -> Option<Search<'_>> {
     record(bytes, HEADER)?;
     Some(Search::new(bytes, HEADER))
 }
 
-/// What a journal holds. Nothing in it is trusted.
+/// An iterator over the operations of a journal, up to the first invalid record.
 pub struct Reader<'a> {
     origin: Origin,
     bytes: &'a [u8],
     at: usize,
-    /// The operations of the last record that are not read yet.
+    /// The unread operations of the current record.
     left: Payload<'a>,
 }
 
 impl<'a> Reader<'a> {
-    /// Reads the header; `None` if the bytes do not start with a whole one.
+    /// Parses the header. Returns `None` if it is incomplete or invalid.
     pub fn new(bytes: &'a [u8]) -> Option<Reader<'a>> {
         Some(Reader {
             origin: Origin::read(bytes)?,
@@ -30,41 +30,41 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A reader of the same journal, from its first operation on.
+    /// Returns a new reader at the first operation of the same journal.
     pub fn again(&self) -> Reader<'a> {
         let (at, left) = (HEADER, Payload::default());
         Reader { at, left, ..*self }
     }
 
-    /// Reads the operations of the next record: those that a user has made at once.
+    /// Reads the operations of the next record, which form one user action.
     pub fn next_record(&mut self) -> Option<Vec<Op<'a>>> {
         let first = self.next()?;
         Some(std::iter::once(first).chain(self.left.by_ref()).collect())
     }
 
-    /// The state that the operations start from.
+    /// Returns the committed state that the operations apply to.
     pub fn origin(&self) -> Origin {
         self.origin
     }
 
-    /// Length of the header and of the records read so far.
+    /// Returns the length of the header and the records read so far.
     pub fn valid_len(&self) -> u64 {
         self.at as u64
     }
 
-    /// Number of bytes after the last record read.
+    /// Returns the number of bytes after the last record read.
     pub fn rest(&self) -> u64 {
         (self.bytes.len() - self.at) as u64
     }
 
-    /// To be called when all records are read. Returns whether what is [left](Self::rest) is more
-    /// than a record that was being written when the machine stopped. Such a journal must be kept:
-    /// it may hold edits that were acknowledged.
+    /// Returns true if the [rest](Self::rest) is more than a torn write from a crash. Such a
+    /// journal must be kept, because it may hold acknowledged edits. Call this after reading all
+    /// records.
     pub fn is_damaged(&self) -> bool {
         self.rest() > 0 && search::is_damage(self.bytes, self.at)
     }
 
-    /// To be called when all records are read. Searches what is [left](Self::rest) for more.
+    /// Searches the [rest](Self::rest) for more records. Call this after reading all records.
     pub fn search_rest(&self) -> Search<'a> {
         Search::new(self.bytes, self.at)
     }
@@ -81,7 +81,7 @@ impl<'a> Iterator for Reader<'a> {
     }
 }
 
-/// Whether `bytes` start with a journal whose complete records end at `len`.
+/// Returns true if `bytes` start with a journal whose valid records end at `len`.
 pub(super) fn is_whole(bytes: &[u8], len: u64) -> bool {
     Reader::new(bytes).is_some_and(|mut reader| {
         reader.by_ref().for_each(drop);
@@ -89,12 +89,12 @@ pub(super) fn is_whole(bytes: &[u8], len: u64) -> bool {
     })
 }
 
-/// The operations of the record at `at`, if there is a right one, and where it ends.
+/// Returns the payload and the end offset of the record at `at`, if it is valid.
 fn record(bytes: &[u8], at: usize) -> Option<(Payload<'_>, usize)> {
     let (crc, payload) = search::frame(bytes, at)?;
     if crc != crc32fast::hash(payload) {
         return None;
     }
     let ops = Payload(payload);
-    ops.is_right().then(|| (ops, at + RECORD + payload.len()))
+    ops.is_valid().then(|| (ops, at + RECORD + payload.len()))
 }

@@ -1,116 +1,116 @@
-//! The bytes of a journal: its header, and one record for each operation.
+//! The encoding of the journal's header and records.
 
 use crate::bolt::Meta;
 use crate::codec::varint;
 use std::borrow::Cow;
 
 const MAGIC: &[u8; 16] = b"boltfs journal 2";
-/// That of the first version, which has neither [`AND`] nor [`Op::Stored`].
-const FIRST_MAGIC: &[u8; 16] = b"boltfs journal 1";
+/// The magic of format 1, which has neither [`AND`] nor [`Op::Stored`].
+const MAGIC_V1: &[u8; 16] = b"boltfs journal 1";
 pub(super) const HEADER: usize = 48;
 pub(super) const RECORD: usize = 8;
 /// Header flag: values were shown as stored.
 const RAW: u8 = 1;
-/// Code before an operation and its length, if others of the same record follow it.
+/// The code before an operation and its length, if more operations follow in the same record.
 const AND: u8 = 10;
 
-/// A key of a directory.
+/// A place: a key in a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirKey<'a> {
     /// The directory's number in this journal.
     pub dir: u64,
-    /// The key in it.
+    /// The key in the directory.
     pub key: Cow<'a, [u8]>,
 }
 
 /// The number of the root directory.
 pub const ROOT: u64 = 0;
 
-/// One operation. Places are those at the moment of the operation.
+/// A journaled operation. Its places refer to the tree at the time of the operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op<'a> {
-    /// The directory at this place has this number from here on.
+    /// Assigns a number to a directory, for all later operations.
     Directory {
-        /// Where.
+        /// The directory.
         at: DirKey<'a>,
-        /// Its number, which no other has.
+        /// The number, unique in the journal.
         number: u64,
     },
-    /// An empty file was made.
+    /// An empty file was created.
     Create {
-        /// Where.
+        /// The new file.
         at: DirKey<'a>,
     },
-    /// An empty directory was made.
+    /// An empty directory was created.
     Mkdir {
-        /// Where.
+        /// The new directory.
         at: DirKey<'a>,
     },
     /// A file was removed.
     Unlink {
-        /// Which.
+        /// The file.
         at: DirKey<'a>,
     },
     /// An empty directory was removed.
     Rmdir {
-        /// Which.
+        /// The directory.
         at: DirKey<'a>,
     },
-    /// A node got another name.
+    /// A file or directory was renamed.
     Rename {
-        /// The old one.
+        /// The old name.
         from: DirKey<'a>,
-        /// The new one.
+        /// The new name.
         to: DirKey<'a>,
-        /// The two changed places.
+        /// True if the two were swapped (`RENAME_EXCHANGE`).
         exchange: bool,
     },
     /// Bytes were written to a file.
     Write {
-        /// Which.
+        /// The file.
         at: DirKey<'a>,
-        /// Where, in bytes.
+        /// The byte offset in the file.
         offset: u64,
-        /// What.
+        /// The written bytes.
         data: Cow<'a, [u8]>,
     },
-    /// A file was cut or extended.
+    /// A file was truncated or extended.
     Resize {
-        /// Which.
+        /// The file.
         at: DirKey<'a>,
-        /// Its new length in bytes.
+        /// The new length in bytes.
         size: u64,
     },
-    /// A bucket got a sequence number.
+    /// The sequence number of a bucket was set.
     Sequence {
-        /// Which.
+        /// The bucket.
         at: DirKey<'a>,
-        /// The number.
+        /// The new sequence number.
         sequence: u64,
     },
-    /// A commit of all operations before this one was about to become visible, as the state with
-    /// this meta. If the database has that state, the operations are in it.
+    /// A commit of all earlier operations was about to write this meta page. If the database has
+    /// that state, it contains the operations.
     Commit {
-        /// The transaction number.
+        /// The transaction ID.
         txid: u64,
-        /// The checksum of the meta.
+        /// The checksum of the meta page.
         checksum: u64,
     },
-    /// The state of the commit before this has these bytes in the file: two histories of a database
-    /// can have the same meta, but not this as well.
+    /// A fingerprint of bytes that the preceding commit wrote. Two histories of a database can have
+    /// the same meta page, but not the same fingerprints as well.
     Bytes {
-        /// Where.
+        /// The byte offset in the database file.
         offset: u64,
-        /// What [`mark`] says of them.
+        /// The [`mark`] of the bytes.
         mark: u64,
     },
-    /// The committed state has this value at this place, where the next operation changes or
-    /// removes it. If the database has another one, it is in another state, whatever its meta says:
-    /// it was restored and changed again.
+    /// A fingerprint of the committed value that the next operation changes or removes. If the
+    /// database has another value, it is in another state, even with the same meta page: it was
+    /// restored and modified again.
     Stored {
-        /// Where.
+        /// The key of the value.
         at: DirKey<'a>,
-        /// What [`mark`] says of the value.
+        /// The [`mark`] of the value.
         mark: u64,
     },
 }
@@ -146,12 +146,12 @@ impl<'a> Op<'a> {
     }
 }
 
-/// Bytes of which [`mark`] reads all.
+/// The longest value that [`mark`] hashes completely, in bytes.
 pub const MARKED: usize = 1 << 20;
 
-/// Length and checksum of a value, to tell it from others. Of a long one the middle does not count.
+/// Returns a fingerprint of a value: its length and CRC-32. The middle of a long value is skipped.
 pub fn mark(value: &[u8]) -> u64 {
-    /// Bytes from each end that are read. More could take long where a value is only removed.
+    /// The bytes hashed at each end. Hashing more would slow down the removal of a large value.
     const END: usize = MARKED / 2;
     let mut crc = crc32fast::Hasher::new();
     let (first, rest) = value.split_at(value.len().min(END));
@@ -164,25 +164,24 @@ pub fn mark(value: &[u8]) -> u64 {
 /// The committed state that a journal starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
-    /// Transaction number.
+    /// The transaction ID.
     pub txid: u64,
-    /// Checksum of the meta.
+    /// The checksum of the meta page.
     pub checksum: u64,
     /// Values were shown as stored. Replayed on a mount that shows them differently, the operations
     /// would mean something else.
     pub raw: bool,
-    /// How the objects of a tree of keys were shown, as a number: likewise.
+    /// The format in which Kubernetes objects were shown, as a number. It must match, like `raw`.
     pub objects: u8,
-    /// How many revisions of a tree of keys the next commit leaves out; 0 for none. At most
-    /// [`MAX_BUMP`].
+    /// The revision bump of the next commit; 0 for none. At most [`MAX_BUMP`].
     pub bump: u64,
 }
 
-/// Most revisions that a commit can leave out: the header has 48 bits for the number.
+/// The largest revision bump: the header has 48 bits for it.
 pub const MAX_BUMP: u64 = (1 << 48) - 1;
 
 impl Origin {
-    /// The state that `meta` describes.
+    /// Returns the origin for the state that `meta` describes.
     pub fn of(meta: &Meta, raw: bool) -> Origin {
         Origin {
             txid: meta.txid,
@@ -209,11 +208,11 @@ impl Origin {
     pub(super) fn read(bytes: &[u8]) -> Option<Origin> {
         let b: &[u8; HEADER] = bytes.first_chunk()?;
         let crc = u32::from_le_bytes(*b[40..].first_chunk()?);
-        let is_known = b.starts_with(MAGIC) || b.starts_with(FIRST_MAGIC);
+        let is_known = b.starts_with(MAGIC) || b.starts_with(MAGIC_V1);
         if !is_known || crc != crc32fast::hash(&b[..40]) {
             return None;
         }
-        // The number ends where that of the transaction begins.
+        // The 48-bit bump ends where the transaction ID begins.
         let bump = u64::from_le_bytes(*b[16..].first_chunk()?) >> 16;
         let txid = u64::from_le_bytes(*b[24..].first_chunk()?);
         let checksum = u64::from_le_bytes(*b[32..].first_chunk()?);
@@ -227,8 +226,8 @@ impl Origin {
     }
 }
 
-/// Appends the payload of a record with these operations to `out`, without the data of a write that
-/// is the last one, which it returns.
+/// Appends the payload of a record with these operations to `out`. If the last operation is a
+/// write, its data is returned instead of being copied.
 pub(super) fn encode<'a>(ops: &'a [Op<'_>], out: &mut Vec<u8>) -> &'a [u8] {
     let Some((last, before)) = ops.split_last() else {
         return &[];
@@ -278,22 +277,22 @@ fn encode_one<'a>(op: &'a Op<'_>, out: &mut Vec<u8>) -> &'a [u8] {
     }
 }
 
-/// Whether these bytes, which have no complete header, are the start of a journal: the machine
-/// stopped when it was created.
+/// Returns true if these bytes, which lack a complete header, are the start of a journal whose
+/// creation was interrupted by a crash.
 pub fn is_begun(bytes: &[u8]) -> bool {
     let magic = bytes.get(..MAGIC.len()).unwrap_or(bytes);
-    let is_ours = MAGIC.starts_with(magic) || FIRST_MAGIC.starts_with(magic);
+    let is_ours = MAGIC.starts_with(magic) || MAGIC_V1.starts_with(magic);
     (is_ours && bytes.len() < HEADER) || bytes.iter().all(|&b| b == 0)
 }
 
-/// The part of a payload that is not read yet.
+/// The unread part of a record's payload.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Payload<'a>(pub &'a [u8]);
 
 impl<'a> Iterator for Payload<'a> {
     type Item = Op<'a>;
 
-    /// The next operation of the record.
+    /// Parses the next operation of the record.
     fn next(&mut self) -> Option<Op<'a>> {
         let one = match self.0.split_first() {
             Some((&AND, rest)) => {
@@ -313,8 +312,8 @@ impl<'a> Iterator for Payload<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Whether all of it has the form of operations.
-    pub fn is_right(mut self) -> bool {
+    /// Returns true if the whole payload parses as operations.
+    pub fn is_valid(mut self) -> bool {
         while self.next().is_some() {
             if self.0.is_empty() {
                 return true;
@@ -323,7 +322,7 @@ impl<'a> Payload<'a> {
         false
     }
 
-    /// All of it as one operation.
+    /// Parses the whole payload as one operation.
     fn op(mut self) -> Option<Op<'a>> {
         let (&code, rest) = self.0.split_first()?;
         self.0 = rest;

@@ -1,66 +1,66 @@
-//! Reads on after a record that is not right. Either that record was being written when the machine
-//! stopped, and nothing follows it; or the journal is damaged, and more records follow.
+//! Searches for records after an invalid one. If none follows, the invalid record is a torn write
+//! from a crash. Otherwise the journal is damaged.
 
 use super::record::{Op, Payload, RECORD};
 
-/// A search may hash this many times the length of the journal, and [`SURE`] bytes more. The limit
-/// is needed because written content is in the journal too, and can look like the starts of long
-/// records.
-const TIMES: u64 = 8;
-const SURE: u64 = 64 << 20;
-/// Longest payload that is searched for first, in bytes. Nearly all are shorter, since the kernel
-/// writes less at a time. Random bytes often look like the start of a longer one, and hashing all
-/// of these would never end.
-pub(super) const USUAL: usize = 4 << 20;
-/// What a file system leaves where nothing was written.
+/// A search may hash this many times the length of the journal, plus [`BASE_BUDGET`] bytes. The
+/// limit is needed because the journal also holds file content, which can look like the headers of
+/// long records.
+const BUDGET_FACTOR: u64 = 8;
+const BASE_BUDGET: u64 = 64 << 20;
+/// The longest payload that the first pass considers, in bytes. Nearly all payloads are shorter,
+/// since the kernel writes less at a time. Random bytes often look like the header of a longer one,
+/// and hashing all of those would take too long.
+pub(super) const USUAL_PAYLOAD: usize = 4 << 20;
+/// A block that was never written reads as zeros.
 const ZEROS: [u8; 4096] = [0; 4096];
 
-/// The records that are found after one that is not right. Some may be missing, and one may have
-/// been found inside the content of a file.
+/// An iterator over the operations found after an invalid record. Some records may be missed, and a
+/// match may lie inside the content of a file.
 pub struct Search<'a> {
     bytes: &'a [u8],
-    /// Where the search began.
+    /// The offset at which the search began.
     start: usize,
     at: usize,
-    /// Longest payload searched for after a damaged record, in bytes.
+    /// The longest payload considered after a damaged record, in bytes.
     longest: usize,
-    /// A record was found. If none is found, longer ones are searched for.
+    /// True once a record was found. Otherwise a second pass looks for longer records.
     found: bool,
-    /// The record at `at` starts where the one before it ends.
+    /// True if `at` is the end of the previous record.
     in_step: bool,
-    /// The operations of the last record that are not returned yet.
+    /// The operations of the current record that have not been returned yet.
     rest: Payload<'a>,
     /// Number of bytes that may still be hashed.
-    left: u64,
+    budget: u64,
 }
 
 impl<'a> Search<'a> {
-    /// Searches from `at` on, where a record should start.
+    /// Starts a search at `at`, where a record should begin.
     pub(super) fn new(bytes: &'a [u8], at: usize) -> Search<'a> {
-        let left = (bytes.len() as u64)
-            .saturating_mul(TIMES)
-            .saturating_add(SURE);
+        let budget = (bytes.len() as u64)
+            .saturating_mul(BUDGET_FACTOR)
+            .saturating_add(BASE_BUDGET);
         Search {
             bytes,
             start: at,
             at,
-            longest: USUAL,
+            longest: USUAL_PAYLOAD,
             found: false,
             in_step: true,
             rest: Payload::default(),
-            left,
+            budget,
         }
     }
 
-    /// Whether the search stopped at its limit. It is not known then what follows.
+    /// Returns true if the search stopped at its limit, so that the rest is unknown.
     pub fn gave_up(&self) -> bool {
-        self.left == 0
+        self.budget == 0
     }
 
-    /// The next record from `at` on.
-    fn look(&mut self) -> Option<Op<'a>> {
+    /// Finds the next record from `at` on, and returns its first operation.
+    fn find_record(&mut self) -> Option<Op<'a>> {
         while self.at < self.bytes.len() && !self.gave_up() {
-            if let Some((ops, end)) = self.here() {
+            if let Some((ops, end)) = self.record_here() {
                 (self.at, self.in_step, self.rest) = (end, true, ops);
                 return self.rest.next();
             }
@@ -72,8 +72,8 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// The record at `at`, or the next one if that one is damaged inside.
-    fn here(&mut self) -> Option<(Payload<'a>, usize)> {
+    /// Returns the record at `at`, or the next one if only its payload is damaged.
+    fn record_here(&mut self) -> Option<(Payload<'a>, usize)> {
         let (_, payload) = frame(self.bytes, self.at)?;
         if payload.len() > self.longest && !self.in_step {
             return None;
@@ -82,21 +82,21 @@ impl<'a> Search<'a> {
         if here.is_some() || !self.in_step {
             return here;
         }
-        // The length in a damaged record may be right.
+        // The length field of a damaged record may be intact.
         self.record(self.at + RECORD + payload.len())
     }
 
-    /// The operations of the record at `at`, if there is a right one, and where it ends.
+    /// Returns the payload and the end offset of the record at `at`, if it is valid.
     fn record(&mut self, at: usize) -> Option<(Payload<'a>, usize)> {
         let (crc, payload) = frame(self.bytes, at)?;
-        // Bytes that do not have the form of an operation need not be hashed.
+        // A payload that does not parse need not be hashed.
         let ops = Payload(payload);
-        if !ops.is_right() {
+        if !ops.is_valid() {
             return None;
         }
-        self.left = self.left.saturating_sub(payload.len() as u64);
-        let is_right = !self.gave_up() && crc32fast::hash(payload) == crc;
-        is_right.then(|| (ops, at + RECORD + payload.len()))
+        self.budget = self.budget.saturating_sub(payload.len() as u64);
+        let is_valid = !self.gave_up() && crc32fast::hash(payload) == crc;
+        is_valid.then(|| (ops, at + RECORD + payload.len()))
     }
 }
 
@@ -108,7 +108,7 @@ impl<'a> Iterator for Search<'a> {
             return Some(op);
         }
         loop {
-            let found = self.look();
+            let found = self.find_record();
             if found.is_some() || self.found || self.gave_up() || self.longest == usize::MAX {
                 self.found |= found.is_some();
                 return found;
@@ -118,7 +118,7 @@ impl<'a> Iterator for Search<'a> {
     }
 }
 
-/// The checksum and the payload of the record at `at`, if it is there to its end, and not empty.
+/// Returns the checksum and the payload of the record at `at`, if it is complete and not empty.
 pub(super) fn frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
     let (len, rest) = bytes.get(at..)?.split_first_chunk()?;
     let (crc, rest) = rest.split_first_chunk()?;
@@ -126,13 +126,12 @@ pub(super) fn frame(bytes: &[u8], at: usize) -> Option<(u32, &[u8])> {
     (!payload.is_empty()).then_some((u32::from_le_bytes(*crc), payload))
 }
 
-/// Whether the bytes at `at`, which are no right record, are damage. A crash leaves something else:
-/// a record that the end of the file cuts short, or zeros and parts of what was written, and no
-/// right record after them.
+/// Returns true if the invalid record at `at` is damage and not a torn write. A crash leaves a
+/// truncated record, or zeros mixed with parts of the written data, and no valid record after them.
 pub(super) fn is_damage(bytes: &[u8], at: usize) -> bool {
     if let Some((crc, payload)) = frame(bytes, at) {
-        // A record with a right checksum that is no operation, or a complete one with a wrong
-        // checksum: a crash would have left out its end.
+        // Damage: a correct checksum over an unknown operation, or a complete last record with a
+        // wrong checksum. A torn write would lack its end.
         let ends = at + RECORD + payload.len() == bytes.len();
         let is_all_there = ends && payload.last() != Some(&0);
         if is_all_there || crc32fast::hash(payload) == crc {

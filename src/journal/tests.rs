@@ -1,6 +1,6 @@
 use super::record::{HEADER, Payload};
-use super::search::USUAL;
-use super::writer::TOGETHER;
+use super::search::USUAL_PAYLOAD;
+use super::writer::MAX_INLINE;
 use super::*;
 use crate::bolt::{DbFile, Disk, Map};
 use parking_lot::Mutex;
@@ -78,7 +78,7 @@ fn ops() -> Vec<Op<'static>> {
         },
         write(0),
         write(5),
-        write(TOGETHER + 1),
+        write(MAX_INLINE + 1),
         Op::Resize { at: at(), size: 0 },
         Op::Sequence {
             at: at(),
@@ -99,7 +99,7 @@ fn ops() -> Vec<Op<'static>> {
     ]
 }
 
-/// What is appended at once is read as a whole, or not at all.
+/// The operations of one append are read completely or not at all.
 #[test]
 fn operations_of_one_record_are_not_torn_apart() {
     let all = ops();
@@ -206,7 +206,7 @@ fn ends(bytes: &[u8]) -> Vec<usize> {
     ends
 }
 
-/// A reader of all of `bytes`, at its end.
+/// Returns a reader that has consumed all valid records of `bytes`.
 fn read(bytes: &[u8]) -> Reader<'_> {
     let mut reader = Reader::new(bytes).unwrap();
     reader.by_ref().for_each(drop);
@@ -226,7 +226,7 @@ fn behind_damage_everything_is_found() {
             let reader = read(&bytes);
             assert_eq!(reader.valid_len(), start as u64);
             let found: Vec<_> = reader.search_rest().collect();
-            // A length that is too long, of the last record, is that of one that was cut short.
+            // An excessive length in the last record looks like a truncation.
             let is_long = number + 1 == ops.len() && at < start + 4;
             assert_eq!(reader.is_damaged(), !is_long, "record {number}, byte {at}");
             assert_eq!(found, ops[number + 1..], "record {number}, byte {at}");
@@ -253,7 +253,7 @@ fn what_a_crash_leaves_is_no_damage() {
     assert!(!read(&torn).is_damaged());
 }
 
-/// What is right by its checksum and no operation was written by somebody who knows more.
+/// An unknown operation with a correct checksum comes from a later version of boltfs.
 #[test]
 fn an_operation_that_nobody_knows_is_damage() {
     let mut bytes = written();
@@ -264,8 +264,7 @@ fn an_operation_that_nobody_knows_is_damage() {
     assert!(read(&bytes).is_damaged());
 }
 
-/// What was written to a file may be anything, and what follows it is found all the same; and a
-/// record longer than usual is.
+/// Arbitrary file content does not hide later records, even unusually long ones.
 #[test]
 fn random_bytes_do_not_hide_what_is_behind_them() {
     let place = || DirKey {
@@ -288,7 +287,7 @@ fn random_bytes_do_not_hide_what_is_behind_them() {
     let first = write(1 << 20);
     for behind in [
         (0..40).map(|_| write(1 << 20)).collect(),
-        vec![write(USUAL + 1)],
+        vec![write(USUAL_PAYLOAD + 1)],
     ] {
         let memory = Memory(Arc::default(), usize::MAX);
         let mut journal = Journal::start(Box::new(memory.clone()), ORIGIN).unwrap();
@@ -305,8 +304,8 @@ fn random_bytes_do_not_hide_what_is_behind_them() {
     }
 }
 
-/// Content that looks like the starts of long records costs no more than a few times its length,
-/// and where not all could be looked at nobody says that there is nothing.
+/// Content that looks like the headers of long records costs only a few times its length, and an
+/// incomplete search counts as damage.
 #[test]
 fn looking_on_is_bounded() {
     let mut bytes = written();
@@ -363,12 +362,12 @@ fn hostile_payloads_are_refused() {
         b"\x07\x00\x01a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x02",
         b"\x05\x00\x01a\x00\x01b\x02",
     ] {
-        assert!(!Payload(payload).is_right(), "{payload:?}");
+        assert!(!Payload(payload).is_valid(), "{payload:?}");
     }
 }
 
-/// A journal that is begun in memory goes on in a file, and what was written before and after is
-/// read back from there.
+/// A journal that starts in memory continues in a file, where earlier and later content is
+/// readable.
 #[test]
 fn a_journal_moves_to_another_disk() {
     let mut journal = Journal::in_memory(ORIGIN).unwrap();

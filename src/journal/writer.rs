@@ -1,4 +1,4 @@
-//! Writing a journal.
+//! Creates a journal and appends records to it.
 
 use super::content_reader::ContentReader;
 use super::movable::{self, Movable, Mover};
@@ -10,22 +10,22 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Data up to this length, in bytes, is copied, so that one write takes it and its record.
-pub(super) const TOGETHER: usize = 32 << 10;
+/// Data up to this length, in bytes, is copied into the record, so that one write suffices.
+pub(super) const MAX_INLINE: usize = 32 << 10;
 
-/// Room that is kept behind the journal for edits that free some, in bytes: a full disk takes a
+/// Disk space reserved after the end of the journal, in bytes, so that a full disk still accepts a
 /// thousand removals.
-const KEPT: u64 = 64 << 10;
+const RESERVE: u64 = 64 << 10;
 
-/// Part of [`KEPT`] that no edit may use, in bytes: the commit needs it for its record.
-const KEPT_FOR_COMMIT: u64 = 4 << 10;
+/// The part of [`RESERVE`] that no edit may use, in bytes: the commit needs it for its record.
+const COMMIT_RESERVE: u64 = 4 << 10;
 
-/// What an edit does to the room on a disk.
+/// The effect of an edit on disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
-    /// It may take some.
+    /// The edit may use space.
     Takes,
-    /// It frees some when it is committed. So it may use what is kept for that.
+    /// The edit frees space when it is committed, so its record may use the reserve.
     Frees,
 }
 
@@ -39,21 +39,21 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Starts a journal on `disk`, which is empty. The header is durable from here on.
+    /// Creates a journal on `disk`, which is empty, and makes the header durable.
     ///
     /// # Errors
-    /// What the disk says.
+    /// The write or the sync fails.
     pub fn start(disk: Box<dyn Disk>, origin: Origin) -> io::Result<Journal> {
         disk.write_all_at(&origin.to_bytes(), 0)?;
         disk.sync()?;
         Ok(Journal::on(disk, HEADER as u64))
     }
 
-    /// Starts a journal in memory, for the time in which no file can be made for it. It ends with
-    /// the process.
+    /// Creates a journal in memory, for as long as no file can be created. It is lost when the
+    /// process exits.
     ///
     /// # Errors
-    /// There is no memory for it.
+    /// The memory file cannot be created or written.
     pub fn in_memory(origin: Origin) -> io::Result<Journal> {
         let file = DbFile::from_file(memory()?, Path::new("(memory)"));
         Journal::start(Box::new(file), origin)
@@ -63,7 +63,7 @@ impl Journal {
     /// durable.
     ///
     /// # Errors
-    /// What one of the disks says, or that the bytes are no whole records.
+    /// An I/O operation fails, or the copy does not consist of valid records.
     pub fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
         movable::copy(from, to, len)
     }
@@ -71,7 +71,7 @@ impl Journal {
     /// Writes a whole journal of these `records` to `disk`, which is empty, and makes it durable.
     ///
     /// # Errors
-    /// What the disk says.
+    /// A write or the sync fails.
     pub fn write_all(disk: &dyn Disk, origin: Origin, records: &[Vec<Op<'_>>]) -> io::Result<()> {
         disk.write_all_at(&origin.to_bytes(), 0)?;
         let (mut end, mut buffer) = (HEADER as u64, Vec::new());
@@ -87,18 +87,19 @@ impl Journal {
         Mover::new(Arc::clone(&self.disk), self.len)
     }
 
-    /// Continues a journal whose first `len` bytes were [read](super::Reader::valid_len). One of an
-    /// earlier version becomes one of this version: its operations mean the same in both.
+    /// Continues a journal whose first `len` bytes were [read](super::Reader::valid_len). A journal
+    /// of format 1 is upgraded by rewriting its header: the operations mean the same in both
+    /// formats.
     ///
     /// # Errors
-    /// What the disk says.
+    /// An I/O operation fails, or the header is invalid.
     pub fn resume(disk: Box<dyn Disk>, len: u64) -> io::Result<Journal> {
         disk.set_len(len)?;
         let mut header = [0; HEADER];
         disk.read_exact_at(&mut header, 0)?;
         let origin = Origin::read(&header).ok_or(io::ErrorKind::InvalidData)?;
         if origin.to_bytes() != header {
-            // The header is shorter than what a disk writes at once.
+            // The header is shorter than a sector, so this write is atomic.
             disk.write_all_at(&origin.to_bytes(), 0)?;
             disk.sync()?;
         }
@@ -115,55 +116,55 @@ impl Journal {
         }
     }
 
-    /// Reads back what was appended. The data of a write stands at the end of its record.
+    /// Returns the reader for appended content. The data of a write is at the end of its record.
     pub fn content_reader(&self) -> &Arc<ContentReader> {
         &self.content_reader
     }
 
-    /// Appends `ops`, of which a reader sees all or none. They survive the death of the process
-    /// from here on. They may use all the reserved room.
+    /// Appends `ops` atomically. On return they survive the death of the process. They may use the
+    /// whole reserve.
     ///
     /// # Errors
-    /// What the disk says; the journal is as before then.
+    /// The write fails. The journal is then unchanged.
     pub fn append(&mut self, ops: &[Op<'_>]) -> io::Result<()> {
         self.append_leaving(ops, None)
     }
 
-    /// Like [`append`](Self::append), for an edit. An edit that takes room leaves all the reserved
-    /// room; one that frees room leaves enough for the record of the commit.
+    /// Like [`append`](Self::append), for an edit. An edit that uses space leaves the whole
+    /// reserve; one that frees space leaves enough for the commit record.
     ///
     /// # Errors
-    /// As there.
+    /// As for [`append`](Self::append); or the reserve cannot be kept.
     pub fn append_with(&mut self, ops: &[Op<'_>], need: Need) -> io::Result<()> {
         let spare = match need {
-            Need::Takes => KEPT,
-            Need::Frees => KEPT_FOR_COMMIT,
+            Need::Takes => RESERVE,
+            Need::Frees => COMMIT_RESERVE,
         };
         self.append_leaving(ops, Some(spare))
     }
 
-    /// Appends `ops` if `spare` bytes can be reserved behind them.
+    /// Appends `ops` if `spare` bytes can be reserved after them.
     fn append_leaving(&mut self, ops: &[Op<'_>], spare: Option<u64>) -> io::Result<()> {
         let mut record = std::mem::take(&mut self.buffer);
         let data = encode_record(ops, &mut record);
         let end = self.len + (record.len() + data.len()) as u64;
         let reserve = |bytes| self.disk.make_room(self.len, end + bytes);
-        let reserved = reserve(KEPT).or_else(|_| spare.map_or(Ok(()), reserve));
+        let reserved = reserve(RESERVE).or_else(|_| spare.map_or(Ok(()), reserve));
         let done = reserved.and_then(|()| self.write(&mut record, data));
-        record.shrink_to(TOGETHER * 2);
+        record.shrink_to(MAX_INLINE * 2);
         self.buffer = record;
         done
     }
 
     /// Appends the record of a commit: `commit`, and the `marks` of its new pages. On a full disk
-    /// only as many marks are written as fit into the reserved room, evenly spread.
+    /// only as many marks are written as fit into the reserve, evenly spread.
     ///
     /// # Errors
-    /// As [`append`](Self::append).
+    /// As for [`append`](Self::append).
     pub fn append_commit(&mut self, commit: Op<'_>, marks: &[(u64, u64)]) -> io::Result<()> {
-        /// Number of marks that take at most half of the reserved room. The other half is for a
-        /// second attempt.
-        const FEW: usize = KEPT_FOR_COMMIT as usize / 2 / 32;
+        /// The number of marks that take at most half of the commit's reserve. The other half is
+        /// for a second attempt.
+        const FEW: usize = COMMIT_RESERVE as usize / 2 / 32;
         let record = |step| {
             let marks = marks.iter().step_by(step);
             let marks = marks.map(|&(offset, mark)| Op::Bytes { offset, mark });
@@ -184,7 +185,7 @@ impl Journal {
         match write_record(&*self.disk, self.len, record, data) {
             Ok(len) => self.len += len,
             Err(e) => {
-                // To cut a file gives up the room that is kept behind its end.
+                // Truncating a file releases the space reserved after its end.
                 if !self.disk.size().is_ok_and(|size| size == self.len) {
                     let _ = self.disk.set_len(self.len);
                 }
@@ -194,7 +195,7 @@ impl Journal {
         Ok(())
     }
 
-    /// What a later mount should find. The comparison can run without a lock.
+    /// Returns a handle for verifying the records appended so far, which needs no lock.
     pub fn expected(&self) -> ExpectedJournal {
         ExpectedJournal {
             disk: Arc::clone(&self.disk) as Arc<dyn Disk>,
@@ -202,44 +203,45 @@ impl Journal {
         }
     }
 
-    /// Where the next record goes, in bytes.
+    /// Returns the offset of the next record.
     pub fn end(&self) -> u64 {
         self.len
     }
 
-    /// Takes back what was appended since the [end](Self::end) was here.
+    /// Discards the records after `end`, an earlier value of [`end`](Self::end). Ignores I/O
+    /// errors.
     pub fn cut(&mut self, end: u64) {
         self.len = end;
         let _ = self.disk.set_len(end);
     }
 
-    /// Takes back what was appended since the [end](Self::end) was here. It is gone for good after
-    /// the sync that this returns.
+    /// Discards the records after `end`, an earlier value of [`end`](Self::end). The returned sync
+    /// makes that durable.
     ///
     /// # Errors
-    /// What the disk says; all of it may be there then.
+    /// The truncation fails. The records may then still be there.
     pub fn shorten(&mut self, end: u64) -> io::Result<Syncing> {
         self.disk.set_len(end)?;
         self.len = end;
         Ok(self.syncing())
     }
 
-    /// To be called when the file was removed. Content that is still read from it needs no
-    /// file descriptor from here on.
+    /// Closes the journal after its file was removed. Content stays readable without a file
+    /// descriptor.
     pub fn finish(self) {
         if Arc::strong_count(&self.content_reader) > 1 {
             self.content_reader.settle();
         }
     }
 
-    /// Makes all that was appended durable. More can be appended while it works.
+    /// Returns a handle that syncs the journal. Appends can continue during the sync.
     pub fn syncing(&self) -> Syncing {
         Syncing(Arc::clone(&self.disk))
     }
 }
 
-/// Puts a record of `ops` into `record`, without its length and checksum. Returns the data at its
-/// end, which is not copied.
+/// Encodes `ops` into `record`, leaving the length and checksum blank. Returns the trailing data,
+/// which is not copied.
 fn encode_record<'a>(ops: &'a [Op<'_>], record: &mut Vec<u8>) -> &'a [u8] {
     record.clear();
     record.resize(RECORD, 0);
@@ -255,17 +257,17 @@ fn write_record(disk: &dyn Disk, at: u64, record: &mut Vec<u8>, data: &[u8]) -> 
         .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
     record[..4].copy_from_slice(&payload.to_le_bytes());
     record[4..8].copy_from_slice(&crc.finalize().to_le_bytes());
-    if data.len() <= TOGETHER {
+    if data.len() <= MAX_INLINE {
         record.extend_from_slice(data);
     } else {
-        // A record counts only if all of it is there, so the order of the writes does not matter.
+        // A record is valid only if complete, so the order of the writes does not matter.
         disk.write_all_at(data, at + record.len() as u64)?;
     }
     disk.write_all_at(record, at)?;
     Ok(RECORD as u64 + u64::from(payload))
 }
 
-/// A file in memory.
+/// Creates an anonymous file in memory.
 #[cfg(target_os = "linux")]
 fn memory() -> io::Result<File> {
     let flags = rustix::fs::MemfdFlags::CLOEXEC;
@@ -273,43 +275,43 @@ fn memory() -> io::Result<File> {
     Ok(File::from(file))
 }
 
-/// Only a mount writes a journal, and there is none here.
+/// Fails: only a mount writes a journal, and this platform has no mounts.
 #[cfg(not(target_os = "linux"))]
 fn memory() -> io::Result<File> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// The file of a journal, to wait until it is durable.
+/// A handle for syncing the journal file.
 pub struct Syncing(Arc<Movable>);
 
 impl Syncing {
-    /// Makes all durable that was appended before this is called.
+    /// Makes all records durable that were appended before this call.
     ///
     /// # Errors
-    /// What the disk says.
+    /// This sync fails, or an earlier one has failed.
     pub fn sync(&self) -> io::Result<()> {
         self.0.sync()
     }
 }
 
-/// A journal as it should be found.
+/// A journal file and its expected length.
 pub struct ExpectedJournal {
     disk: Arc<dyn Disk>,
     len: u64,
 }
 
 impl ExpectedJournal {
-    /// Whether every record is there as it was appended. Reads all of it.
+    /// Returns true if every appended record is intact. Reads the whole journal.
     ///
     /// # Errors
-    /// The disk cannot read it.
+    /// The file cannot be read.
     pub fn is_whole(&self) -> io::Result<bool> {
         let map = self.disk.map()?;
         let is_whole = is_whole(&map, self.len);
-        // If the file was cut, the map has lost bytes too.
+        // A truncated file also makes the map lose bytes.
         let was_cut = self.disk.size()? < self.len;
         if map.has_lost_since(0) && !was_cut {
-            Err(io::Error::other("not all of it can be read"))
+            Err(io::Error::other("part of the journal cannot be read"))
         } else {
             Ok(is_whole)
         }

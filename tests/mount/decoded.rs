@@ -31,7 +31,7 @@ fn values_of_containerd_can_be_read_and_searched() {
     assert_eq!(
         output.expect_success().text(),
         "can be a time, as Go stores it: 2026-12-17T16:45:07.399216977Z\n\
-         can be a number: 6\ncan be a number of variable length: 6; with a sign: 3\n3\nb\
+         can be a uint8: 6\ncan be a varint: 6; signed (zigzag): 3\n3\nb\
          can be a time, as Go stores it: 2026-12-17T16:45:07.399216977Z\n"
     );
 }
@@ -42,11 +42,11 @@ fn values_of_containerd_can_be_read_and_searched() {
 fn values_of_consul_can_be_read_and_searched() {
     let case = case("consul");
     let output = case.sh("boltfs -r db mnt; cd mnt/.boltfs/decoded/logs
-         grep -l 10.0.0.7 *; grep -A4 'behind the type' 0x0000000000000007; cd ../../../..
+         grep -l 10.0.0.7 *; grep -A4 'after the type byte' 0x0000000000000007; cd ../../../..
          boltfs umount mnt");
     assert_eq!(
         output.expect_success().text(),
-        "0x0000000000000007\n    can be MessagePack behind the type 2:\n      Datacenter: \
+        "0x0000000000000007\n    can be MessagePack after the type byte 2:\n      Datacenter: \
          \"dc1\"\n      DirEnt:\n        CreateIndex: 0\n        Flags: 0\n"
     );
 }
@@ -78,7 +78,7 @@ fn values_of_docker_can_be_read_and_edited() {
          boltfs umount mnt; boltfs cat --decoded db \"libnetwork/$count\"");
     assert_eq!(
         output.expect_success().text(),
-        "can be JSON behind the number 34:\n  {\n    \"Count\": 0\n  }\n"
+        "can be JSON after the prefix 34:\n  {\n    \"Count\": 0\n  }\n"
     );
 }
 
@@ -93,7 +93,7 @@ fn values_of_bolthold_can_be_read_and_searched() {
     );
     assert_eq!(
         output.expect_success().text(),
-        "  Email: \"me@example.com\"\ncan be gob, of Go's type User:\n  Name: \"Ann\"\n  Email: \
+        "  Email: \"me@example.com\"\ncan be gob, Go type User:\n  Name: \"Ann\"\n  Email: \
          \"me@example.com\"\n  Age: 41\n  Tags:\n    - \"a\"\n    - \"b\"\n  Created: \
          2023-11-14T22:13:20Z\n  Meta:\n    k: \"v\"\n"
     );

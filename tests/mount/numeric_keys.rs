@@ -157,7 +157,7 @@ fn floats_and_binary_keys_are_decoded() {
          cat mnt/.boltfs/decoded/samples/*; boltfs umount mnt",
     ] {
         let text = case.sh(read).expect_success().text();
-        assert!(text.starts_with("can be a float64, the highest byte first: 21.5\n"));
+        assert!(text.starts_with("can be a float64, big-endian: 21.5\n"));
         assert!(text.ends_with(key), "{text}");
     }
     let json = case.sh(&format!(

@@ -1,11 +1,10 @@
-//! Structures of each format, with a text in them that gets another length: by a program that knows
-//! the format, or by `sed`.
+//! Changes the length of a string in values of each format: correctly, and as `sed` does.
 
 use super::*;
 use crate::codec::varint;
 use crate::view::testing::Rng;
 
-/// What a struct holds, by the names of its fields.
+/// The value of a struct field.
 type Fields = Vec<(String, Item)>;
 
 enum Item {
@@ -14,7 +13,7 @@ enum Item {
     Fields(Fields),
 }
 
-/// Random fields; the text at the path that is returned is `text`.
+/// Returns random fields, and the path of the one that holds `text`.
 fn random(rng: &mut Rng, depth: usize, text: &str) -> (Fields, String) {
     let count = 1 + rng.below(5);
     let chosen = rng.below(count);
@@ -75,7 +74,7 @@ fn protobuf_of(fields: &Fields) -> Vec<u8> {
     out
 }
 
-/// A number as gob has it.
+/// Encodes an unsigned integer in gob.
 fn gob_number(out: &mut Vec<u8>, number: usize) {
     match u8::try_from(number) {
         Ok(short @ ..0x80) => out.push(short),
@@ -91,7 +90,7 @@ fn gob_text(out: &mut Vec<u8>, text: &str) {
     out.extend(text.as_bytes());
 }
 
-/// The number of the type of `fields`, whose definition goes to `types`, and the value.
+/// Returns the type ID and the encoded value of `fields`, and adds the definition to `types`.
 fn gob_fields(types: &mut Vec<Vec<u8>>, fields: &Fields) -> (usize, Vec<u8>) {
     let (mut value, mut members) = (Vec::new(), Vec::new());
     for (name, item) in fields {
@@ -194,7 +193,7 @@ fn only_an_edit_that_leaves_the_lengths_breaks_a_value() {
 #[test]
 fn other_changes_break_nothing() {
     let pairs: [(&[u8], &[u8]); 8] = [
-        // A field is added behind a text, or before one like it.
+        // A field is added after a string, or before a similar one.
         (b"\x12\x03abc", b"\x12\x03abc\x1a\x03abd"),
         (b"\x12\x03abc", b"\x12\x03abd\x12\x03abc"),
         (b"\x12\x03abd\x12\x03abc", b"\x12\x03abc"),

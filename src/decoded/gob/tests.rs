@@ -9,7 +9,7 @@ fn check(value: &str, wanted: &str) {
     let shown = decoded(&value);
     let shown = String::from_utf8_lossy(&shown);
     assert_eq!(shown, wanted, "{shown}");
-    // However it is cut off or damaged, there is an answer.
+    // No truncation or damage causes a panic.
     for at in 0..value.len() {
         decoded(&value[..at]);
         for change in [1, 0x80, 0xff] {
@@ -36,7 +36,7 @@ fn a_struct_names_its_fields() {
          01fe025701fa01000000000001fef8bf01fef03fffc0010668c3a96c6c6f01030001ff010201610001020e1001\
          0101780201010901016c010600010101016b01020001010f010000000edd25742500000006ffff010201036f6e\
          650102000003096d61696e2e4c656166ff8a0b0106696e20616e790112000103656e6400",
-        "can be gob, of Go's type All:
+        "can be gob, Go type All:
   Flag: true
   Minus: -300
   U: 1099511627776
@@ -74,7 +74,7 @@ fn a_struct_names_its_fields() {
     );
 }
 
-/// Types are defined where the first value of them stands, in the middle of others.
+/// A type is defined inline at its first value, in the middle of other values.
 #[test]
 fn interfaces_in_interfaces() {
     check(
@@ -85,7 +85,7 @@ fn interfaces_in_interfaces() {
          9800011000005eff985b000306737472696e670c030001730a6d61696e2e496e6e6572ff941b010974696d652e\
          54696d65ff8f0501010454696d6501ff9000000015ff9011000f010000000edd25742500000006ffff0007666c\
          6f61743634080400fe044000",
-        "can be gob, of Go's type Inner:
+        "can be gob, Go type Inner:
   A:
     A:
       Name: \"deep\"
@@ -112,7 +112,7 @@ fn values_without_fields() {
     );
 }
 
-/// A type that holds itself, as deep as the value goes.
+/// A recursive type can nest as deep as the value is long.
 #[test]
 fn what_is_nested_deeply_ends() {
     // type L struct { L []L }, and a slice of it.

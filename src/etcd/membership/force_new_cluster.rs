@@ -14,7 +14,7 @@ use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Cluster, Member, TERM};
 /// The member that continues alone.
 #[derive(Debug)]
 pub struct ForceNewCluster {
-    /// As the database has it before the edits.
+    /// The member as stored before the edits.
     own: Member,
     /// The cluster token, from which the new IDs follow.
     token: String,
@@ -54,13 +54,13 @@ impl ForceNewCluster {
     /// edited peer URLs of the member are kept.
     ///
     /// # Errors
-    /// Damage of the buckets that tell of the cluster.
+    /// One of the buckets `members`, `members_removed` and `meta` is damaged.
     pub fn merge<'a>(
         &self,
         base: &'a Snapshot,
         edits: Edits<'a>,
     ) -> Result<(Edits<'a>, NewCluster, StatsCorrection), Error> {
-        // There are few buckets. What is in the others is made while the commit runs.
+        // The root has few entries. The edits inside the other buckets stay lazy.
         let mut all: BTreeMap<Cow<'a, [u8]>, Edit<'a>> = edits.collect::<Result<_, _>>()?;
         let mut read = |name: &'static [u8]| -> Result<_, Error> {
             let before = stored(base, name)?;
@@ -114,12 +114,12 @@ impl ForceNewCluster {
     }
 }
 
-/// What a commit counts beside what was edited.
+/// Excludes the new cluster's own changes from the statistics of a commit.
 #[derive(Debug, Default)]
 pub struct StatsCorrection {
-    /// Keys that are added, changed and deleted by the commit.
+    /// The numbers of keys that the commit adds, changes and deletes.
     made: [u64; 3],
-    /// The same of what was edited.
+    /// The same numbers for the user's edits.
     edited: [u64; 3],
 }
 
@@ -133,7 +133,7 @@ impl StatsCorrection {
         }
     }
 
-    /// Makes the numbers those of what was edited.
+    /// Adjusts `stats` to count only the user's edits.
     pub fn correct(&self, stats: &mut Stats) {
         let numbers = [
             &mut stats.keys_added,
@@ -147,7 +147,7 @@ impl StatsCorrection {
     }
 }
 
-/// Keys that are added, changed and deleted.
+/// Counts the added, changed and deleted keys.
 fn counts(before: &Content, now: &Content) -> [u64; 3] {
     let added = now.keys().filter(|key| !before.contains_key(*key));
     let changed = now.iter().filter(|(key, value)| {
@@ -158,7 +158,7 @@ fn counts(before: &Content, now: &Content) -> [u64; 3] {
     [added.count(), changed.count(), deleted.count()].map(|count| count as u64)
 }
 
-/// What a bucket of the root holds. Buckets in it are left out.
+/// Returns the keys and values of a root bucket, without nested buckets.
 fn stored(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
     let elements = bucket(base, name)?
         .into_iter()
@@ -169,7 +169,7 @@ fn stored(base: &Snapshot, name: &[u8]) -> Result<Content, Error> {
         .collect()
 }
 
-/// What it holds after `edit`, which may be none.
+/// Returns the content of a bucket after `edit`, if there is one.
 fn after(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
     let edit = match edit {
         None => return Ok(before.clone()),
@@ -189,7 +189,7 @@ fn after(before: &Content, edit: Option<Edit<'_>>) -> Result<Content, Error> {
     Ok(content)
 }
 
-/// The edit that makes `now` of `before`.
+/// Returns the edit that turns `before` into `now`.
 fn difference<'a>(source: Source<'a>, before: Content, now: Content) -> Edit<'a> {
     let mut edits: BTreeMap<Vec<u8>, Edit<'a>> = BTreeMap::new();
     for (key, value) in &now {

@@ -21,14 +21,14 @@ const REMOVE: u64 = 1;
 const UPDATE: u64 = 2;
 const ADD_LEARNER: u64 = 3;
 
-/// The number of a member with these addresses for other members. `token` is that of its cluster.
+/// Computes a member ID as etcd does: a SHA-1 of the sorted peer URLs and the cluster token.
 pub fn member_id(peer_urls: &[String], token: &str) -> u64 {
     let mut sorted: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     sorted.sort_unstable();
     first_bytes(&(sorted.concat() + token).into_bytes())
 }
 
-/// The number of the cluster that starts with these members.
+/// Computes the cluster ID as etcd does: a SHA-1 of the sorted IDs of the initial members.
 pub fn cluster_id(members: &[Member]) -> u64 {
     let mut ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     ids.sort_unstable();
@@ -72,7 +72,7 @@ pub(in crate::etcd) fn member_json(member: &Member) -> String {
     go_json(&Value::Object(json))
 }
 
-/// The key of a member in the buckets `members` and `members_removed`.
+/// Returns the key of a member in the buckets `members` and `members_removed`.
 pub(in crate::etcd) fn member_key(id: u64) -> Vec<u8> {
     format!("{id:x}").into_bytes()
 }

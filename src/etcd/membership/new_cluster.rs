@@ -1,11 +1,9 @@
-//! What a new cluster starts from, as `etcdutl snapshot restore` makes it: a log, a snapshot of the
-//! old store, and what the database says of the members.
+//! Bootstraps a new cluster as `etcdutl snapshot restore` does: a WAL, a raft snapshot of the v2
+//! store, and the membership in the database.
 //!
-//! The log holds an entry for each member, and says that a snapshot goes up to the last of them.
-//! Without that, and without the snapshot, etcd starts and serves everything. But a member that
-//! joins later would get the entries of the log alone, and none of the keys.
-
-use std::fmt;
+//! The WAL holds a ConfChange entry for each member, and a snapshot record at the last of them.
+//! Without that record and the snapshot, etcd would start and serve all keys. But a member that
+//! joins later would receive only the raft entries, and none of the keys.
 
 use serde_json::json;
 
@@ -18,54 +16,42 @@ use crate::etcd::meta::{CONF_STATE, CONSISTENT_INDEX, Member, TERM};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::frame::{RecordType, WalWriter};
 
-/// Length of the log's first file as etcd makes it, in bytes.
+/// The size in bytes to which etcd preallocates a WAL segment.
 pub const SEGMENT: u64 = 64_000_000;
-/// Name of the log's first file.
+/// The name of the first WAL segment.
 pub const FIRST_SEGMENT: &str = "0000000000000000-0000000000000000.wal";
-/// The term that all entries are of.
+/// The raft term of the initial entries.
 const FIRST_TERM: u64 = 1;
 
 /// The members of a new cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewCluster {
-    /// In the order of their numbers.
+    /// Sorted by member ID.
     members: Vec<Member>,
-    /// The number of the one whose directory this is.
+    /// The ID of the local member, whose data directory is created.
     own: u64,
 }
 
-/// Why there can be no such cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Why a list of members is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
-    /// No member has the name of the one whose directory is made.
+    /// No member has the name of the local member.
+    #[error("{0} is not among the members")]
     NotAmong(String),
-    /// Two members have the same addresses.
+    /// Two members have the same peer URLs.
+    #[error("{0} and {1} have the same peer URLs")]
     SameAddresses(String, String),
-    /// A member has no address.
+    /// A member has no peer URL.
+    #[error("{0} has no peer URL")]
     NoAddress(String),
 }
 
-impl fmt::Display for ClusterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClusterError::NotAmong(name) => write!(f, "{name} is not among the members"),
-            ClusterError::SameAddresses(one, other) => {
-                write!(f, "{one} and {other} have the same peer URLs")
-            }
-            ClusterError::NoAddress(name) => write!(f, "{name} has no peer URL"),
-        }
-    }
-}
-
-impl std::error::Error for ClusterError {}
-
 impl NewCluster {
-    /// The cluster of these members, each a name and where others reach it. `own` is the name of
-    /// the one whose directory is made. The numbers of members follow from their addresses and from
-    /// `token`.
+    /// Creates a cluster from member names and peer URLs. `own` names the local member. Member IDs
+    /// derive from the peer URLs and the cluster `token`.
     ///
     /// # Errors
-    /// Why there can be none.
+    /// `own` is not a member, a member has no peer URL, or two members have the same peer URLs.
     pub fn new(
         members: Vec<(String, Vec<String>)>,
         own: &str,
@@ -96,7 +82,7 @@ impl NewCluster {
         }
     }
 
-    /// A cluster of one, which must have an address.
+    /// Creates a single-member cluster. `peer_urls` must not be empty.
     pub(in crate::etcd) fn alone(
         name: String,
         mut peer_urls: Vec<String>,
@@ -114,7 +100,7 @@ impl NewCluster {
         NewCluster { members, own }
     }
 
-    /// The members, in the order of their numbers.
+    /// Returns the members, sorted by member ID.
     pub fn members(&self) -> &[Member] {
         &self.members
     }
@@ -124,17 +110,18 @@ impl NewCluster {
         cluster_id(&self.members)
     }
 
-    /// The one whose directory is made.
+    /// Returns the local member.
     pub fn own(&self) -> Option<&Member> {
         self.members.iter().find(|member| member.id == self.own)
     }
 
-    /// The number of entries that its log begins with.
+    /// Returns the index of the last initial raft entry.
     fn last_entry(&self) -> u64 {
         self.members.len() as u64
     }
 
-    /// The records of the log's first file. The file is [`SEGMENT`] bytes long, the rest zeros.
+    /// Encodes the records of the first WAL segment. The caller pads the file with zeros to
+    /// [`SEGMENT`] bytes.
     pub fn wal(&self) -> Vec<u8> {
         let mut writer = WalWriter::after(0);
         writer.record(RecordType::Metadata, &numbers([self.own, self.id()]));
@@ -142,8 +129,8 @@ impl NewCluster {
         for (index, member) in (1..).zip(&self.members) {
             let mut change = numbers([0, 0, member.id]);
             put_bytes(&mut change, 4, member_json(member).as_bytes());
-            const CHANGE_OF_MEMBERS: u64 = 1;
-            let mut entry = numbers([CHANGE_OF_MEMBERS, FIRST_TERM, index]);
+            const ENTRY_CONF_CHANGE: u64 = 1;
+            let mut entry = numbers([ENTRY_CONF_CHANGE, FIRST_TERM, index]);
             put_bytes(&mut entry, 4, &change);
             writer.record(RecordType::Entry, &entry);
         }
@@ -158,7 +145,7 @@ impl NewCluster {
         writer.into_bytes()
     }
 
-    /// Name and content of the snapshot of the old store.
+    /// Returns the name and content of the `.snap` file, which holds the v2 store.
     pub fn snapshot(&self) -> (String, Vec<u8>) {
         let mut metadata = Vec::new();
         put_bytes(&mut metadata, 1, &self.voters());
@@ -174,7 +161,7 @@ impl NewCluster {
         (name, file)
     }
 
-    /// ConfState {1 the members that vote, 5 they leave by themselves}.
+    /// Encodes the `raftpb.ConfState` {1 voters, 5 auto_leave}.
     fn voters(&self) -> Vec<u8> {
         let mut voters = Vec::new();
         for member in &self.members {
@@ -184,7 +171,7 @@ impl NewCluster {
         voters
     }
 
-    /// The keys and values of bucket `members`.
+    /// Returns the keys and values of bucket `members`.
     pub(in crate::etcd) fn members_in_database(
         &self,
     ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
@@ -193,7 +180,7 @@ impl NewCluster {
         members.map(move |member| (member_key(member.id), json(member)))
     }
 
-    /// The keys and values of bucket `meta` that tell of the log.
+    /// Returns the raft state for bucket `meta`: consistent index, term and ConfState.
     pub(in crate::etcd) fn meta(&self) -> [(Vec<u8>, Vec<u8>); 3] {
         let voters: Vec<u64> = self.members.iter().map(|member| member.id).collect();
         let voters = go_json(&json!({"voters": voters, "auto_leave": false}));
@@ -205,7 +192,7 @@ impl NewCluster {
         .map(|(name, value)| (name.to_vec(), value))
     }
 
-    /// What the database has to say.
+    /// Returns the edits that give `base` the membership and raft state of this cluster.
     pub fn in_database(&self, base: &Snapshot) -> MembershipEdits {
         let mut buckets = Buckets::default();
         buckets.clear(base, MEMBERS);
@@ -220,17 +207,17 @@ impl NewCluster {
     }
 }
 
-/// What changes in the database of a new cluster.
+/// The changes to the database of a new cluster.
 pub struct MembershipEdits(Buckets);
 
 impl MembershipEdits {
-    /// As edits of the root.
+    /// Returns the changes as edits of the root bucket.
     pub fn edits<'e>(&'e self, base: &'e Snapshot) -> Edits<'e> {
         self.0.edits(base, Box::new(std::iter::empty()))
     }
 }
 
-/// A message of numbers: fields 1, 2 and so on. Zeros are written.
+/// Encodes a protobuf message with varint fields 1, 2 and so on. Zero fields are written too.
 fn numbers<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
     let mut message = Vec::new();
     for (field, number) in (1..).zip(numbers) {

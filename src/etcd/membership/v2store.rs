@@ -1,15 +1,15 @@
-//! The snapshot of etcd's old store, in JSON. In a new cluster it holds the members alone. etcd 3.4
-//! and 3.5 take them from there.
+//! Writes etcd's v2 store as JSON, for a raft snapshot. In a new cluster it holds only the members,
+//! which etcd 3.4 and 3.5 load from it.
 
 use serde_json::{Map, Value, json};
 
 use super::members::go_json;
 use crate::etcd::meta::Member;
 
-/// Events that the store remembers.
+/// The capacity of the store's event history.
 const HISTORY: usize = 1000;
 
-/// What the store counts.
+/// The names of the store's statistics.
 const COUNTS: [&str; 16] = [
     "getsSuccess",
     "getsFail",
@@ -29,7 +29,7 @@ const COUNTS: [&str; 16] = [
     "watchers",
 ];
 
-/// The store in which these members were made, in their order. The order of the fields is etcd's.
+/// Returns the store after these members were added in order. Fields are in etcd's order.
 pub(in crate::etcd) fn json(members: &[Member]) -> String {
     let count = members.len();
     let mut nodes: Vec<(String, Value)> = Vec::new();
@@ -48,7 +48,7 @@ pub(in crate::etcd) fn json(members: &[Member]) -> String {
             "createdIndex": index,
         }}));
     }
-    // Go writes the keys of a map in their order.
+    // Go sorts the keys of a map.
     nodes.sort_by(|(one, _), (other, _)| one.cmp(other));
     let members = node(
         "/0/members",

@@ -1,19 +1,18 @@
-//! The records that a commit appends to bucket `key`.
+//! Builds the MVCC records that a commit appends to bucket `key`.
 //!
-//! The rules, as etcd 3.4, 3.5 and 3.6 serve the result rightly:
+//! etcd 3.4, 3.5 and 3.6 serve the result correctly under these rules:
 //!
-//! 1. Each changed key gets a main revision of its own, in the order of keys. The first is one
-//!    above every revision that the database knows, compactions included.
-//! 2. A live key keeps create_revision and lease, and its version grows by one.
-//! 3. A new or dead key has the new revision as create_revision, and version 1. It has a lease only
-//!    if it was moved or copied with it.
-//! 4. A deletion is a tombstone. No record is ever removed, so no revision comes back.
-//! 5. A later commit of the same edits keeps what earlier commits have appended, and goes on after
-//!    it.
+//! 1. Each changed key gets its own main revision, in key order. The first is one above the highest
+//!    revision in the database, including the compact revision.
+//! 2. A live key keeps its `create_revision` and lease, and its `version` increases by one.
+//! 3. A new or previously deleted key gets the new revision as `create_revision`, and `version` 1.
+//!    It has a lease only if it was moved or copied with one.
+//! 4. A deletion is a tombstone. No record is ever removed, so no revision is reused.
+//! 5. A later commit of the same edits keeps the records of the earlier commits, and continues
+//!    after them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
 
 use super::index::Index;
 use super::record::{KeyValue, Record, RecordError, RecordKey, Revision};
@@ -22,95 +21,75 @@ use crate::bolt::{BucketEdit, Edit, Edits, Error, Snapshot, Source};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{Compaction, SCHEDULED};
 
-/// What becomes of one key.
+/// A change of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyChange<'a> {
-    /// It has this value from now on.
+    /// Set the key to this value.
     Put(&'a [u8]),
-    /// As `Put`; a new key is attached to this lease.
+    /// Like `Put`; a new key is attached to this lease.
     PutWithLease(&'a [u8], i64),
-    /// It is deleted.
+    /// Delete the key.
     Delete,
 }
 
 /// A record that a commit appends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewRecord {
-    /// Its revision, and whether it is a tombstone.
+    /// The revision and the tombstone mark.
     pub record: RecordKey,
-    /// etcd's key.
+    /// The etcd key.
     pub key: Vec<u8>,
-    /// The whole value of the record.
+    /// The encoded `mvccpb.KeyValue`.
     pub bytes: Vec<u8>,
 }
 
-/// What a commit appends.
+/// The additions of a commit to the MVCC store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Appended {
-    /// The records, in the order of revisions.
+    /// The records, in revision order.
     pub records: Vec<NewRecord>,
-    /// The revision that etcd is to compact at when it starts.
+    /// The revision at which etcd is to compact when it starts.
     pub compact_at: Option<i64>,
 }
 
-/// Why nothing can be appended.
-#[derive(Debug)]
+/// Why records cannot be appended.
+#[derive(Debug, thiserror::Error)]
 pub enum EditError {
     /// The database has no bucket `key`.
+    #[error("the database has no bucket `key`: it is not etcd's")]
     NotEtcd,
-    /// The end of bucket `key` cannot be read, so the last revision is not known.
+    /// The rightmost path of bucket `key` is damaged, so the current revision is unknown.
+    #[error("the end of bucket `key`, which holds the last revision, is damaged: {0}")]
     RightEdge(Error),
-    /// The last element of bucket `key` is no record.
+    /// The last element of bucket `key` is not an MVCC record.
+    #[error("the last element of bucket `key` is not an MVCC record: {0}")]
     LastRecord(RecordError),
-    /// etcd has no empty key.
+    /// A change has an empty key.
+    #[error("etcd does not allow an empty key")]
     EmptyKey,
-    /// The revisions would exceed what a number can hold.
+    /// The revision would overflow.
+    #[error("there are no revisions left above the last one")]
     Exhausted,
-    /// The number to raise the revision by must be above zero.
+    /// The revision bump is not positive.
+    #[error("a revision cannot be raised by {0}; give a number above 0")]
     Bump(i64),
 }
 
-impl fmt::Display for EditError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            EditError::NotEtcd => f.write_str("the database has no bucket `key`: it is not etcd's"),
-            EditError::RightEdge(e) => {
-                write!(
-                    f,
-                    "the end of bucket `key`, which holds the last revision, is damaged: {e}"
-                )
-            }
-            EditError::LastRecord(e) => {
-                write!(f, "the last element of bucket `key` is no record: {e}")
-            }
-            EditError::EmptyKey => f.write_str("etcd has no empty key"),
-            EditError::Exhausted => f.write_str("there are no revisions left above the last one"),
-            EditError::Bump(by) => {
-                write!(
-                    f,
-                    "a revision cannot be raised by {by}; give a number above 0"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for EditError {}
-
-/// How to append.
+/// Options of [`append`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct AppendOptions {
-    /// Leave so many revisions out before the first new one, and let etcd compact at the last:
-    /// clients that saw later revisions than the database holds notice that theirs are gone. What
-    /// `etcdutl snapshot restore --bump-revision N --mark-compacted` does.
+    /// Skip this many revisions before the first new one, and schedule a compaction at the last,
+    /// like `etcdutl snapshot restore --bump-revision N --mark-compacted`. Clients that saw later
+    /// revisions than the database holds then find theirs compacted.
     pub bump: Option<i64>,
 }
 
-/// The records for `changes`, over the base that `index`, the latest one, shows. `earlier` is what
-/// former commits of these edits have appended to the same base.
+/// Builds the records for `changes`. `index` is the latest index of `snapshot`. `earlier` holds the
+/// records that previous commits of these edits appended to the same base.
 ///
 /// # Errors
-/// Why they cannot be appended.
+/// A key is empty, the bump is not positive, the end of bucket `key` is damaged, or the revision
+/// would overflow.
 pub fn append(
     snapshot: &Snapshot,
     index: &Index,
@@ -126,7 +105,7 @@ pub fn append(
     let mut last = last_revision(snapshot)?.max(before);
     let mut appended = earlier.clone();
     let bumped = match options.bump {
-        // It was raised by the commit before.
+        // An earlier commit has already bumped the revision.
         Some(_) if earlier.compact_at.is_some() => false,
         Some(by) if by < 1 => return Err(EditError::Bump(by)),
         Some(by) => {
@@ -148,7 +127,7 @@ pub fn append(
         appended.records.push(record(key, change, before, last)?);
     }
     if bumped && appended.records.len() == earlier.records.len() {
-        // Only a record tells etcd the revision. An empty one is what etcdutl writes, too.
+        // etcd takes its revision from the last record. etcdutl also writes an empty one.
         appended.records.push(NewRecord {
             record: RecordKey {
                 revision: Revision::first_of(last),
@@ -164,7 +143,7 @@ pub fn append(
     Ok(appended)
 }
 
-/// What earlier commits have made of each key that they changed.
+/// Returns the state of each key that earlier commits changed; `None` if it was deleted.
 fn states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
     let records = earlier
         .records
@@ -178,8 +157,8 @@ fn states(earlier: &Appended) -> BTreeMap<&[u8], Option<KeyValue<'_>>> {
     states.collect()
 }
 
-/// The changes, and those that bring back what the base has where an earlier commit changed a key
-/// that is not changed any more. In the order of keys.
+/// Returns `changes` in key order, plus changes that restore the base state of each key that an
+/// earlier commit changed and that is no longer edited.
 fn all_changes<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
@@ -243,7 +222,7 @@ fn record(
     })
 }
 
-/// The highest main revision that the database knows, of a record or a compaction.
+/// Returns the current revision: the highest main revision of a record or a compaction.
 ///
 /// # Errors
 /// The end of bucket `key` is damaged.
@@ -272,13 +251,13 @@ pub fn last_revision(snapshot: &Snapshot) -> Result<i64, EditError> {
 }
 
 impl Appended {
-    /// First and last main revision; `None` if nothing is appended.
+    /// Returns the first and the last main revision; `None` if there are no records.
     pub fn revisions(&self) -> Option<(i64, i64)> {
         let main = |record: &NewRecord| record.record.revision.main;
         Some((main(self.records.first()?), main(self.records.last()?)))
     }
 
-    /// As edits of the root bucket.
+    /// Returns the additions as edits of the root bucket.
     pub fn edits(&self) -> Edits<'_> {
         let records = self.records.iter().map(|record| {
             let key = Cow::Owned(record.record.to_bytes());
@@ -289,13 +268,13 @@ impl Appended {
             Ok((Cow::Borrowed(SCHEDULED), Edit::Put(Cow::Owned(revision))))
         });
         let both = root_edits(Box::new(records), Box::new(scheduled.into_iter()));
-        // The first of them is `key`.
+        // Bucket `key` comes first.
         let count = if self.compact_at.is_some() { 2 } else { 1 };
         Box::new(both.take(count))
     }
 }
 
-/// Edits of buckets `key` and `meta` as edits of the root.
+/// Wraps edits of the buckets `key` and `meta` as edits of the root bucket.
 pub(in crate::etcd) fn root_edits<'a>(key: Edits<'a>, meta: Edits<'a>) -> Edits<'a> {
     let buckets = [(KEY_BUCKET, key), (META_BUCKET, meta)];
     Box::new(buckets.into_iter().map(|(name, edits)| {

@@ -1,13 +1,12 @@
-//! Compaction without a running etcd: drops superseded and dead records.
+//! Offline MVCC compaction: drops superseded records and the records of deleted keys.
 //!
-//! At revision R it keeps what a reader at R or later can see: of each key the last record up to
-//! R, if that is no tombstone, and every record after R. A tombstone of R itself stays, too: a
-//! client that watches from R on is told of that deletion. Both compact revisions become R, as
-//! etcd sets them.
+//! A compaction at revision R keeps all that a reader at R or later can see: the last record of
+//! each key up to R, unless it is a tombstone, and every record after R. A tombstone at R itself is
+//! kept too, because a watch that starts at R receives that deletion. `scheduledCompactRev` and
+//! `finishedCompactRev` both become R, as in etcd.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
 
 use super::append::{EditError, last_revision};
 use super::index::{Index, IndexError};
@@ -16,66 +15,52 @@ use crate::bolt::compact::{content, edit};
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
+use crate::view::plural;
 
-/// What a compaction does.
+/// The effect of a compaction.
 #[derive(Debug, Clone)]
 pub struct CompactionPlan {
-    /// The revision that it is made at.
+    /// The compact revision.
     pub revision: i64,
-    /// Records that are dropped.
+    /// The number of dropped records.
     pub dropped: u64,
-    /// Bytes of their keys and values.
+    /// The size of their keys and values in bytes.
     pub dropped_bytes: u64,
-    /// Records that stay.
+    /// The number of kept records.
     pub kept: u64,
-    /// Offsets of the records up to the revision that stay, sorted.
+    /// The sorted offsets of the kept records up to the revision.
     kept_offsets: Vec<u64>,
 }
 
 /// Why a database cannot be compacted.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum CompactError {
-    /// The keys at the revision cannot be found out.
+    /// The keys at the revision cannot be indexed.
+    #[error(transparent)]
     Index(IndexError),
-    /// The last revision cannot be found out.
+    /// The current revision cannot be determined.
+    #[error(transparent)]
     Edit(EditError),
-    /// Parts of bucket `key` are damaged, so what is dead is not certain.
+    /// Bucket `key` has this many damaged places, so it is uncertain which records are obsolete.
+    #[error(
+        "bucket `key` has {}; repair it before compacting",
+        plural::count(*.0, "damaged place")
+    )]
     Damaged(u64),
-    /// It has been compacted at this revision or a later one.
+    /// The database is already compacted at a later revision.
+    #[error("revision {asked} is compacted already; the last compaction was at {compacted}")]
     Done {
-        /// The revision asked for.
+        /// The requested revision.
         asked: i64,
-        /// That of the last compaction.
+        /// The revision of the last compaction.
         compacted: i64,
     },
 }
 
-impl fmt::Display for CompactError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CompactError::Index(e) => e.fmt(f),
-            CompactError::Edit(e) => e.fmt(f),
-            CompactError::Damaged(count) => {
-                let s = if *count == 1 { "" } else { "s" };
-                write!(
-                    f,
-                    "bucket `key` has {count} damaged place{s}; repair it before compacting"
-                )
-            }
-            CompactError::Done { asked, compacted } => write!(
-                f,
-                "revision {asked} is compacted already; the last compaction was at {compacted}"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for CompactError {}
-
-/// What a compaction at `revision` does; at the latest one if none is given.
+/// Plans a compaction at `revision`, by default the current one.
 ///
 /// # Errors
-/// Why it cannot be made.
+/// Bucket `key` is missing or damaged, or the revision is compacted or in the future.
 pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan, CompactError> {
     let last = last_revision(snapshot).map_err(CompactError::Edit)?;
     let revision = revision.unwrap_or(last);
@@ -85,7 +70,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
         let asked = revision;
         return Err(CompactError::Done { asked, compacted });
     }
-    // All of the bucket must be sound, also after the revision.
+    // The whole bucket must be intact, also after the revision.
     let whole = Index::latest(snapshot).map_err(CompactError::Index)?;
     if whole.damaged() > 0 {
         return Err(CompactError::Damaged(whole.damaged()));
@@ -114,7 +99,7 @@ pub fn plan(snapshot: &Snapshot, revision: Option<i64>) -> Result<CompactionPlan
 }
 
 impl CompactionPlan {
-    /// Whether there is nothing to do: the database was compacted at this revision.
+    /// Returns true if there is nothing to do: the database is already compacted at this revision.
     pub fn is_empty(&self, snapshot: &Snapshot) -> bool {
         let was = Compaction::read(snapshot);
         let revision = Some(Revision::first_of(self.revision));
@@ -133,14 +118,14 @@ impl CompactionPlan {
         };
         let main = record.key.revision.main;
         let is_deleted_now = record.key.is_tombstone && main == self.revision;
-        // A record with an empty key is seen by nobody.
+        // No client sees a record with an empty key.
         main <= self.revision
             && (!is_deleted_now || record.kv.key.is_empty())
             && self.kept_offsets.binary_search(&element.offset).is_err()
     }
 
-    /// Returns the whole compacted database, as the edits that make it out of an empty one. With
-    /// `disarm` it has no NOSPACE alarm.
+    /// Returns the whole compacted database, as edits of an empty one. `disarm` removes NOSPACE
+    /// alarms.
     pub fn content<'a>(&'a self, snapshot: &'a Snapshot, disarm: bool) -> Edits<'a> {
         let root = snapshot.root();
         Box::new(root.iter().map(move |element| {
@@ -189,7 +174,7 @@ fn without<'a>(bucket: Bucket<'a>, is_dropped: impl Fn(&Element<'_>) -> bool + '
     }))
 }
 
-/// The edits of bucket `meta` that say that a compaction at `revision` is the last one.
+/// Returns the edits of bucket `meta` that record a finished compaction at `revision`.
 pub(in crate::etcd) fn compacted_at<'a>(revision: i64) -> Edits<'a> {
     let revision = Revision::first_of(revision).to_bytes();
     let both = [FINISHED, SCHEDULED].map(|name| {

@@ -14,23 +14,23 @@ use crate::k8s::{object, scalar};
 /// The deletion of one or more keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deleted {
-    /// The main revision at which the last of them was deleted.
+    /// The main revision of the last deletion.
     pub revision: i64,
-    /// The revision that shows what they held, as many of them as can be shown, before anybody
-    /// began to delete them; `None` if that has been compacted.
+    /// The revision just before the first deletion, or the compact revision if that is later.
+    /// `None` if all the deleted values have been compacted.
     pub before: Option<i64>,
     /// The last deletion is a guess (see [`is_guess`]).
     pub is_guess: bool,
 }
 
-/// The last deletions, up to `revision`, of the keys that are meant; `None` if the database knows
-/// of none, or one of the keys is live then. Reads all of bucket `key`.
+/// Finds the last deletions, up to `revision`, of the keys that `is_meant` selects. Returns `None`
+/// if there are none, or if one of the keys was put afterwards. Scans all of bucket `key`.
 pub fn deleted(
     snapshot: &Snapshot,
     is_meant: impl Fn(&[u8]) -> bool,
     revision: i64,
 ) -> Option<Deleted> {
-    // Where it began and where it ended, since one of the keys was written for another reason.
+    // The first and the last deletion since one of the keys was last put.
     let mut deletions: Option<(i64, i64)> = None;
     let mut ends_with_guess = false;
     for element in bucket(snapshot, KEY_BUCKET).ok()??.iter().flatten() {
@@ -43,7 +43,8 @@ pub fn deleted(
         }
         if is_meant(record.kv.key) {
             let first = deletions.map_or(main, |(first, _)| first);
-            // A server marks some objects first, and deletes them when nothing holds them any more.
+            // kube-apiserver first marks some objects, and deletes them once their finalizers have
+            // run.
             let is_deletion = record.key.is_tombstone || is_terminating(record.kv.value);
             deletions = is_deletion.then_some((first, main));
             ends_with_guess = is_guess(record.key.revision);
@@ -59,7 +60,7 @@ pub fn deleted(
     })
 }
 
-/// Whether a stored value is an object that is being deleted.
+/// Returns true if a stored value is a Kubernetes object with a `deletionTimestamp`.
 pub fn is_terminating(value: &[u8]) -> bool {
     let node = object::read(value);
     let metadata = node.as_ref().and_then(|node| node.get("metadata"));

@@ -1,10 +1,10 @@
-//! The live keys at one revision, in the order of keys.
+//! The key index: the live keys at one revision, in key order.
 //!
-//! etcd keeps its records in the order of revisions and makes an index at each start. So does
-//! this: one walk over bucket `key` finds the last record of each key. Only where that record
-//! lies is kept, eight bytes a key; key and value are read from the map when they are asked for.
+//! Bucket `key` is sorted by revision, so etcd builds an in-memory index at each start. This module
+//! does the same: one scan finds the last MVCC record of each key. The index stores only the file
+//! offset of that record, eight bytes per key, and reads keys and values from the memory map on
+//! demand.
 
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,92 +22,71 @@ use crate::k8s::encryption::EncryptionKeys;
 /// The live keys at one revision.
 #[derive(Debug, Clone)]
 pub struct Index {
-    /// The revision that it shows.
     revision: i64,
-    /// Offsets of the elements of bucket `key`, in the order of etcd's keys.
+    /// The file offsets of the live keys' records, sorted by etcd key.
     entries: Vec<u64>,
-    /// Records read, up to the revision.
+    /// The number of records up to the revision.
     records: u64,
-    /// Elements that are no records, and pages that cannot be read.
+    /// The number of malformed records and unreadable pages.
     damaged: u64,
-    /// What encrypted values hold, as far as there are keys.
-    texts: PlaintextCache,
+    /// The plaintexts of the encrypted values that the keyring can decrypt.
+    plaintexts: PlaintextCache,
 }
 
-/// Why there is no index.
-#[derive(Debug)]
+/// Why an index cannot be built.
+#[derive(Debug, thiserror::Error)]
 pub enum IndexError {
     /// The database has no bucket `key`.
+    #[error("the database has no bucket `key`: it is not etcd's")]
     NotEtcd,
-    /// Records of this revision may be gone by compaction.
+    /// The revision is older than the last compaction.
+    #[error("revision {asked} has been compacted; the oldest that is left is {compacted}")]
     Compacted {
-        /// The revision asked for.
+        /// The requested revision.
         asked: i64,
-        /// The lowest that can be shown.
+        /// The oldest revision that can be read.
         compacted: i64,
     },
-    /// There is no such revision yet.
+    /// The revision does not exist yet.
+    #[error("there is no revision {asked}; the latest is {latest}")]
     Future {
-        /// The revision asked for.
+        /// The requested revision.
         asked: i64,
-        /// The latest.
+        /// The current revision.
         latest: i64,
     },
-    /// Bucket `key` cannot be reached.
-    Damaged(Error),
+    /// A page on the path to bucket `key` is damaged.
+    #[error("bucket `key` cannot be read: {0}")]
+    Damaged(#[from] Error),
 }
 
-impl fmt::Display for IndexError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            IndexError::NotEtcd => {
-                f.write_str("the database has no bucket `key`: it is not etcd's")
-            }
-            IndexError::Compacted { asked, compacted } => write!(
-                f,
-                "revision {asked} has been compacted; the oldest that is left is {compacted}"
-            ),
-            IndexError::Future { asked, latest } => {
-                write!(f, "there is no revision {asked}; the latest is {latest}")
-            }
-            IndexError::Damaged(e) => write!(f, "bucket `key` cannot be read: {e}"),
-        }
-    }
-}
-
-impl std::error::Error for IndexError {}
-
-impl From<Error> for IndexError {
-    fn from(e: Error) -> IndexError {
-        IndexError::Damaged(e)
-    }
-}
-
-/// Says whether a key is to be in an index.
+/// A filter that selects the keys of an index.
 pub type Wanted<'w> = dyn FnMut(&KeyValue<'_>) -> bool + 'w;
 
 impl Index {
-    /// The live keys at the latest revision.
+    /// Indexes the live keys at the latest revision.
     ///
     /// # Errors
-    /// Why there is none. A damaged record or page is counted, and all others are indexed.
+    /// Bucket `key` is missing or unreachable. Damaged records and pages inside it are only
+    /// counted.
     pub fn latest(snapshot: &Snapshot) -> Result<Index, IndexError> {
         Index::build(snapshot, None, &mut |_| true)
     }
 
-    /// As [`latest`](Self::latest), with those keys alone that are `wanted`. That is asked of each
-    /// record, in the order of revisions. Whoever wants one wants all later ones of the same key.
+    /// Like [`latest`](Self::latest), for the keys that `wanted` selects. The filter is called for
+    /// each record in revision order. Once it accepts a record, it must accept all later records of
+    /// that key.
     ///
     /// # Errors
-    /// As there.
+    /// As for [`latest`](Self::latest).
     pub fn latest_of(snapshot: &Snapshot, wanted: &mut Wanted<'_>) -> Result<Index, IndexError> {
         Index::build(snapshot, None, wanted)
     }
 
-    /// The live keys at an older revision.
+    /// Indexes the live keys at an older revision.
     ///
     /// # Errors
-    /// As [`latest`](Self::latest); and where the revision is compacted or not made yet.
+    /// As for [`latest`](Self::latest); or the revision is compacted or in the future.
     pub fn at(snapshot: &Snapshot, revision: i64) -> Result<Index, IndexError> {
         Index::build(snapshot, Some(revision), &mut |_| true)
     }
@@ -160,94 +139,94 @@ impl Index {
             entries: latest.in_order(snapshot),
             records,
             damaged,
-            texts: PlaintextCache::default(),
+            plaintexts: PlaintextCache::default(),
         })
     }
 
-    /// The same with these keys: where one opens a value, its text stands for it.
+    /// Sets the keyring with which [`read`](Self::read) decrypts values.
     pub fn with_keys(mut self, snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Index {
         let all = self.entries.iter();
         let all = all.filter_map(|&offset| Some((offset, read_at(snapshot, offset)?)));
-        self.texts = PlaintextCache::of(Arc::clone(keys), all);
+        self.plaintexts = PlaintextCache::of(Arc::clone(keys), all);
         self
     }
 
-    /// The keys that encrypted values are read with.
+    /// Returns the keyring for encrypted values.
     pub fn keys(&self) -> &Arc<EncryptionKeys> {
-        self.texts.keys()
+        self.plaintexts.keys()
     }
 
-    /// The revision that is shown.
+    /// Returns the revision of the index.
     pub fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Number of live keys.
+    /// Returns the number of live keys.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there is no live key.
+    /// Returns true if there are no live keys.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Number of records up to the revision, those of dead and superseded keys among them.
+    /// Returns the number of records up to the revision, including superseded ones and tombstones.
     pub fn records(&self) -> u64 {
         self.records
     }
 
-    /// Number of elements that are no records, and of pages that cannot be read. Keys may be
-    /// missing, or shown as they were before.
+    /// Returns the number of malformed records and unreadable pages. If there are any, keys may be
+    /// missing or stale.
     pub fn damaged(&self) -> u64 {
         self.damaged
     }
 
-    /// The key at `position`, with its value as it is stored; `None` past the end, and where the
-    /// file has been damaged since the index was made.
+    /// Returns the key at `position` with its stored value; `None` past the end, or if the file was
+    /// damaged after the index was built.
     pub fn get<'a>(&self, snapshot: &'a Snapshot, position: usize) -> Option<KeyValue<'a>> {
         let &offset = self.entries.get(position)?;
         read_at(snapshot, offset)
     }
 
-    /// As [`get`](Self::get), with the text of an encrypted value if a key opens it.
+    /// Like [`get`](Self::get), but decrypts the value if the keyring can.
     pub fn read<'a>(&'a self, snapshot: &'a Snapshot, position: usize) -> Option<KeyValue<'a>> {
         let &offset = self.entries.get(position)?;
-        Some(self.opened(offset, read_at(snapshot, offset)?))
+        Some(self.decrypted(offset, read_at(snapshot, offset)?))
     }
 
-    /// The record at `offset`, of a live key, as [`read`](Self::read) returns it.
-    pub fn opened<'a>(&'a self, offset: u64, kv: KeyValue<'a>) -> KeyValue<'a> {
-        self.texts.open(offset, kv)
+    /// Decrypts the value of `kv`, the record of a live key at `offset`, if the keyring can.
+    pub fn decrypted<'a>(&'a self, offset: u64, kv: KeyValue<'a>) -> KeyValue<'a> {
+        self.plaintexts.decrypt(offset, kv)
     }
 
-    /// Where the record of the key at `position` lies in the file; `None` past the end.
+    /// Returns the file offset of the record at `position`; `None` past the end.
     pub fn offset(&self, position: usize) -> Option<u64> {
         self.entries.get(position).copied()
     }
 
-    /// All live keys, in order.
+    /// Iterates over the live keys in order.
     pub fn iter<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = KeyValue<'a>> + 'a {
         self.entries
             .iter()
             .filter_map(|&offset| read_at(snapshot, offset))
     }
 
-    /// Where the records of the live keys lie in the file, in the order of keys.
+    /// Returns the file offsets of the live keys' records, in key order.
     pub(in crate::etcd) fn into_offsets(self) -> Vec<u64> {
         self.entries
     }
 
-    /// Position of `key`; if it is not live, the position where it would be.
+    /// Returns the position of `key`.
     ///
     /// # Errors
-    /// The key is not live.
+    /// The key is not live. The error holds the position at which it would be inserted.
     pub fn find(&self, snapshot: &Snapshot, key: &[u8]) -> Result<usize, usize> {
         self.entries
             .binary_search_by(|&offset| key_at(snapshot, offset).cmp(key))
     }
 
-    /// Positions of the keys that start with `prefix`.
+    /// Returns the positions of the keys that start with `prefix`.
     pub fn range(&self, snapshot: &Snapshot, prefix: &[u8]) -> Range<usize> {
         let start = self
             .entries
@@ -255,8 +234,8 @@ impl Index {
         start..self.end_of(snapshot, start, prefix)
     }
 
-    /// First position from `start` on whose key does not start with `prefix`. The keys before
-    /// that must all start with it. Fast where there are few.
+    /// Returns the first position from `start` on whose key lacks `prefix`. The keys with the
+    /// prefix must begin at `start`. The time is logarithmic in their number.
     pub fn end_of(&self, snapshot: &Snapshot, start: usize, prefix: &[u8]) -> usize {
         let rest = self.entries.get(start..).unwrap_or_default();
         let is_inside = |&offset: &u64| key_at(snapshot, offset).starts_with(prefix);
@@ -276,15 +255,15 @@ fn read_at(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 
-/// The key of the record at `offset`; empty where it cannot be read any more.
+/// Returns the key of the record at `offset`; empty if the record is no longer readable.
 fn key_at(snapshot: &Snapshot, offset: u64) -> &[u8] {
     read_at(snapshot, offset).map_or(&[], |kv| kv.key)
 }
 
-/// The last record of each key, while records are read.
+/// The last record of each key, during the scan.
 ///
-/// Keys are told apart by 128 bits of keyed hashes. To compare the keys themselves, which lie all
-/// over the file, would take longer than everything else.
+/// Keys are identified by 128 bits of keyed hashes. Comparing the keys themselves, which are
+/// scattered over the file, would dominate the run time.
 struct Latest {
     table: HashTable<Last>,
     hashers: [RandomState; 2],
@@ -321,7 +300,7 @@ impl Latest {
             .insert(last);
     }
 
-    /// The offsets of the live keys, in the order of keys.
+    /// Returns the offsets of the live keys, in key order.
     fn in_order(self, snapshot: &Snapshot) -> Vec<u64> {
         let live = self.table.into_iter().filter(|last| !last.is_tombstone);
         let mut keys: Vec<_> = live

@@ -1,14 +1,14 @@
-//! Sorts keys that have long beginnings in common, as those of a tree have.
+//! Sorts keys with long common prefixes, such as paths.
 
-/// Bytes that are compared at once.
+/// The number of bytes that are compared at once.
 const PIECE: usize = 8;
-/// Where pieces end: keys that are the same so far are compared as a whole.
+/// Keys with a common prefix of this length are compared as a whole.
 const DEEPEST: usize = 256;
 
-/// Sorts by the keys. Of several with the same key, the order is that of the numbers.
+/// Sorts by key, and equal keys by their numbers.
 ///
-/// The keys lie all over a file, and each comparison of two would wait for memory. So each is read
-/// piece by piece, and the pieces are sorted.
+/// The keys are scattered over a file, so each direct comparison would be a cache miss. Instead the
+/// next eight bytes of each key are copied, and the copies are sorted.
 pub(in crate::etcd) fn sort(keys: &mut [(&[u8], u64)]) {
     let mut pieces: Vec<_> = keys.iter().map(|&(key, number)| (0, key, number)).collect();
     sort_from(&mut pieces, 0);
@@ -17,7 +17,7 @@ pub(in crate::etcd) fn sort(keys: &mut [(&[u8], u64)]) {
     }
 }
 
-/// Sorts keys that are the same up to `start`.
+/// Sorts keys whose first `start` bytes are equal.
 fn sort_from(keys: &mut [(u64, &[u8], u64)], start: usize) {
     const FEW: usize = 8;
     if keys.len() <= FEW || start >= DEEPEST {
@@ -35,8 +35,8 @@ fn sort_from(keys: &mut [(u64, &[u8], u64)], start: usize) {
     }
 }
 
-/// The bytes of `key` from `start` on, as a number that is in their order. After the end of a key
-/// there are zeros. Keys that differ in nothing else are compared as a whole in the end.
+/// Returns eight bytes of `key` from `start` on as a big-endian number, padded with zeros. Keys
+/// that differ only in trailing zeros are eventually compared as a whole.
 fn piece_at(key: &[u8], start: usize) -> u64 {
     let rest = key.get(start..).unwrap_or_default();
     if let Some(piece) = rest.first_chunk::<PIECE>() {

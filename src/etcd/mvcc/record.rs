@@ -1,40 +1,40 @@
-//! The records of bucket `key`: one for each change of a key that etcd has made.
+//! The MVCC records in bucket `key`: a revision and an `mvccpb.KeyValue` for each change of a key.
 //!
 //! ```text
 //! record key   main revision (8 bytes, big-endian) '_' sub-revision (8 bytes)
 //!              ['t' for a tombstone]
 //! record value KeyValue: 1 key, 2 create_revision, 3 mod_revision, 4 version, 5 value, 6 lease;
-//!              a field that is zero is left out
+//!              a zero field is omitted
 //! ```
 //!
-//! Records are in the order of their revisions. The value of a tombstone holds field 1 alone.
+//! Records are sorted by revision. The value of a tombstone has only field 1.
 
 use std::fmt;
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
 use crate::view::plural;
 
-/// Bytes of a record's key, without the mark of a tombstone.
+/// The length of a record key without the tombstone mark.
 pub const KEY_LEN: usize = 17;
 const SEPARATOR: u8 = b'_';
 const TOMBSTONE: u8 = b't';
 
-/// When a change was made: `main` counts transactions, `sub` the changes within one.
+/// An MVCC revision: `main` counts transactions, `sub` the changes within one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Revision {
     /// The transaction.
     pub main: i64,
-    /// The change within it, from 0.
+    /// The change within the transaction, from 0.
     pub sub: i64,
 }
 
 impl Revision {
-    /// The first change of transaction `main`.
+    /// Returns the revision of the first change in transaction `main`.
     pub fn first_of(main: i64) -> Revision {
         Revision { main, sub: 0 }
     }
 
-    /// As etcd stores it: in a record's key, and in bucket `meta`.
+    /// Encodes the revision as in a record key and in bucket `meta`.
     pub fn to_bytes(self) -> [u8; KEY_LEN] {
         let mut bytes = [SEPARATOR; KEY_LEN];
         let (main, sub) = (self.main.to_be_bytes(), self.sub.to_be_bytes());
@@ -43,10 +43,10 @@ impl Revision {
         bytes
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) makes.
+    /// Parses the result of [`to_bytes`](Self::to_bytes).
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The length or the separator is wrong, or a number is negative.
     pub fn from_bytes(bytes: &[u8]) -> Result<Revision, KeyError> {
         let (main, rest) = bytes
             .split_first_chunk()
@@ -78,14 +78,14 @@ impl fmt::Display for Revision {
 /// The key of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordKey {
-    /// When the change was made.
+    /// The revision of the change.
     pub revision: Revision,
-    /// The change is a deletion.
+    /// True if the change is a deletion.
     pub is_tombstone: bool,
 }
 
 impl RecordKey {
-    /// As stored.
+    /// Encodes the key.
     pub fn to_bytes(self) -> Vec<u8> {
         let mut bytes = self.revision.to_bytes().to_vec();
         if self.is_tombstone {
@@ -94,10 +94,10 @@ impl RecordKey {
         bytes
     }
 
-    /// Reads the key of a record.
+    /// Parses the key of a record.
     ///
     /// # Errors
-    /// What is wrong with it. etcd does not start with such a key.
+    /// The key is malformed. etcd does not start with such a key.
     pub fn from_bytes(bytes: &[u8]) -> Result<RecordKey, KeyError> {
         let (revision, is_tombstone) = match bytes.split_at_checked(KEY_LEN) {
             None => return Err(KeyError::Length(bytes.len())),
@@ -113,59 +113,45 @@ impl RecordKey {
     }
 }
 
-/// What is wrong with the key of a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why a record key is malformed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// It has neither 17 bytes nor 18.
+    /// The length is neither 17 nor 18 bytes.
+    #[error("the key has {} instead of 17 or 18", plural::count(*.0 as u64, "byte"))]
     Length(usize),
-    /// Another byte stands where `_` must be.
+    /// The 9th byte is not `_`.
+    #[error("byte 9 of the key is 0x{0:02x} instead of '_'")]
     Separator(u8),
     /// The 18th byte is not `t`.
+    #[error("byte 18 of the key is 0x{0:02x} instead of 't'")]
     Mark(u8),
-    /// A revision below zero.
+    /// The main or sub revision is negative.
+    #[error("the key has a revision below zero")]
     Negative,
 }
 
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            KeyError::Length(len) => {
-                let len = plural::count(*len as u64, "byte");
-                write!(f, "the key has {len} instead of 17 or 18")
-            }
-            KeyError::Separator(byte) => {
-                write!(f, "byte 9 of the key is 0x{byte:02x} instead of '_'")
-            }
-            KeyError::Mark(byte) => write!(f, "byte 18 of the key is 0x{byte:02x} instead of 't'"),
-            KeyError::Negative => f.write_str("the key has a revision below zero"),
-        }
-    }
-}
-
-impl std::error::Error for KeyError {}
-
-/// The value of a record: a key of etcd with what it had at that revision.
+/// An `mvccpb.KeyValue`: the state of an etcd key at one revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KeyValue<'a> {
-    /// etcd's key.
+    /// The etcd key.
     pub key: &'a [u8],
-    /// Main revision at which the key was made.
+    /// The main revision at which the key was created.
     pub create_revision: i64,
-    /// Main revision of this record.
+    /// The main revision of this record.
     pub mod_revision: i64,
-    /// Puts since the key was made, this one counted.
+    /// The number of puts since the key was created, including this one.
     pub version: i64,
-    /// etcd's value.
+    /// The value.
     pub value: &'a [u8],
-    /// The lease it is attached to; 0 for none.
+    /// The ID of the attached lease; 0 for none.
     pub lease: i64,
 }
 
 impl<'a> KeyValue<'a> {
-    /// Reads the value of a record.
+    /// Parses the value of a record.
     ///
     /// # Errors
-    /// What is wrong with it. etcd does not start with such a value.
+    /// The protobuf is malformed. etcd does not start with such a value.
     pub fn from_bytes(bytes: &'a [u8]) -> Result<KeyValue<'a>, WireError> {
         let mut kv = KeyValue::default();
         for field in Fields::new(bytes) {
@@ -177,13 +163,13 @@ impl<'a> KeyValue<'a> {
                 4 => kv.version = field.signed()?,
                 5 => kv.value = field.bytes()?,
                 6 => kv.lease = field.signed()?,
-                _ => {} // etcd passes over fields that it does not know
+                _ => {} // etcd ignores unknown fields
             }
         }
         Ok(kv)
     }
 
-    /// The key alone, as a tombstone has it.
+    /// Returns the value of a tombstone, which has only the key.
     pub fn tombstone(key: &'a [u8]) -> KeyValue<'a> {
         KeyValue {
             key,
@@ -191,15 +177,15 @@ impl<'a> KeyValue<'a> {
         }
     }
 
-    /// As stored.
+    /// Encodes the message as etcd does.
     pub fn to_bytes(&self) -> Vec<u8> {
-        // Six tags, four numbers and two lengths take no more.
-        const AROUND: usize = 66;
+        // An upper bound for six tags, four varints and two lengths.
+        const OVERHEAD: usize = 66;
         let mut out = Vec::with_capacity(
             self.key
                 .len()
                 .saturating_add(self.value.len())
-                .saturating_add(AROUND),
+                .saturating_add(OVERHEAD),
         );
         let bytes = |out: &mut Vec<u8>, field, bytes: &[u8]| {
             if !bytes.is_empty() {
@@ -221,43 +207,34 @@ impl<'a> KeyValue<'a> {
     }
 }
 
-/// A record of bucket `key`.
+/// An MVCC record: an element of bucket `key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// When, and whether it is a deletion.
+    /// The revision and the tombstone mark.
     pub key: RecordKey,
-    /// What.
+    /// The state of the etcd key.
     pub kv: KeyValue<'a>,
 }
 
-/// Why an element of bucket `key` is not a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why an element of bucket `key` is not an MVCC record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Its key is wrong.
+    /// The key is not a revision.
+    #[error(transparent)]
     Key(KeyError),
-    /// Its value is wrong.
+    /// The value is not an `mvccpb.KeyValue`.
+    #[error("the value cannot be decoded: {0}")]
     Value(WireError),
-    /// It is a bucket.
+    /// The element is a bucket.
+    #[error("found a bucket instead of an MVCC record")]
     Bucket,
 }
 
-impl fmt::Display for RecordError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RecordError::Key(e) => e.fmt(f),
-            RecordError::Value(e) => write!(f, "the value cannot be decoded: {e}"),
-            RecordError::Bucket => f.write_str("a bucket stands where a record must be"),
-        }
-    }
-}
-
-impl std::error::Error for RecordError {}
-
 impl<'a> Record<'a> {
-    /// Reads an element of bucket `key`.
+    /// Parses an element of bucket `key`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The element is a bucket, or its key or value is malformed.
     pub fn read(element: &crate::bolt::Element<'a>) -> Result<Record<'a>, RecordError> {
         if element.is_bucket() {
             return Err(RecordError::Bucket);

@@ -1,4 +1,4 @@
-//! What takes the room among etcd's keys: objects and their old revisions.
+//! Space usage of the MVCC store, by resource and by key, for live values and old revisions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -8,31 +8,31 @@ use crate::bolt::{Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::k8s::resources::ResourceKey;
 
-/// How much there is of something.
+/// Counts and sizes of MVCC records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Amount {
-    /// Live keys.
+    /// The number of live keys.
     pub live: u64,
-    /// Bytes of their records.
+    /// The size of their latest records in bytes.
     pub live_bytes: u64,
-    /// Records of earlier values and of deletions: a compaction drops them.
+    /// The number of superseded records and tombstones, which a compaction drops.
     pub old: u64,
-    /// Their bytes.
+    /// Their size in bytes.
     pub old_bytes: u64,
 }
 
 impl Amount {
-    /// All bytes.
+    /// Returns the total size in bytes.
     pub fn bytes(&self) -> u64 {
         self.live_bytes + self.old_bytes
     }
 
-    /// All records.
+    /// Returns the total number of records.
     pub fn records(&self) -> u64 {
         self.live + self.old
     }
 
-    /// Counts `other` in.
+    /// Adds `other` to this amount.
     pub fn add(&mut self, other: &Amount) {
         self.live += other.live;
         self.live_bytes += other.live_bytes;
@@ -41,46 +41,46 @@ impl Amount {
     }
 }
 
-/// What the keys of one group take.
+/// The usage of one resource in one namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// What they start with: the resource, as `/registry/secrets`.
+    /// The key prefix of the resource, such as `/registry/secrets`.
     pub directory: String,
-    /// The namespace, if they have one.
+    /// The namespace; `None` for keys without one.
     pub namespace: Option<String>,
-    /// How much it is.
+    /// The records of the group.
     pub amount: Amount,
 }
 
-/// One key.
+/// The usage of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyUsage {
     /// The key.
     pub key: Vec<u8>,
-    /// How much its records take.
+    /// The records of the key.
     pub amount: Amount,
-    /// How often it was written since it was made.
+    /// The number of puts since the key was created.
     pub version: i64,
 }
 
-/// What takes the room.
+/// A report of space usage.
 #[derive(Debug, Default)]
 pub struct Usage {
-    /// All of it.
+    /// The sum over all keys.
     pub total: Amount,
-    /// Resources with their namespaces, the largest first.
+    /// The usage by resource and namespace, largest first.
     pub groups: Vec<Group>,
-    /// The live keys with the longest records, the longest first.
+    /// The live keys with the largest records, largest first.
     pub largest: Vec<KeyUsage>,
-    /// The keys with the most records, the first of them with the most.
+    /// The keys with the most records, in descending order.
     pub most_written: Vec<KeyUsage>,
-    /// Places that cannot be read, and are not counted.
+    /// The number of unreadable pages and records, which are not counted.
     pub damaged: u64,
 }
 
-/// The records of one key, as far as they are read.
+/// The records of one key that have been scanned so far.
 struct Records {
-    /// Where the last one is.
+    /// The file offset of the last record.
     last: u64,
     last_bytes: u64,
     is_tombstone: bool,
@@ -88,13 +88,13 @@ struct Records {
     bytes: u64,
 }
 
-/// Counts the records of the keys that start with `prefix`. Names `most` keys in each list.
+/// Counts the records of the keys that start with `prefix`. Each list has at most `most` keys.
 ///
 /// # Errors
 /// Bucket `key` cannot be reached.
 pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     let mut usage = Usage::default();
-    // Keys are told apart by a hash: they lie all over the file.
+    // Keys are identified by a hash, because they are scattered over the file.
     let (hasher, mut keys) = (RandomState::new(), HashMap::new());
     let records = bucket(snapshot, KEY_BUCKET)?;
     for element in records.iter().flat_map(|bucket| bucket.iter()) {
@@ -154,14 +154,14 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     Ok(usage)
 }
 
-/// The `most` of them with the highest rank, the highest first.
+/// Returns the `most` keys with the highest rank, in descending order.
 fn first<'r>(
     records: impl Iterator<Item = &'r Records>,
     most: usize,
     rank: impl Fn(&Records) -> u64,
 ) -> Vec<&'r Records> {
     let mut all: Vec<_> = records.collect();
-    // Equal ones in the order of their revisions.
+    // Ties are ordered by file offset.
     all.sort_unstable_by_key(|records| (std::cmp::Reverse(rank(records)), records.last));
     all.truncate(most);
     all
@@ -171,8 +171,8 @@ fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 
-/// The directory and the namespace that `key` counts to. Of keys that are none of Kubernetes it is
-/// the directory they lie in, two levels deep at most.
+/// Returns the directory and namespace under which `key` is counted. A key outside Kubernetes
+/// counts under its parent directory, at most two levels deep.
 fn group_of(key: &[u8]) -> (String, Option<String>) {
     if let Some(place) = ResourceKey::of(key)
         && place.is_kubernetes()

@@ -1,4 +1,4 @@
-//! What the commits of a mount append to the records.
+//! Turns the staged changes of `.etcd/` into MVCC records, encrypting values where needed.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -14,25 +14,25 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::keyspace;
 use crate::keyspace::tree::{Earlier, KeyStats, NewValues};
 
-/// What the commits of a mount have appended to the records.
+/// The MVCC records that the commits of a mount have appended.
 #[derive(Debug, Clone, Default)]
 pub struct Appended {
     records: append::Appended,
-    /// The last record of each key.
+    /// The position of each key's last record.
     last: HashMap<Vec<u8>, usize>,
-    /// What those of them hold that are encrypted, by their keys.
-    texts: HashMap<Vec<u8>, Vec<u8>>,
-    /// The database has a mark of a compaction, which a new one replaces.
+    /// The plaintexts of the encrypted values among them, by key.
+    plaintexts: HashMap<Vec<u8>, Vec<u8>>,
+    /// True if the database already has `scheduledCompactRev`, which a new compaction replaces.
     has_mark: bool,
 }
 
 impl Appended {
-    /// What earlier commits have appended, as it is here.
+    /// Downcasts the result of earlier commits.
     pub fn of(earlier: Earlier<'_>) -> Option<&Appended> {
         (earlier? as &dyn Any).downcast_ref()
     }
 
-    /// The records, in the order of revisions.
+    /// Returns the records in revision order.
     pub fn records(&self) -> &[NewRecord] {
         &self.records.records
     }
@@ -43,18 +43,18 @@ impl Appended {
         let mut appended = Appended {
             last: last.collect(),
             records,
-            texts: HashMap::new(),
+            plaintexts: HashMap::new(),
             has_mark,
         };
         let text = |key: &Vec<u8>| match keys.decrypt(key, appended.stored(key)??) {
             Ok(Cow::Owned(text)) => Some((key.clone(), text)),
             _ => None,
         };
-        appended.texts = appended.last.keys().filter_map(text).collect();
+        appended.plaintexts = appended.last.keys().filter_map(text).collect();
         appended
     }
 
-    /// As [`value`](keyspace::tree::Appended::value), as it is stored.
+    /// Like [`value`](keyspace::tree::Appended::value), but without decrypting.
     fn stored(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         Some(self.latest(key)?.map(|kv| kv.value))
     }
@@ -69,7 +69,7 @@ impl Appended {
 
 impl keyspace::tree::Appended for Appended {
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
-        match self.texts.get(key) {
+        match self.plaintexts.get(key) {
             Some(text) => Some(Some(text)),
             None => self.stored(key),
         }
@@ -88,7 +88,7 @@ impl keyspace::tree::Appended for Appended {
             elements_changed: u64::from(compacts && self.has_mark),
             ..KeyStats::default()
         };
-        // A record without a key only raises the revision.
+        // A record without a key only bumps the revision.
         for record in new.iter().filter(|record| !record.key.is_empty()) {
             let version = KeyValue::from_bytes(&record.bytes).map_or(0, |kv| kv.version);
             if record.record.is_tombstone {
@@ -110,13 +110,13 @@ impl keyspace::tree::Appended for Appended {
     }
 }
 
-/// What a commit appends to the records so that these keys have these values, and new ones these
-/// leases; those with `None` are deleted. Values are encrypted where the server does so. `earlier`
-/// is what the last commit of this mount has appended. The first one leaves `bump` revisions out,
-/// if given, and has etcd compact up to the last.
+/// Builds the records that give the keys these values, and new keys these leases; `None` deletes a
+/// key. Values are encrypted where kube-apiserver would encrypt them. `earlier` is the result of
+/// the mount's previous commit. With `bump`, the first commit skips that many revisions and
+/// schedules a compaction.
 ///
 /// # Errors
-/// The end of the records is damaged, or there is no revision left.
+/// A value cannot be encrypted, the end of bucket `key` is damaged, or the revision would overflow.
 pub fn append<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
@@ -124,13 +124,13 @@ pub fn append<'a>(
     earlier: Option<&'a Appended>,
     bump: Option<i64>,
 ) -> Result<Appended, Error> {
-    let sealed = values.map(|(key, value)| {
-        let seal = |(text, lease)| Ok((sealed(snapshot, index, key, text, earlier)?, lease));
-        Ok((key, value.map(seal).transpose()?))
+    let stored = values.map(|(key, value)| {
+        let encrypt = |(text, lease)| Ok((to_stored(snapshot, index, key, text, earlier)?, lease));
+        Ok((key, value.map(encrypt).transpose()?))
     });
-    let sealed = sealed.collect::<Result<Vec<_>, DecryptError>>();
-    let sealed = sealed.map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
-    let changes = sealed.iter().map(|(key, value)| {
+    let stored = stored.collect::<Result<Vec<_>, DecryptError>>();
+    let stored = stored.map_err(|e| Error::io("encrypt a value", io::Error::other(e)))?;
+    let changes = stored.iter().map(|(key, value)| {
         let change = match value {
             Some((value, lease)) => append::KeyChange::PutWithLease(value, *lease),
             None => append::KeyChange::Delete,
@@ -149,11 +149,12 @@ pub fn append<'a>(
         })
 }
 
-/// What is stored for `text` at `key`: what the database has there if that holds it already.
+/// Returns the bytes to store for `text` at `key`. The stored ciphertext is reused if it has the
+/// same plaintext.
 ///
 /// # Errors
-/// It cannot be encrypted as the server would do it.
-fn sealed<'a>(
+/// The value cannot be encrypted as kube-apiserver would encrypt it.
+fn to_stored<'a>(
     snapshot: &'a Snapshot,
     index: &Index,
     key: &[u8],

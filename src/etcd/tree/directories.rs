@@ -1,7 +1,7 @@
-//! The directories that keys make.
+//! Presents etcd's flat key space as directories, split at `/`.
 //!
-//! No tree is built. In the order of keys everything below a directory lies together, so a
-//! directory is a position in the index and the length of a prefix.
+//! No tree is built. The keys below a directory are adjacent in key order, so a directory is a
+//! position in the index and a prefix length.
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
@@ -10,7 +10,7 @@ use crate::keyspace::names::{self, Beside, Name, Segment};
 pub use crate::keyspace::tree::Directory;
 use crate::view::name::Style;
 
-/// What an entry of a directory is.
+/// The target of a directory entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeKind {
     /// A key, by its position in the index.
@@ -19,16 +19,16 @@ pub enum NodeKind {
     Directory(Directory),
 }
 
-/// An entry of a directory.
+/// A directory entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TreeEntry {
-    /// Its name in the directory.
+    /// The file name.
     pub name: Vec<u8>,
-    /// What it is.
+    /// The file or directory that the name refers to.
     pub kind: NodeKind,
 }
 
-/// The keys below a directory start with these bytes; `None` where the index does not have it.
+/// Returns the key prefix of a directory; `None` if the index does not have the directory.
 fn prefix<'a>(index: &Index, snapshot: &'a Snapshot, directory: Directory) -> Option<&'a [u8]> {
     match directory {
         Directory::Root => Some(b"/"),
@@ -37,7 +37,7 @@ fn prefix<'a>(index: &Index, snapshot: &'a Snapshot, directory: Directory) -> Op
     }
 }
 
-/// The entries of a directory, in the order of keys. None where the index does not have it.
+/// Lists a directory in key order. The list is empty if the index does not have the directory.
 pub fn children<'a>(
     index: &'a Index,
     snapshot: &'a Snapshot,
@@ -81,7 +81,7 @@ pub fn children<'a>(
     }
 }
 
-/// The entries after the one whose first key, or only one, is at `position`.
+/// Lists the entries after the one whose first or only key is at `position`.
 pub fn children_after<'a>(
     index: &'a Index,
     snapshot: &'a Snapshot,
@@ -101,7 +101,7 @@ pub fn children_after<'a>(
     children
 }
 
-/// Position of the first key without a leading slash; `None` if there is none.
+/// Returns the position of the first key without a leading slash, if there is one.
 pub fn first_without_slash(index: &Index, snapshot: &Snapshot) -> Option<usize> {
     let with_slash = index.range(snapshot, b"/");
     let first = match with_slash.start {
@@ -124,8 +124,8 @@ fn entry_inside(
     })
 }
 
-/// Position of the key that the directory of the keys with this `prefix` stands for, if its file is
-/// in there: where the name of the directory is so long that there can be no file beside it.
+/// Returns the position of the key that equals `prefix` without its slash, if that key's file is
+/// inside the directory. That is the case if the directory name is too long for a sibling file.
 pub fn key_inside(
     index: &Index,
     snapshot: &Snapshot,
@@ -143,7 +143,7 @@ pub fn key_inside(
     index.find(snapshot, key).ok()
 }
 
-/// A walk over the entries of a directory.
+/// An iterator over the entries of a directory.
 pub struct Children<'a> {
     index: &'a Index,
     snapshot: &'a Snapshot,
@@ -153,12 +153,12 @@ pub struct Children<'a> {
     skipped: std::ops::Range<usize>,
     next: usize,
     end: usize,
-    /// An entry that comes first and stands for no position.
+    /// An entry that is listed first, outside the range of positions.
     waiting: Option<TreeEntry>,
 }
 
 impl Children<'_> {
-    /// The entry of the key at `position`, and the position after the last key that it covers.
+    /// Returns the entry of the key at `position`, and the position after the last key it covers.
     fn entry(&self, position: usize, key: &[u8]) -> Option<(TreeEntry, usize)> {
         let rest = key.get(self.prefix.len()..)?;
         let is_first = matches!(self.prefix, b"" | b"/");
@@ -219,7 +219,7 @@ impl Iterator for Children<'_> {
     }
 }
 
-/// Whether `key`, which is at `position`, is also a prefix of others: there is a directory for it.
+/// Returns true if `key`, which is at `position`, is also a directory, as `/a` is with `/a/b`.
 pub fn has_directory(index: &Index, snapshot: &Snapshot, position: usize, key: &[u8]) -> bool {
     // All keys that start with this one come right after it.
     let next = index.get(snapshot, position + 1);
@@ -232,7 +232,7 @@ pub fn has_directory(index: &Index, snapshot: &Snapshot, position: usize, key: &
     found.is_some_and(|found| found.key.starts_with(&directory))
 }
 
-/// The entry of a directory by its name: `None` if there is none.
+/// Looks up a name in a directory.
 pub fn find(
     index: &Index,
     snapshot: &Snapshot,
@@ -267,7 +267,7 @@ pub fn find(
     }
 }
 
-/// A search in one directory.
+/// A lookup in one directory.
 struct Find<'a> {
     index: &'a Index,
     snapshot: &'a Snapshot,
@@ -276,7 +276,7 @@ struct Find<'a> {
 }
 
 impl Find<'_> {
-    /// The segment's bytes below this directory; `None` for those that stand for no key here.
+    /// Returns the key for `segment` in this directory; `None` if no such key can exist here.
     fn key(&self, segment: &[u8]) -> Option<Vec<u8>> {
         // Without a leading slash, the first segment is never empty.
         let is_there = !self.above.is_empty() || !segment.is_empty();
@@ -299,7 +299,7 @@ impl Find<'_> {
         Some(NodeKind::File(position))
     }
 
-    /// The entry with a name that is cut: one of those that start with `prefix`.
+    /// Finds the entry with a shortened name among those whose segment starts with `prefix`.
     fn cut(&self, directory: Directory, prefix: &[u8], name: &[u8]) -> Option<NodeKind> {
         let key = self.key(prefix)?;
         let range = self.index.range(self.snapshot, &key);

@@ -1,4 +1,4 @@
-//! The keys as a mount shows and edits them.
+//! Implements [`Tree`] for etcd: the keys as the files and directories of a mount.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -25,26 +25,26 @@ use crate::view::remark::Remark;
 /// The bucket with a key for each lease.
 const LEASES: &[u8] = b"lease";
 
-/// The keys at one revision, as directories and files. Takes 8 bytes of memory for each of them.
+/// The keys at one revision, as directories and files. Takes 8 bytes of memory per key.
 pub struct EtcdTree {
     index: Index,
-    /// Steps to the keys that are directories too, by the places of their records.
-    beside: HashMap<u64, Box<[u8]>>,
-    /// How the segments of keys are named.
+    /// The path steps of the keys that are also directories, by the offset of their records.
+    siblings: HashMap<u64, Box<[u8]>>,
+    /// The encoding of key segments as file names.
     style: Style,
 }
 
 impl EtcdTree {
-    /// The keys of `index`, with their segments named so.
+    /// Creates the tree of the keys in `index`.
     pub fn new(index: Index, snapshot: &Snapshot, style: Style) -> EtcdTree {
         EtcdTree {
-            beside: keys_beside_directories(&index, snapshot, style),
+            siblings: sibling_steps(&index, snapshot, style),
             index,
             style,
         }
     }
 
-    /// Where the record of an entry lies, or its first one.
+    /// Returns the file offset of a file's record, or of the first record below a directory.
     fn offset(&self, snapshot: &Snapshot, kind: NodeKind) -> Option<u64> {
         let position = match kind {
             NodeKind::File(position) => Some(position),
@@ -84,7 +84,7 @@ impl Tree for EtcdTree {
         offset: u64,
     ) -> Result<Element<'a>> {
         let record = snapshot.element_at(offset)?;
-        // What has been damaged since the index was made is an empty file.
+        // A record that was damaged after the index was built appears as an empty file.
         let kv = KeyValue::from_bytes(record.value).unwrap_or_default();
         let (start, prefix) = bounds(directory);
         let step = kv.key.get(start..).unwrap_or_default();
@@ -96,7 +96,7 @@ impl Tree for EtcdTree {
                 let end = prefix - start + slash + 1;
                 (step.get(..end).unwrap_or(step), true)
             }
-            _ => match self.beside.get(&offset) {
+            _ => match self.siblings.get(&offset) {
                 Some(step) => (&step[..], false),
                 None => (step, false),
             },
@@ -106,7 +106,7 @@ impl Tree for EtcdTree {
             key,
             value: match is_directory {
                 true => &[],
-                false => self.index.opened(offset, kv).value,
+                false => self.index.decrypted(offset, kv).value,
             },
             offset,
             value_offset: record.value_offset,
@@ -252,15 +252,15 @@ impl Tree for EtcdTree {
 
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {
         let first = ROOTS.into_iter().find_map(|root| {
-            let keyring = self
+            let secrets = self
                 .index
                 .range(snapshot, format!("{root}secrets/").as_bytes());
-            self.index.get(snapshot, keyring.into_iter().next()?)
+            self.index.get(snapshot, secrets.into_iter().next()?)
         })?;
-        let closed = self.index.keys().decrypt(first.key, first.value).err()?;
-        let advice = closed.advice().unwrap_or_default();
+        let error = self.index.keys().decrypt(first.key, first.value).err()?;
+        let advice = error.advice().unwrap_or_default();
         Some(format!(
-            "Secrets are shown as they are stored: they are {closed}. {advice}"
+            "Secrets are shown as they are stored: they are {error}. {advice}"
         ))
     }
 
@@ -313,12 +313,12 @@ impl Tree for EtcdTree {
         value: &[u8],
         before: Option<&[u8]>,
     ) -> Finished {
-        let beside = || {
+        let neighbor = || {
             let mut there = self.index.range(snapshot, ObjectKey::of(key)?.resource);
             Some(self.index.read(snapshot, there.next()?)?.value)
         };
-        let beside = before.is_none().then(beside).flatten();
-        finish(key, value, before, beside)
+        let neighbor = before.is_none().then(neighbor).flatten();
+        finish(key, value, before, neighbor)
     }
 
     fn append<'a>(
@@ -334,12 +334,12 @@ impl Tree for EtcdTree {
     }
 }
 
-/// What the record at `offset` says of its key.
+/// Parses the MVCC record at `offset`.
 fn record(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
     KeyValue::from_bytes(snapshot.element_at(offset).ok()?.value).ok()
 }
 
-/// Where the steps from a directory start in the keys below it, and their segments.
+/// Returns the offsets, in the keys below a directory, at which the next step and segment start.
 fn bounds(directory: Directory) -> (usize, usize) {
     match directory {
         Directory::Root => (0, 1),
@@ -348,13 +348,9 @@ fn bounds(directory: Directory) -> (usize, usize) {
     }
 }
 
-/// Steps to the keys that are directories too, as `/a` is beside `/a/b`. There are few.
-fn keys_beside_directories(
-    index: &Index,
-    snapshot: &Snapshot,
-    style: Style,
-) -> HashMap<u64, Box<[u8]>> {
-    let mut beside = HashMap::new();
+/// Finds the path steps of the few keys that are also directories, such as `/a` with `/a/b`.
+fn sibling_steps(index: &Index, snapshot: &Snapshot, style: Style) -> HashMap<u64, Box<[u8]>> {
+    let mut siblings = HashMap::new();
     let mut before: Option<&[u8]> = None;
     for position in 0..index.len() {
         let key = index.get(snapshot, position).map(|kv| kv.key);
@@ -364,15 +360,15 @@ fn keys_beside_directories(
             && directories::has_directory(index, snapshot, position - 1, above)
             && let Some(offset) = index.offset(position - 1)
         {
-            beside.insert(offset, step_beside(above, style).into());
+            siblings.insert(offset, sibling_step(above, style).into());
         }
         before = key;
     }
-    beside
+    siblings
 }
 
-/// The step to `key`, which is a directory too.
-fn step_beside(key: &[u8], style: Style) -> Vec<u8> {
+/// Returns the path step of `key`, which is also a directory.
+fn sibling_step(key: &[u8], style: Style) -> Vec<u8> {
     let slash = key.iter().rposition(|&byte| byte == b'/');
     let (step, segment) = match slash {
         Some(slash) => (key.get(slash..), key.get(slash + 1..)),
@@ -386,7 +382,7 @@ fn step_beside(key: &[u8], style: Style) -> Vec<u8> {
     }
 }
 
-/// A walk over the entries of a directory, in the order of keys.
+/// An iterator over the entries of a directory, in key order.
 struct Walk<'a> {
     tree: &'a EtcdTree,
     snapshot: &'a Snapshot,

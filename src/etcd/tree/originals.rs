@@ -1,8 +1,8 @@
-//! Finds the records that new keys are copies of.
+//! Finds the MVCC records that new keys were copied from.
 //!
-//! A copied file has the text that is shown of a value, and not its bytes: JSON is shown indented,
-//! whatever white space is stored. `mv` of a directory copies, and so does whoever brings back a
-//! deleted key. The records that are still there tell which value was meant.
+//! A copied file has the rendered text of a value, not its stored bytes: JSON is indented, whatever
+//! white space is stored. `mv` of a directory copies files, and so does restoring a deleted key.
+//! The remaining records reveal the original bytes.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -14,10 +14,10 @@ use crate::k8s::display::{Form, Shown};
 use crate::keyspace::tree::{Original, RecordLocation};
 use crate::view::text;
 
-/// What was saved for new keys, as it is shown; a Kubernetes object as it would be stored.
+/// The content of new keys: the rendered text, or for a Kubernetes object its storage encoding.
 pub type NewKeys<'a> = BTreeMap<&'a [u8], &'a [u8]>;
 
-/// The record that `original` is; `None` if it cannot be read any more.
+/// Reads the record that `original` refers to; `None` if it is no longer readable.
 pub fn read<'a>(
     original: &Original,
     snapshot: &'a Snapshot,
@@ -30,12 +30,12 @@ pub fn read<'a>(
     KeyValue::from_bytes(bytes).ok()
 }
 
-/// Finds the originals of `new`, by their keys. `earlier` is what former commits have appended.
+/// Finds the original of each key in `new`. `earlier` holds the records of previous commits.
 ///
-/// Where several values are shown alike, the latest counts that the key itself had; or else the one
-/// whose key is most like it, the latest of several.
+/// If several values render to the same text, the latest value of the key itself wins; otherwise
+/// the value of the most similar key, and among those the latest.
 ///
-/// Reads all of bucket `key`.
+/// Scans all of bucket `key`.
 pub fn originals(
     snapshot: &Snapshot,
     earlier: &[NewRecord],
@@ -63,11 +63,12 @@ pub fn originals(
 
 struct Search<'a> {
     new: &'a NewKeys<'a>,
-    /// The keys with each text that does not tell its value, or would be remarked on.
+    /// The new keys by text, for texts that end in a newline: such a text is ambiguous, or would
+    /// cause a warning.
     by_text: HashMap<&'a [u8], Vec<&'a [u8]>>,
     /// The lengths of these texts.
     lengths: HashSet<u64>,
-    /// What was found, and how much the two keys are alike.
+    /// The best original so far, with the similarity of the two keys.
     found: HashMap<Vec<u8>, (usize, Original)>,
 }
 
@@ -94,7 +95,7 @@ impl<'a> Search<'a> {
             };
             self.note(key, place, likeness, true);
         }
-        // No other value is shown with a newline at its end.
+        // Only these values can render with a trailing newline.
         let has_newline = matches!(kv.value, [b'{' | b'[', ..] | [.., b'\n']);
         if has_newline && self.lengths.contains(&text::shown_len(kv.value, false)) {
             let shown = text::shown(kv.value, false);
@@ -119,13 +120,13 @@ fn is_shown_as(value: &[u8], text: &[u8]) -> bool {
     text::shown_len(value, false) == text.len() as u64 && *text::shown(value, false) == *text
 }
 
-/// Whether two values are the same Kubernetes object, which encoders write differently.
+/// Returns true if two values encode the same Kubernetes object, perhaps in different bytes.
 fn is_same_object(one: &[u8], other: &[u8]) -> bool {
     let [one, other] = [one, other].map(|value| Shown::of(value, Form::Yaml));
     one != Shown::AsStored && one == other
 }
 
-/// Number of bytes that two keys have in common at their start and at their end, and one.
+/// Returns the length of the common prefix plus that of the common suffix, plus one.
 fn likeness(one: &[u8], other: &[u8]) -> usize {
     let start = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     let rest = one.iter().rev().zip(other.iter().rev());

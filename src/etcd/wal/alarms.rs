@@ -1,4 +1,4 @@
-//! The alarms while a log is applied, and what etcd refuses under them.
+//! The active alarms during a WAL replay, and the requests that they make etcd refuse.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::request::{Operation, Request};
 use crate::codec::protobuf::put_number;
 use crate::etcd::meta::{Alarm, AlarmKind};
 
-/// The alarms that are on: a member and a kind each.
+/// The active alarms, as member ID and alarm type.
 pub(super) struct Alarms {
     on: BTreeSet<(u64, u64)>,
 }
@@ -20,7 +20,7 @@ impl Alarms {
         Alarms { on: on.collect() }
     }
 
-    /// Raises an alarm, or ends it.
+    /// Activates or disarms an alarm.
     pub fn set(&mut self, on: bool, member: u64, kind: u64, buckets: &mut Buckets) {
         let is_new = match on {
             true => self.on.insert((member, kind)),

@@ -36,10 +36,10 @@ use crate::etcd::meta::{Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
-/// The keys that were ever attached to a lease, for those that end.
+/// For each lease that matters to the replay, the keys that were ever attached to it.
 type Attached<'a> = BTreeMap<i64, BTreeSet<&'a [u8]>>;
 
-/// The state while entries are applied.
+/// etcd's state machine during a replay.
 pub(super) struct Applier<'a> {
     pub base: &'a Snapshot,
     pub keys: LiveKeys<'a>,
@@ -52,18 +52,17 @@ pub(super) struct Applier<'a> {
     pub assumptions: Assumptions,
     /// The entries that were left out although etcd may have applied them.
     pub ambiguities: Vec<Ambiguity>,
-    /// What was written, in the order of revisions.
+    /// The new MVCC records, in revision order.
     pub records: Vec<(RecordKey, KeyValue<'a>)>,
     pub revision: i64,
     pub compacted: i64,
-    /// The keys that were ever attached to a lease that ends.
     attached: Attached<'a>,
-    /// Requests that etcd refuses, too.
+    /// The number of requests that failed, as they do in etcd.
     pub refused: u64,
 }
 
 impl<'a> Applier<'a> {
-    /// That of `base`, which `index`, the latest one, is of.
+    /// Creates the state of `base`. `index` is its latest index.
     pub fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster) -> Applier<'a> {
         Applier {
             base,
@@ -84,8 +83,8 @@ impl<'a> Applier<'a> {
     }
 
     /// Collects the keys of the leases that matter to the entries after the entry `applied`.
-    pub fn find_attached(&mut self, log: &Wal<'a>, applied: u64) {
-        let leases = TouchedKeys::by(log, applied).leases.into_iter();
+    pub fn find_attached(&mut self, wal: &Wal<'a>, applied: u64) {
+        let leases = TouchedKeys::by(wal, applied).leases.into_iter();
         self.attached = leases.map(|lease| (lease, BTreeSet::new())).collect();
         if !self.attached.is_empty() {
             for kv in self.keys.stored().filter(|kv| kv.lease != 0) {
@@ -194,7 +193,7 @@ impl<'a> Applier<'a> {
         found.all(|kv| compares(&kv, comparison))
     }
 
-    /// Does all of this in one revision. Returns false if it is refused.
+    /// Executes the operations in one revision. Returns false if etcd refuses them.
     fn change(&mut self, operations: &[Operation<'a>]) -> Result<bool, ReplayError> {
         if !self.allows_all(operations) {
             return Ok(false);
@@ -234,8 +233,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Whether the key is there when the operation with this number is done. etcd ends where an
-    /// earlier one has deleted it, and never confirms such a transaction.
+    /// Returns true if the key exists when operation `number` runs. etcd crashes if an earlier
+    /// operation has deleted the key, so it never acknowledges such a transaction.
     fn is_live_before(&self, key: &[u8], operations: &[Operation<'a>], number: usize) -> bool {
         let deleted = |operation: &Operation<'_>| match operation {
             Operation::Delete(span) => span.contains(key),

@@ -1,4 +1,4 @@
-//! The buckets beside `key` while a log is applied.
+//! Pending changes to the root buckets other than `key`, as a WAL replay makes them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use crate::bolt::{BucketEdit, Edit, Edits, Snapshot, Source};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::{elements, value};
 
-/// What becomes of single keys of the buckets of the root. `None`: deleted.
+/// Changed keys by root bucket. A value of `None` is a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::etcd) struct Buckets {
     changed: BTreeMap<&'static [u8], Changed>,
@@ -22,7 +22,7 @@ impl Buckets {
         changed.insert(key.to_vec(), value);
     }
 
-    /// What a key has now.
+    /// Returns the current value of a key.
     pub fn get<'s>(
         &'s self,
         base: &'s Snapshot,
@@ -36,14 +36,15 @@ impl Buckets {
         }
     }
 
-    /// Deletes all that the bucket holds.
+    /// Deletes all keys of the bucket.
     pub fn clear(&mut self, base: &Snapshot, bucket: &'static [u8]) {
         let changed = self.changed.entry(bucket).or_default();
         changed.values_mut().for_each(|value| *value = None);
         changed.extend(elements(base, bucket).map(|element| (element.key.to_vec(), None)));
     }
 
-    /// As edits of the root, with those of bucket `key`.
+    /// Returns the changes as edits of the root bucket, with `records` as the edits of bucket
+    /// `key`.
     pub fn edits<'e>(&'e self, base: &'e Snapshot, records: Edits<'e>) -> Edits<'e> {
         let others = self.changed.iter().map(|(&name, keys)| {
             let edits = keys.iter().map(|(key, value)| {

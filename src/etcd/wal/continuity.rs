@@ -88,48 +88,48 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// Checks that `log` continues `base`. `index` is the latest index of `base`. A gap between the two
+/// Checks that `wal` continues `base`. `index` is the latest index of `base`. A gap between the two
 /// is left to the replay, which reports it.
 ///
 /// # Errors
 /// The WAL belongs to another history.
-pub fn check(base: &Snapshot, index: &Index, log: &Wal<'_>) -> Result<Continuity, Mismatch> {
+pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity, Mismatch> {
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
-    let (first, last) = log.range().unwrap_or((0, 0));
+    let (first, last) = wal.range().unwrap_or((0, 0));
     if first > applied.saturating_add(1) {
         return Ok(Continuity::SharesMembers);
     }
-    if !has_same_members(&cluster, log, applied) {
-        return Err(Mismatch::Members(log.metadata.cluster));
+    if !has_same_members(&cluster, wal, applied) {
+        return Err(Mismatch::Members(wal.metadata.cluster));
     }
     if last < applied {
         return Err(Mismatch::EndsEarlier { last, applied });
     }
     // etcd 3.4 does not update a term that it finds in the database.
     let has_term = minor_version_of(&cluster).is_some_and(|minor| minor >= 5);
-    if let (Some(snapshot), Some(wal)) = (cluster.term, log.term(applied))
+    if let (Some(snapshot), Some(wal)) = (cluster.term, wal.term(applied))
         && has_term
         && snapshot != wal
     {
         return Err(Mismatch::Term { snapshot, wal });
     }
-    Walk::new(base, index, &cluster, log).run(log, (first, applied))
+    Walk::new(base, index, &cluster, wal).run(wal, (first, applied))
 }
 
-fn has_same_members(cluster: &Cluster, log: &Wal<'_>, applied: u64) -> bool {
+fn has_same_members(cluster: &Cluster, wal: &Wal<'_>, applied: u64) -> bool {
     // The database of etcd 3.4 can lack members that have not started, and it can hold membership
     // changes after its `consistent_index`. So one common member suffices.
     let is_known = |id| cluster.members.iter().any(|member| member.id == id);
-    if cluster.members.is_empty() || is_known(log.metadata.member) {
+    if cluster.members.is_empty() || is_known(wal.metadata.member) {
         return true;
     }
-    match raft::from_wal(log, applied, minor_version_of(cluster)) {
+    match raft::from_wal(wal, applied, minor_version_of(cluster)) {
         Some(members) => members.iter().any(|member| is_known(member.id)),
         // The member has joined after the snapshot.
-        None => log.after(applied).any(|entry| {
+        None => wal.after(applied).any(|entry| {
             matches!(entry.content, EntryData::ConfChange(data)
-                if added_member(data) == Some(log.metadata.member))
+                if added_member(data) == Some(wal.metadata.member))
         }),
     }
 }
@@ -157,7 +157,7 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster, log: &Wal<'a>) -> Walk<'a> {
+    fn new(base: &'a Snapshot, index: &'a Index, cluster: &Cluster, wal: &Wal<'a>) -> Walk<'a> {
         let mut recent = BinaryHeap::new();
         for kv in index.iter(base) {
             recent.push(Reverse((kv.mod_revision, kv.key)));
@@ -167,7 +167,7 @@ impl<'a> Walk<'a> {
         }
         let recent = recent.into_sorted_vec().into_iter().rev();
         // etcd 3.4 disarms an alarm without advancing `consistent_index`.
-        let mut later = log.after(cluster.consistent_index.unwrap_or(0));
+        let mut later = wal.after(cluster.consistent_index.unwrap_or(0));
         let is_disarmed = later.any(|entry| {
             matches!(entry.content, EntryData::Request(data)
                 if matches!(Request::read(data), Ok(Request::Alarm { on: false, .. })))
@@ -187,10 +187,10 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn run(mut self, log: &Wal<'a>, (first, applied): (u64, u64)) -> Result<Continuity, Mismatch> {
+    fn run(mut self, wal: &Wal<'a>, (first, applied): (u64, u64)) -> Result<Continuity, Mismatch> {
         let newest = self.recent.last().and_then(|&(_, key)| self.live(key));
         let (mut has_newest, mut update) = (false, None);
-        for entry in (first..=applied).rev().filter_map(|index| log.entry(index)) {
+        for entry in (first..=applied).rev().filter_map(|index| wal.entry(index)) {
             let EntryData::Request(data) = entry.content else {
                 continue;
             };

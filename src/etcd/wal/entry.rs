@@ -1,44 +1,45 @@
-//! The data of the log's records.
+//! The payloads of WAL records: `etcdserverpb.Metadata`, `raftpb.HardState`, `raftpb.Entry` and
+//! `walpb.Snapshot`.
 
 use crate::codec::protobuf::{Fields, WireError};
 
-/// Who wrote a log.
+/// An `etcdserverpb.Metadata`: identifies the member that wrote the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Metadata {
-    /// Number of the member.
+    /// The member ID.
     pub member: u64,
-    /// Number of the cluster.
+    /// The cluster ID.
     pub cluster: u64,
 }
 
-/// What a member knows of the election and of the log's end.
+/// A `raftpb.HardState`: the raft state that a member persists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct HardState {
-    /// The term that the member is in.
+    /// The current term.
     pub term: u64,
-    /// Whom it votes for in that term.
+    /// The ID of the member that this one voted for in that term.
     pub vote: u64,
-    /// The last entry that it knows to be on most members.
+    /// The committed index: the last entry known to be stored on a quorum.
     pub commit: u64,
 }
 
-/// An entry of the log.
+/// A `raftpb.Entry`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftEntry<'a> {
-    /// Its number, without gaps.
+    /// The raft index. Indexes have no gaps.
     pub index: u64,
-    /// The term that it was written in.
+    /// The term in which the leader appended the entry.
     pub term: u64,
-    /// What it holds.
+    /// The payload.
     pub content: EntryData<'a>,
 }
 
-/// What an entry holds.
+/// The payload of a raft entry, by entry type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryData<'a> {
-    /// A request of a client; empty after an election.
+    /// An encoded `InternalRaftRequest`; empty in the first entry of a new leader.
     Request(&'a [u8]),
-    /// A change of the members.
+    /// An encoded `raftpb.ConfChange`: a membership change.
     ConfChange(&'a [u8]),
 }
 
@@ -79,13 +80,13 @@ impl<'a> RaftEntry<'a> {
         })
     }
 
-    /// Reads a snapshot record: the index and term of the last entry that the snapshot covers.
+    /// Parses a `walpb.Snapshot`: the index and term of the last entry that the snapshot covers.
     pub(super) fn read_snapshot(data: &[u8]) -> Result<[u64; 2], WireError> {
         numbers(data)
     }
 }
 
-/// The first fields of a message of numbers.
+/// Parses fields 1 to `N` of a message as varints.
 fn numbers<const N: usize>(data: &[u8]) -> Result<[u64; N], WireError> {
     let mut numbers = [0; N];
     for field in Fields::new(data) {

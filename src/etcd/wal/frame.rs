@@ -1,35 +1,33 @@
-//! How records stand in a file of the log.
+//! The framing of `walpb.Record` messages in a WAL segment file.
 //!
 //! ```text
 //! u64, little-endian: bits 0 to 55 length of the record; top byte 0x80 | padding, or 0 without any
-//! record             protobuf: 1 kind, 2 checksum, 3 data
+//! record             walpb.Record: 1 type, 2 crc, 3 data
 //! padding            zeros, up to a multiple of 8
 //! ```
 //!
-//! The file is made longer than its records need. The rest is zeros, so a length of 0 is the end.
-//! The checksum is a CRC-32C over the data of all records up to this one. A record of kind 4 stands
-//! at the start of each file, and carries the checksum so far.
-
-use std::fmt;
+//! etcd preallocates a segment with zeros, so a length of 0 marks the end. The checksum is a
+//! rolling CRC-32C over the data of all records up to this one. Each segment starts with a CRC
+//! record (type 4), which carries the checksum of the earlier segments.
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
 
-/// Bytes before a record. Each record starts at a multiple of it.
+/// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;
 const LEN_BITS: u32 = 56;
 
-/// What a record tells.
+/// The type of a `walpb.Record`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordType {
-    /// Which member of which cluster this is.
+    /// The member ID and cluster ID.
     Metadata = 1,
-    /// A part of the log.
+    /// A `raftpb.Entry`.
     Entry,
-    /// Term, vote, and how far entries are committed.
+    /// A `raftpb.HardState`: term, vote and committed index.
     HardState,
-    /// The checksum so far.
+    /// The CRC of all earlier records.
     Checksum,
-    /// The log up to an entry is in a snapshot.
+    /// A `walpb.Snapshot`: a raft snapshot covers the entries up to an index.
     Snapshot,
 }
 
@@ -46,64 +44,49 @@ impl RecordType {
         let found = RecordType::ALL
             .into_iter()
             .find(|&kind| kind as u64 == number);
-        found.ok_or(FrameError::Kind(number))
+        found.ok_or(FrameError::UnknownType(number))
     }
 }
 
-/// A record of the log.
+/// A `walpb.Record`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WalRecord<'a> {
     pub kind: RecordType,
     pub checksum: u32,
     pub data: &'a [u8],
-    /// Where the next one starts.
+    /// The offset of the next record.
     pub next: usize,
 }
 
-/// Why there is no record at a place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why a WAL record cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The file ends before the record does.
-    CutOff,
-    /// Its bytes are no record.
-    Unreadable(WireError),
-    /// It is of a kind that is not known.
-    Kind(u64),
-    /// Its checksum is not that of the records up to it.
+    /// The file ends inside the record.
+    #[error("a record is truncated")]
+    Truncated,
+    /// The record or its payload is not valid protobuf.
+    #[error("a record cannot be read: {0}")]
+    Unreadable(#[from] WireError),
+    /// The record type is unknown.
+    #[error("a record has the unknown type {0}")]
+    UnknownType(u64),
+    /// The CRC does not match the data.
+    #[error("CRC mismatch")]
     Checksum,
-    /// Records before this file are missing.
+    /// The segment's first CRC does not continue the previous segment.
+    #[error("the records before this segment are missing")]
     Missing,
 }
 
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FrameError::CutOff => f.write_str("a record is cut off"),
-            FrameError::Unreadable(e) => write!(f, "a record cannot be read: {e}"),
-            FrameError::Kind(kind) => write!(f, "a record is of kind {kind}, which is not known"),
-            FrameError::Checksum => f.write_str("a checksum is wrong"),
-            FrameError::Missing => f.write_str("what comes before this file is missing"),
-        }
-    }
-}
-
-impl std::error::Error for FrameError {}
-
-impl From<WireError> for FrameError {
-    fn from(e: WireError) -> FrameError {
-        FrameError::Unreadable(e)
-    }
-}
-
-/// Reads the record that starts at byte `at` of a file; `None` where the file has no more. The
-/// checksum is not verified.
+/// Parses the record at offset `at` of a segment, without verifying the CRC. Returns `None` at the
+/// end of the records.
 pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, FrameError>> {
     let rest = file.get(at..).filter(|rest| !rest.is_empty())?;
     let Some((head, rest)) = rest.split_first_chunk::<UNIT>() else {
         return rest
             .iter()
             .any(|&b| b != 0)
-            .then_some(Err(FrameError::CutOff));
+            .then_some(Err(FrameError::Truncated));
     };
     let head = u64::from_le_bytes(*head);
     if head == 0 {
@@ -117,9 +100,9 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
     let len = head & ((1 << LEN_BITS) - 1);
     let used = usize::try_from(len + padding).unwrap_or(usize::MAX);
     if rest.len() < used {
-        return Some(Err(FrameError::CutOff));
+        return Some(Err(FrameError::Truncated));
     }
-    // It is at most `used`.
+    // `len` is at most `used`.
     let message = rest.get(..len as usize).unwrap_or_default();
     Some(parse(message, at + UNIT + used))
 }
@@ -143,14 +126,14 @@ fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
     })
 }
 
-/// Writes the records of one file.
+/// A writer for the records of one WAL segment.
 pub struct WalWriter {
     checksum: u32,
     bytes: Vec<u8>,
 }
 
 impl WalWriter {
-    /// Starts a file. `checksum` is that of all records before; 0 for the first file.
+    /// Starts a segment. `checksum` is the CRC of all earlier records; 0 for the first segment.
     pub fn after(checksum: u32) -> WalWriter {
         let mut writer = WalWriter {
             checksum,
@@ -160,7 +143,7 @@ impl WalWriter {
         writer
     }
 
-    /// The checksum of all records so far.
+    /// Returns the CRC of all records so far.
     pub fn checksum(&self) -> u32 {
         self.checksum
     }
@@ -190,7 +173,7 @@ impl WalWriter {
         self.bytes.resize(self.bytes.len() + padding, 0);
     }
 
-    /// The bytes of the file.
+    /// Returns the content of the segment.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }

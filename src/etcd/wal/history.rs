@@ -6,7 +6,7 @@
 //! until nothing changes:
 //!
 //! - `align` finds the requests that created known revisions of a key.
-//! - `simulate` executes the requests on partly known keys, to tell which of them wrote.
+//! - `simulate` executes the requests on partly known keys, to determine which of them wrote.
 //! - `timeline` counts: a request creates one revision or none.
 //!
 //! A change is certain only if the bounds leave one revision for it. Every other possible change is

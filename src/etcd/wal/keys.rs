@@ -1,4 +1,4 @@
-//! The live keys while a log is applied: those of the database, and over them what the log changed.
+//! The live keys during a WAL replay: the replayed changes, layered over the database.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -8,7 +8,7 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 
-/// The live keys. Takes memory for those alone that the log changes.
+/// The live keys. Only the keys that the replay changes take memory.
 pub(super) struct LiveKeys<'a> {
     base: &'a Snapshot,
     index: &'a Index,
@@ -43,11 +43,11 @@ impl<'a> LiveKeys<'a> {
         self.changed.insert(key, state);
     }
 
-    /// The live keys in a range, in order.
+    /// Iterates over the live keys in a range, in order.
     pub fn range(&self, span: KeyRange<'_>) -> impl Iterator<Item = KeyValue<'a>> + '_ {
         let KeyRange { key: start, end } = span;
         let one = end.is_empty().then(|| self.get(start)).flatten();
-        // Nothing is before an empty key.
+        // A single key or a reversed range leaves an empty range below.
         let is_open = end == b"\0";
         let end = if end.is_empty() || !is_open && end < start {
             start
@@ -92,7 +92,7 @@ impl<'a> LiveKeys<'a> {
         one.into_iter().chain(merged)
     }
 
-    /// All keys of the database, whatever the log has made of them.
+    /// Iterates over the keys of the database, ignoring the replayed changes.
     pub fn stored(&self) -> impl Iterator<Item = KeyValue<'a>> + '_ {
         (0..self.index.len()).filter_map(|position| self.read(position))
     }

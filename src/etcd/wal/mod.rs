@@ -1,25 +1,23 @@
-//! etcd's write-ahead log: what clients have asked for since the database was last written, and
-//! often for hours before.
+//! etcd's write-ahead log (WAL): the raft entries since the database was last written, and often
+//! those of hours before.
 //!
-//! etcd first writes each request to its log, and applies it to the database later. So after a
-//! crash the last writes are in the log alone. Floors, lower first:
+//! etcd writes each request to the WAL first and applies it to the database later. After a crash
+//! the last writes are therefore only in the WAL. From the lowest layer up:
 //!
-//! | module | owns |
+//! | module | content |
 //! | --- | --- |
-//! | [`frame`] | how records stand in a file, and their checksums |
-//! | [`entry`], [`request`] | what a record says; what a client asked for |
-//! | [`read`] | all files of a log as one list of entries, without what is damaged |
-//! | `buckets`, `keys`, `alarms`, [`crate::etcd::membership::members`] | parts of the database while entries are applied |
-//! | `apply` | what an entry does; permissions, and the refusals that differ between releases |
-//! | `touched_keys` | which keys of the database it asks for |
-//! | [`replay`] | what the log adds to a database |
-//! | [`continuity`] | whether a WAL continues a snapshot |
-//! | [`history`] | compacted revisions, rebuilt from the requests |
-//! | [`snap`], [`crate::etcd::membership::v2keys`] | a raft snapshot file; the keys of the v2 API |
-//! | `crate::etcd::membership::v2store`, [`crate::etcd::membership::new_cluster`] | the log that a new cluster starts from |
-//! | [`crate::etcd::membership::force_new_cluster`] | an edited database that goes on as a cluster of one |
+//! | [`frame`] | framing and CRC of `walpb.Record` |
+//! | [`entry`], [`request`] | `raftpb.Entry`, `raftpb.HardState`; `InternalRaftRequest` |
+//! | [`snap`] | the raft snapshot in a `.snap` file |
+//! | [`read`] | all segments as one sequence of entries, without the damaged parts |
+//! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
+//! | `apply` | etcd's state machine, with permissions and the differences between releases |
+//! | `touched_keys` | the keys that a replay needs from the database |
+//! | [`replay`] | applies the entries that the database lacks |
+//! | [`continuity`] | checks that a WAL continues a snapshot |
+//! | [`history`] | rebuilds compacted revisions from the requests |
 //!
-//! The bytes of a log are hostile, as those of a database. This module opens no file.
+//! WAL bytes are untrusted input, like those of a database. This module opens no files.
 
 mod alarms;
 pub(super) mod apply;

@@ -1,4 +1,4 @@
-//! Reads the files of a log as one list of entries.
+//! Reads the segment files of a WAL as one sequence of raft entries.
 
 use std::fmt;
 
@@ -6,27 +6,26 @@ use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
 use crate::codec::protobuf::WireError;
 
-/// A file of the log. Files are in the order of their names.
+/// A WAL segment file. Segments are ordered by name.
 #[derive(Debug, Clone, Copy)]
 pub struct Segment<'a> {
-    /// Its name.
+    /// The file name.
     pub name: &'a str,
-    /// Its content.
+    /// The file content.
     pub bytes: &'a [u8],
 }
 
-/// What a log holds.
+/// A parsed WAL.
 #[derive(Debug, Clone, Default)]
 pub struct Wal<'a> {
     segments: Vec<Segment<'a>>,
-    /// Which member wrote it.
+    /// The member ID and cluster ID.
     pub metadata: Metadata,
-    /// The last state of the member.
+    /// The last HardState.
     pub hard_state: HardState,
-    /// The entry up to which the last snapshot goes.
+    /// The highest index in a snapshot record.
     pub snapshot: u64,
-    /// Places that cannot be read, in the order of the files. What follows one in the same file is
-    /// not read.
+    /// The damaged places, in file order. The rest of a segment after the damage is not read.
     pub damage: Vec<WalDamage>,
     /// The content of the member's newest `.snap` file, if the caller has set it.
     pub snap_file: Option<&'a [u8]>,
@@ -34,10 +33,10 @@ pub struct Wal<'a> {
     snapshots: Vec<SnapshotRecord>,
     /// The index of the first entry.
     first: u64,
-    /// The commit index of the HardState before the current one.
+    /// The committed index of the HardState before the current one.
     previous_commit: u64,
-    /// Where the entries are, without a gap.
-    places: Vec<Place>,
+    /// The locations of the entries, by consecutive index from `first`.
+    locations: Vec<Location>,
 }
 
 /// The record of a raft snapshot that the member has taken, or has received from the leader.
@@ -45,29 +44,29 @@ pub struct Wal<'a> {
 struct SnapshotRecord {
     index: u64,
     term: u64,
-    /// The highest commit index below `index` that the WAL has recorded before.
+    /// The highest committed index below `index` that the WAL has recorded before.
     commit_before: u64,
 }
 
-/// Where an entry lies: the number of the file, and of the unit in it.
+/// The location of an entry: the segment number, and the offset in units of [`UNIT`] bytes.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct Location {
     segment: u32,
     unit: u32,
 }
 
-/// A place of the log that cannot be read.
+/// A damaged place in a WAL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WalDamage {
-    /// The name of the file.
+    /// The name of the segment file.
     pub file: String,
-    /// Where in the file, in bytes.
+    /// The byte offset in the file.
     pub at: u64,
-    /// Bytes from there on that are not zero: what is not read.
+    /// The number of bytes that were not read: from `at` to the last non-zero byte.
     pub lost: u64,
-    /// What is wrong.
+    /// The kind of damage.
     pub flaw: FrameError,
-    /// No file comes after it: a crash can have cut off the last write.
+    /// True in the last segment, where a crash can leave a torn write.
     pub is_last: bool,
 }
 
@@ -79,24 +78,24 @@ impl fmt::Display for WalDamage {
 }
 
 impl<'a> Wal<'a> {
-    /// Reads the files, which must be in the order of their names. Damage ends the reading of a
-    /// file, and the next one goes on.
+    /// Parses the segments, which must be sorted by name. After damage, reading continues with the
+    /// next segment.
     pub fn read(segments: Vec<Segment<'a>>) -> Wal<'a> {
-        let mut log = Wal {
+        let mut wal = Wal {
             segments,
             ..Wal::default()
         };
         let mut checksum = None;
-        for number in 0..log.segments.len() {
-            if let Err((at, flaw)) = log.read_segment(number, &mut checksum) {
-                log.note(number, at, flaw);
+        for number in 0..wal.segments.len() {
+            if let Err((at, flaw)) = wal.read_segment(number, &mut checksum) {
+                wal.record_damage(number, at, flaw);
                 checksum = None;
             }
         }
-        log
+        wal
     }
 
-    fn note(&mut self, number: usize, at: usize, flaw: FrameError) {
+    fn record_damage(&mut self, number: usize, at: usize, flaw: FrameError) {
         let Some(segment) = self.segments.get(number) else {
             return;
         };
@@ -124,19 +123,24 @@ impl<'a> Wal<'a> {
         while let Some(record) = frame::read(file, at) {
             let record = record.map_err(|flaw| (at, flaw))?;
             if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
-                // Its own records can be verified all the same.
-                self.note(number, at, FrameError::Missing);
+                // The records of this segment can still be verified.
+                self.record_damage(number, at, FrameError::Missing);
                 *checksum = None;
             }
             verify(&record, checksum).map_err(|flaw| (at, flaw))?;
-            self.take(&record, number, at)
+            self.add_record(&record, number, at)
                 .map_err(|e| (at, FrameError::Unreadable(e)))?;
             at = record.next;
         }
         Ok(())
     }
 
-    fn take(&mut self, record: &WalRecord<'a>, number: usize, at: usize) -> Result<(), WireError> {
+    fn add_record(
+        &mut self,
+        record: &WalRecord<'a>,
+        number: usize,
+        at: usize,
+    ) -> Result<(), WireError> {
         match record.kind {
             RecordType::Metadata => self.metadata = Metadata::read(record.data)?,
             RecordType::HardState => {
@@ -156,43 +160,43 @@ impl<'a> Wal<'a> {
                 });
             }
             RecordType::Entry => {
-                let place = Place {
+                let location = Location {
                     segment: u32::try_from(number).unwrap_or(u32::MAX),
                     unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
                 };
-                self.put(RaftEntry::read(record.data)?.index, place);
+                self.add_entry(RaftEntry::read(record.data)?.index, location);
             }
             RecordType::Checksum => {}
         }
         Ok(())
     }
 
-    /// An entry replaces that of the same index and all later ones: those were never committed.
-    /// After a gap, where a snapshot came from another member, only what follows is of use.
-    fn put(&mut self, index: u64, place: Place) {
+    /// Adds an entry. It replaces the entry of the same index and all later ones, which were never
+    /// committed. After a gap, left by a snapshot from the leader, the earlier entries are useless.
+    fn add_entry(&mut self, index: u64, location: Location) {
         let known = index.checked_sub(self.first).map(usize::try_from);
         match known {
-            Some(Ok(before)) if before <= self.places.len() => self.places.truncate(before),
-            _ => self.places.clear(),
+            Some(Ok(before)) if before <= self.locations.len() => self.locations.truncate(before),
+            _ => self.locations.clear(),
         }
-        if self.places.is_empty() {
+        if self.locations.is_empty() {
             self.first = index;
         }
-        self.places.push(place);
+        self.locations.push(location);
     }
 
-    /// Index of the first entry and of the last one; `None` if there are none.
+    /// Returns the indexes of the first and the last entry; `None` if there are no entries.
     pub fn range(&self) -> Option<(u64, u64)> {
-        let last = (self.places.len() as u64).checked_sub(1)?;
+        let last = (self.locations.len() as u64).checked_sub(1)?;
         Some((self.first, self.first.saturating_add(last)))
     }
 
-    /// The entry with this index.
+    /// Returns the entry with this index.
     pub fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
         let number = usize::try_from(index.checked_sub(self.first)?).ok()?;
-        let place = self.places.get(number)?;
-        let file = self.segments.get(place.segment as usize)?.bytes;
-        let record = frame::read(file, place.unit as usize * UNIT)?.ok()?;
+        let location = self.locations.get(number)?;
+        let file = self.segments.get(location.segment as usize)?.bytes;
+        let record = frame::read(file, location.unit as usize * UNIT)?.ok()?;
         RaftEntry::read(record.data).ok()
     }
 
@@ -202,15 +206,15 @@ impl<'a> Wal<'a> {
         self.snapshots.iter().any(|record| record.term == 1)
     }
 
-    /// Returns the term of the entry with this index, which a snapshot record can also tell.
+    /// Returns the term of the entry with this index, from a snapshot record or from the entry.
     pub fn term(&self, index: u64) -> Option<u64> {
         let recorded = self.snapshots.iter().rfind(|record| record.index == index);
         let term = recorded.map(|record| record.term);
         term.or_else(|| self.entry(index).map(|entry| entry.term))
     }
 
-    /// Returns the last entry after `applied` that is valid, if a snapshot from the leader has
-    /// superseded the later ones. The commit index then covers entries that were never committed.
+    /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
+    /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {
         let mut records = self.snapshots.iter();
         let received = records.find(|record| {
@@ -221,27 +225,27 @@ impl<'a> Wal<'a> {
         received.map(|record| record.commit_before)
     }
 
-    /// The entries after the one with this index, in order.
+    /// Iterates over the entries after `index`, in order.
     pub fn after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
         let (first, last) = self.range().unwrap_or((1, 0));
         let from = first.max(index.saturating_add(1));
         (from..=last).filter_map(|index| self.entry(index))
     }
 
-    /// Length of all files in bytes.
+    /// Returns the total size of the segments in bytes.
     pub fn size(&self) -> u64 {
         let lengths = self.segments.iter().map(|segment| segment.bytes.len());
         lengths.sum::<usize>() as u64
     }
 
-    /// The names of the files.
+    /// Iterates over the file names of the segments.
     pub fn files(&self) -> impl ExactSizeIterator<Item = &'a str> + '_ {
         self.segments.iter().map(|segment| segment.name)
     }
 }
 
-/// Verifies the checksum, which goes on from record to record and from file to file. `None` takes
-/// any: the files before were removed, or are damaged.
+/// Verifies the rolling CRC, which continues across records and segments. With `None`, any starting
+/// value is accepted: the earlier segments were purged or are damaged.
 fn verify(record: &WalRecord<'_>, checksum: &mut Option<u32>) -> Result<(), FrameError> {
     let expected = match (record.kind, *checksum) {
         (RecordType::Checksum, None) => record.checksum,

@@ -1,4 +1,4 @@
-//! Applies the entries of a log that the database does not hold yet, as etcd does when it starts.
+//! WAL replay: applies the entries after the database's consistent index, as etcd does at startup.
 
 use std::borrow::Cow;
 
@@ -18,17 +18,17 @@ use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
 
-/// What the log adds to a database.
+/// The result of a replay: the changes that the WAL adds to a database.
 pub struct Replayed<'a> {
     base: &'a Snapshot,
-    /// The records, in the order of their revisions.
+    /// The new MVCC records, in revision order.
     records: Vec<(RecordKey, KeyValue<'a>)>,
     buckets: Buckets,
-    /// The revision before and after.
+    /// The revision before and after the replay.
     pub revisions: (i64, i64),
-    /// The entry that the database holds, and the last one that was applied.
+    /// The consistent index before and after the replay.
     pub entries: (u64, u64),
-    /// Requests that etcd refuses, too.
+    /// The number of requests that failed, as they do in etcd.
     pub refused: u64,
     /// Entries after [`ReplayLimit::entry`], skipped because they are not known to be committed.
     /// Entries that change nothing, such as the empty one of a new leader, are not counted.
@@ -38,17 +38,17 @@ pub struct Replayed<'a> {
 }
 
 impl Replayed<'_> {
-    /// Returns true if the log has nothing that the database does not hold.
+    /// Returns true if no entry was applied.
     pub fn is_empty(&self) -> bool {
         self.entries.0 == self.entries.1
     }
 
-    /// Number of changes of keys.
+    /// Returns the number of puts and deletions of keys.
     pub fn writes(&self) -> usize {
         self.records.len()
     }
 
-    /// As edits of the root.
+    /// Returns the changes as edits of the root bucket.
     pub fn edits(&self) -> Edits<'_> {
         let records = self.records.iter().map(|(key, kv)| {
             let edit = Edit::Put(Cow::Owned(kv.to_bytes()));
@@ -58,66 +58,70 @@ impl Replayed<'_> {
     }
 }
 
-/// Where to stop.
+/// The point at which a replay stops.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReplayLimit {
-    /// No entry after this one.
+    /// The index of the last entry to apply.
     pub entry: Option<u64>,
-    /// No entry after the one that makes this revision.
+    /// Stop after the entry that creates this revision.
     pub revision: Option<i64>,
 }
 
-/// The latest keys of `base`, as far as [`replay`] asks for them: to put all of them in order takes
-/// longer than everything else.
+/// Indexes only the keys of `base` that [`replay`] needs. Sorting all keys would take longer than
+/// the replay itself.
 ///
 /// # Errors
-/// As those of [`Index::latest`].
-pub fn index(base: &Snapshot, log: &Wal<'_>) -> Result<Index, IndexError> {
+/// As for [`Index::latest`].
+pub fn index(base: &Snapshot, wal: &Wal<'_>) -> Result<Index, IndexError> {
     let applied = Cluster::read(base).consistent_index.unwrap_or(0);
-    let mut touched = TouchedKeys::by(log, applied);
+    let mut touched = TouchedKeys::by(wal, applied);
     Index::latest_of(base, &mut |kv| touched.has(kv))
 }
 
-/// Applies the entries of `log` after the last one that `base` holds. `index` is the latest index
+/// Applies the entries of `wal` after the consistent index of `base`. `index` is the latest index
 /// of `base`, or the result of [`index`](fn@index).
 ///
 /// # Errors
-/// The result would not be etcd's.
+/// The result could differ from etcd's: bucket `key` is damaged, entries are missing, or an entry
+/// is unreadable, unsupported or ambiguous.
 pub fn replay<'a>(
     base: &'a Snapshot,
     index: &'a Index,
-    log: &Wal<'a>,
+    wal: &Wal<'a>,
     until: ReplayLimit,
 ) -> Result<Replayed<'a>, ReplayError> {
-    replay_assuming(base, index, log, until, Assumptions::default())
+    replay_assuming(base, index, wal, until, Assumptions::default())
 }
 
-/// As [`replay`], for an etcd whose behavior is known.
+/// Like [`replay`], with assumptions about the behavior of the etcd that wrote the WAL.
 ///
 /// # Errors
 /// As for [`replay`].
 pub fn replay_assuming<'a>(
     base: &'a Snapshot,
     index: &'a Index,
-    log: &Wal<'a>,
+    wal: &Wal<'a>,
     until: ReplayLimit,
     assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
     let cluster = Cluster::read(base);
-    let ends = cluster.consistent_index.unwrap_or(0);
+    let applied = cluster.consistent_index.unwrap_or(0);
     let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
-    state.members = raft::membership(&cluster, log, ends);
-    let mut last = (ends, cluster.term.unwrap_or(0));
-    if let Some((begins, _)) = log.range().filter(|&(_, last)| last > ends) {
+    state.members = raft::membership(&cluster, wal, applied);
+    let mut last = (applied, cluster.term.unwrap_or(0));
+    if let Some((begins, _)) = wal.range().filter(|&(_, last)| last > applied) {
         if index.damaged() > 0 {
             return Err(ReplayError::Damaged(index.damaged()));
         }
-        if begins > ends.saturating_add(1) {
-            return Err(ReplayError::Gap { ends, begins });
+        if begins > applied.saturating_add(1) {
+            return Err(ReplayError::Gap {
+                ends: applied,
+                begins,
+            });
         }
-        state.find_attached(log, ends);
-        for entry in log.after(ends) {
+        state.find_attached(wal, applied);
+        for entry in wal.after(applied) {
             if until.entry.is_some_and(|last| entry.index > last)
                 || until.revision.is_some_and(|last| state.revision >= last)
             {
@@ -134,19 +138,19 @@ pub fn replay_assuming<'a>(
         return Err(ReplayError::Ambiguous(first));
     }
     // etcd 3.4 can take a raft snapshot beyond its `consistent_index`.
-    raft::correct(&mut state.members, log, last.0, state.minor);
+    raft::correct(&mut state.members, wal, last.0, state.minor);
     let stored = Membership::of_database(&cluster);
     state.members.save(&stored, &mut state.buckets);
-    note_applied(&mut state, ends, last);
+    set_consistent_index(&mut state, applied, last);
     let is_at_revision = until.revision.is_some_and(|last| state.revision >= last);
-    let skipped = log.after(last.0).take_while(|_| !is_at_revision);
+    let skipped = wal.after(last.0).take_while(|_| !is_at_revision);
     let uncommitted = skipped.filter(carries_request).count() as u64;
     Ok(Replayed {
         base,
         records: state.records,
         buckets: state.buckets,
         revisions: (index.revision(), state.revision),
-        entries: (ends, last.0),
+        entries: (applied, last.0),
         refused: state.refused,
         uncommitted,
         ambiguities: state.ambiguities,
@@ -160,9 +164,9 @@ fn carries_request(entry: &RaftEntry<'_>) -> bool {
     }
 }
 
-/// Notes the last entry, and its term.
-fn note_applied(state: &mut Applier<'_>, ends: u64, (index, term): (u64, u64)) {
-    if index == ends {
+/// Updates the consistent index and, if the database has one, the term.
+fn set_consistent_index(state: &mut Applier<'_>, applied: u64, (index, term): (u64, u64)) {
+    if index == applied {
         return;
     }
     let number = |number: u64| Some(number.to_be_bytes().to_vec());

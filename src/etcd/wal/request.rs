@@ -1,61 +1,58 @@
-//! What clients have asked for, as entries of the log hold it.
-
-use std::fmt;
+//! Parses `etcdserverpb.InternalRaftRequest`, the client request in a raft entry.
 
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
 
-/// Transactions within transactions that are read. People and programs nest one or two.
-const DEEPEST: usize = 64;
+/// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
+const MAX_DEPTH: usize = 64;
 
-/// A request.
+/// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request<'a> {
-    /// It changes nothing that the database holds.
+    /// A request that does not change the database.
     Nothing,
-    /// It sets a path of the old store, where the members' names and the version of the cluster
-    /// were.
+    /// A PUT to the v2 store, where etcd 3.4 and 3.5 keep member attributes and the cluster
+    /// version.
     V2 {
-        /// What is set.
+        /// The path in the v2 store.
         path: &'a [u8],
-        /// What to.
+        /// The new value.
         value: &'a [u8],
     },
-    /// It sets a key.
+    /// A `PutRequest`.
     Put(Put<'a>),
-    /// It deletes keys.
+    /// A `DeleteRangeRequest`.
     Delete(KeyRange<'a>),
-    /// It does one thing or another.
+    /// A `TxnRequest`.
     Transaction(Txn<'a>),
-    /// It drops the revisions below this one.
+    /// A `CompactionRequest` at this revision.
     Compact(i64),
-    /// It makes a lease.
+    /// A `LeaseGrantRequest`.
     Grant {
-        /// The lease.
+        /// The lease ID.
         id: i64,
-        /// How many seconds it lives.
+        /// The TTL in seconds.
         ttl: i64,
     },
-    /// It ends a lease, and deletes its keys.
+    /// A `LeaseRevokeRequest`: deletes the lease with this ID, and its keys.
     Revoke(i64),
-    /// It raises an alarm or ends it.
+    /// An `AlarmRequest`.
     Alarm {
-        /// It is raised.
+        /// True to activate the alarm, false to disarm it.
         on: bool,
-        /// The member.
+        /// The member ID.
         member: u64,
-        /// What it is about.
+        /// The alarm type.
         kind: u64,
     },
-    /// It sets the version of the cluster.
+    /// A `ClusterVersionSetRequest`.
     ClusterVersion(&'a [u8]),
-    /// A member tells its name and addresses: a message with the fields 1 number, 2 {1 name, 2
-    /// addresses for clients}.
+    /// An encoded `ClusterMemberAttrSetRequest` {1 member ID, 2 {1 name, 2 client URLs}}.
     Member(&'a [u8]),
-    /// It records the remaining TTL of leases: pairs of lease ID and seconds.
+    /// A `LeaseCheckpointRequest`: pairs of lease ID and remaining TTL in seconds.
     Checkpoint(Vec<(i64, i64)>),
-    /// It changes users or roles, or enables or disables authentication.
+    /// A change of users or roles, or a request to enable or disable authentication.
     Auth(AuthChange<'a>),
-    /// A request of a later etcd, with its field number.
+    /// A request from a later version of etcd, with its field number.
     Other(u32),
 }
 
@@ -102,32 +99,32 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Sets a key.
+/// An `etcdserverpb.PutRequest`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Put<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// Its value.
+    /// The value.
     pub value: &'a [u8],
-    /// The lease that it is attached to; 0 for none.
+    /// The ID of the lease to attach the key to; 0 for none.
     pub lease: i64,
-    /// The value stays as it is.
+    /// Keep the current value.
     pub ignore_value: bool,
-    /// The lease stays as it is.
+    /// Keep the current lease.
     pub ignore_lease: bool,
 }
 
-/// One key, or all keys in a range.
+/// etcd's `key` and `range_end`: one key, or a range of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KeyRange<'a> {
-    /// The key, or the first one.
+    /// The key, or the start of the range.
     pub key: &'a [u8],
-    /// Empty for one key, a zero byte for all from `key` on; else the first key after the range.
+    /// `range_end`: empty for one key, `\0` for all keys from `key` on, else the exclusive end.
     pub end: &'a [u8],
 }
 
 impl KeyRange<'_> {
-    /// Whether the key is meant.
+    /// Returns true if `key` is in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
@@ -137,14 +134,14 @@ impl KeyRange<'_> {
     }
 }
 
-/// Does one thing if all comparisons hold, and another if not.
+/// An `etcdserverpb.TxnRequest`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Txn<'a> {
-    /// What must hold.
+    /// The conditions.
     pub comparisons: Vec<Compare<'a>>,
-    /// What is done then.
+    /// The operations to run if all comparisons hold.
     pub success: Vec<Operation<'a>>,
-    /// What is done else.
+    /// The operations to run otherwise.
     pub failure: Vec<Operation<'a>>,
 }
 
@@ -160,78 +157,61 @@ impl<'a> Txn<'a> {
     }
 }
 
-/// A part of a transaction.
+/// An `etcdserverpb.RequestOp`: one operation of a Txn.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation<'a> {
-    /// Reads keys at this revision; 0 for the latest.
+    /// A `RangeRequest` at this revision; 0 for the latest.
     Read(i64),
-    /// Sets a key.
+    /// A `PutRequest`.
     Put(Put<'a>),
-    /// Deletes keys.
+    /// A `DeleteRangeRequest`.
     Delete(KeyRange<'a>),
-    /// A transaction within.
+    /// A nested Txn.
     Transaction(Txn<'a>),
 }
 
-/// What is compared of a key.
+/// The field of a key that a comparison tests, with the operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompareTarget<'a> {
-    /// Its version.
+    /// `version`.
     Version(i64),
-    /// The revision at which it was made.
+    /// `create_revision`.
     Created(i64),
-    /// The revision at which it was last set.
+    /// `mod_revision`.
     Modified(i64),
-    /// Its value.
+    /// The value.
     Value(&'a [u8]),
-    /// Its lease.
+    /// The lease ID.
     Lease(i64),
 }
 
-/// A comparison of keys with a value.
+/// An `etcdserverpb.Compare`: one condition of a Txn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compare<'a> {
-    /// The keys. All of them must compare so.
+    /// The keys. The condition must hold for each of them.
     pub keys: KeyRange<'a>,
     /// 0 equal, 1 greater, 2 less, 3 not equal; any other number always holds.
     pub result: u64,
-    /// What it is compared with.
+    /// The field and the operand.
     pub with: CompareTarget<'a>,
 }
 
-/// Why a request cannot be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Why a request cannot be parsed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// It is no message of etcd's.
-    Wire(WireError),
-    /// There are too many transactions within transactions.
+    /// The data is not a valid `InternalRaftRequest`.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// Transactions are nested too deeply.
+    #[error("more than {MAX_DEPTH} transactions are nested")]
     TooDeep,
 }
 
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RequestError::Wire(e) => e.fmt(f),
-            RequestError::TooDeep => {
-                write!(f, "more than {DEEPEST} transactions are nested")
-            }
-        }
-    }
-}
-
-impl std::error::Error for RequestError {}
-
-impl From<WireError> for RequestError {
-    fn from(e: WireError) -> RequestError {
-        RequestError::Wire(e)
-    }
-}
-
 impl<'a> Request<'a> {
-    /// Reads the data of an entry.
+    /// Parses the data of a raft entry.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The protobuf is malformed, or transactions are nested too deeply.
     pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
         if let Some(request) = v2store(data) {
             return Ok(request);
@@ -239,7 +219,7 @@ impl<'a> Request<'a> {
         for field in Fields::new(data) {
             let field = field?;
             match field.number {
-                // Its number, and who asked.
+                // The request ID and the header.
                 1 | 100 => {}
                 2 => {
                     let inner = field.bytes()?;
@@ -252,7 +232,8 @@ impl<'a> Request<'a> {
     }
 }
 
-/// A request to the store of etcd 2: 2 method, 3 path, 4 value. etcd 3.4 and 3.5 write them bare.
+/// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
+/// without the `InternalRaftRequest` around it.
 fn v2store(data: &[u8]) -> Option<Request<'_>> {
     let (mut method, mut path, mut value) = (&[][..], &[][..], &[][..]);
     for field in Fields::new(data) {
@@ -285,7 +266,7 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
     Ok(match field.number {
         4 => Request::Put(put(field.bytes()?)?),
         5 => Request::Delete(span(field.bytes()?, 2)?),
-        6 => Request::Transaction(transaction(field.bytes()?, DEEPEST)?),
+        6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
         7 => Request::Compact(numbers([1, 0, 0])?[0].cast_signed()),
         8 => {
             let [ttl, id, _] = numbers([1, 2, 0])?.map(u64::cast_signed);
@@ -311,7 +292,7 @@ fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
                 |one: Message<'_>| (one.number(1).cast_signed(), one.number(2).cast_signed());
             Request::Checkpoint(checkpoints.map(pair).collect())
         }
-        // Reads, log-ins, queries of users and roles; downgrades.
+        // Range, Authenticate, queries of users and roles, downgrades.
         3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
         1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
             field: field.number,
@@ -346,7 +327,7 @@ fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
     Ok(put)
 }
 
-/// Reads the keys that a message is about. `end` is the field of the range's end.
+/// Parses `key` (field 1) and `range_end` (field `end`) of a message.
 fn span(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
     let mut span = KeyRange::default();
     for field in Fields::new(data) {
@@ -419,7 +400,7 @@ fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
             _ => {}
         }
     }
-    // An operand of another kind than the target counts as none.
+    // An operand whose type does not match the target counts as zero or empty.
     let is_of = |number: u32| operand.as_ref().filter(|field| field.number == number);
     let number = |field| match is_of(field).map(|field| &field.payload) {
         Some(Payload::Varint(number)) => number.cast_signed(),

@@ -5,9 +5,8 @@ use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::membership::members::{cluster_id, go_json, member_id};
 use crate::etcd::membership::new_cluster::NewCluster;
 
-/// A log of some files, each with entries of these indexes. An entry holds its number in the order
-/// of writing.
-fn log(files: &[&[u64]]) -> Vec<Vec<u8>> {
+/// Writes WAL segments with entries of these indexes. Each entry holds its sequence number.
+fn segments(files: &[&[u64]]) -> Vec<Vec<u8>> {
     let mut written = 0u64;
     let mut checksum = 0;
     let files = files.iter().map(|indexes| {
@@ -30,31 +29,31 @@ fn log(files: &[&[u64]]) -> Vec<Vec<u8>> {
 }
 
 fn read(files: &[Vec<u8>]) -> Wal<'_> {
-    let segments = files.iter().map(|bytes| Segment { name: "log", bytes });
+    let segments = files.iter().map(|bytes| Segment { name: "wal", bytes });
     Wal::read(segments.collect())
 }
 
-/// Index and number of the entries.
-fn entries(log: &Wal<'_>) -> Vec<(u64, u64)> {
+/// Returns the index and the sequence number of each entry.
+fn entries(wal: &Wal<'_>) -> Vec<(u64, u64)> {
     let number = |entry: RaftEntry<'_>| match entry.content {
         EntryData::Request(data) => u64::from_le_bytes(data.try_into().unwrap()),
         EntryData::ConfChange(_) => panic!("no members were written"),
     };
-    log.after(0)
+    wal.after(0)
         .map(|entry| (entry.index, number(entry)))
         .collect()
 }
 
 #[test]
 fn an_entry_replaces_those_from_its_index_on() {
-    let files = log(&[&[5, 6, 7], &[7, 8, 9, 8]]);
-    let log = read(&files);
-    assert_eq!(entries(&log), [(5, 1), (6, 2), (7, 4), (8, 7)]);
-    assert_eq!((log.range(), log.damage.len()), (Some((5, 8)), 0));
-    assert_eq!((log.metadata.member, log.metadata.cluster), (7, 9));
-    assert_eq!(log.after(6).count(), 2);
-    // After a snapshot of another member the log goes on elsewhere.
-    let files = self::log(&[&[1, 2], &[9, 10], &[3]]);
+    let files = segments(&[&[5, 6, 7], &[7, 8, 9, 8]]);
+    let wal = read(&files);
+    assert_eq!(entries(&wal), [(5, 1), (6, 2), (7, 4), (8, 7)]);
+    assert_eq!((wal.range(), wal.damage.len()), (Some((5, 8)), 0));
+    assert_eq!((wal.metadata.member, wal.metadata.cluster), (7, 9));
+    assert_eq!(wal.after(6).count(), 2);
+    // After a snapshot from the leader, the WAL continues at another index.
+    let files = segments(&[&[1, 2], &[9, 10], &[3]]);
     assert_eq!(entries(&read(&files)), [(3, 5)]);
     assert_eq!(read(&[]).range(), None);
 }
@@ -79,14 +78,14 @@ fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
 }
 
 #[test]
-fn damage_costs_what_is_behind_it_in_the_same_file() {
-    let files = log(&[&[1, 2, 3, 4], &[5, 6]]);
+fn damage_loses_only_the_rest_of_its_segment() {
+    let files = segments(&[&[1, 2, 3, 4], &[5, 6]]);
     for at in 0..files[0].len() {
         for change in [1, 0x80, 0xff] {
             let mut damaged = files.clone();
             damaged[0][at] ^= change;
-            let log = read(&damaged);
-            let found = entries(&log);
+            let wal = read(&damaged);
+            let found = entries(&wal);
             let all = entries(&read(&files));
             assert!(
                 found.iter().all(|entry| all.contains(entry)),
@@ -96,27 +95,27 @@ fn damage_costs_what_is_behind_it_in_the_same_file() {
         }
         let mut cut = files.clone();
         cut[0].truncate(at);
-        let log = read(&cut);
-        assert!(entries(&log).ends_with(&[(5, 5), (6, 6)]), "{at}");
+        let wal = read(&cut);
+        assert!(entries(&wal).ends_with(&[(5, 5), (6, 6)]), "{at}");
     }
     let mut damaged = files.clone();
     let last = damaged[0].len() - 65;
     damaged[0][last] ^= 1;
-    let log = read(&damaged);
+    let wal = read(&damaged);
     assert_eq!(
-        (log.damage[0].flaw, log.damage[0].is_last),
+        (wal.damage[0].flaw, wal.damage[0].is_last),
         (FrameError::Checksum, false)
     );
-    // A file that is missing is found by the checksum.
-    let files = self::log(&[&[1], &[2], &[3]]);
+    // The CRC reveals a missing segment.
+    let files = segments(&[&[1], &[2], &[3]]);
     let rest = [files[0].clone(), files[2].clone()];
-    let log = read(&rest);
-    assert_eq!(entries(&log), [(3, 3)]);
-    assert_eq!(log.damage[0].flaw, FrameError::Missing);
+    let wal = read(&rest);
+    assert_eq!(entries(&wal), [(3, 3)]);
+    assert_eq!(wal.damage[0].flaw, FrameError::Missing);
 }
 
 #[test]
-fn the_numbers_of_members_are_those_of_etcd() {
+fn member_and_cluster_ids_match_etcd() {
     // From `etcdctl member list` of a cluster that was started with this address and token.
     let urls = ["http://localhost:2380".to_owned()];
     assert_eq!(member_id(&urls, "etcd-cluster"), 0x8e9e_05c5_2164_694d);
@@ -126,19 +125,19 @@ fn the_numbers_of_members_are_those_of_etcd() {
 }
 
 #[test]
-fn a_new_cluster_has_a_log_that_can_be_read() {
+fn a_new_cluster_has_a_readable_wal() {
     let members = ["a", "b", "c"].map(|name| (name.to_owned(), vec![format!("http://{name}:1")]));
     let cluster = NewCluster::new(members.to_vec(), "b", "token").unwrap();
     let files = [cluster.wal()];
-    let log = read(&files);
+    let wal = read(&files);
     assert_eq!(
-        (log.range(), log.hard_state.commit, log.snapshot),
+        (wal.range(), wal.hard_state.commit, wal.snapshot),
         (Some((1, 3)), 3, 3)
     );
-    assert_eq!(log.metadata.member, cluster.own().unwrap().id);
-    assert!(log.damage.is_empty());
+    assert_eq!(wal.metadata.member, cluster.own().unwrap().id);
+    assert!(wal.damage.is_empty());
     assert!(
-        log.after(0)
+        wal.after(0)
             .all(|entry| matches!(entry.content, EntryData::ConfChange(_)))
     );
     let (name, _) = cluster.snapshot();

@@ -1,4 +1,4 @@
-//! Which keys of a database a log asks for: often few of a million.
+//! The keys that a WAL replay needs from the database: often a few out of a million.
 
 use std::collections::HashSet;
 
@@ -8,12 +8,12 @@ use super::read::Wal;
 use super::request::{KeyRange, Operation, Request, Txn};
 use crate::etcd::mvcc::record::KeyValue;
 
-/// The keys that entries of a log change or compare.
+/// The keys that WAL entries change or compare.
 #[derive(Default)]
 pub(super) struct TouchedKeys<'a> {
     keys: HashSet<&'a [u8]>,
-    /// First keys, and those after the last ones: `None` is the end of all. Once all are known they
-    /// are in order, and none overlaps another.
+    /// Key ranges with an exclusive end; `None` is unbounded. After `join_spans` they are sorted
+    /// and disjoint.
     spans: Vec<(&'a [u8], Option<&'a [u8]>)>,
     /// The leases whose keys matter: those that are revoked, and those that a user attaches a key
     /// to, which needs permission for their other keys.
@@ -23,11 +23,11 @@ pub(super) struct TouchedKeys<'a> {
 }
 
 impl<'a> TouchedKeys<'a> {
-    /// Those of the entries after the one with the index `applied`.
-    pub fn by(log: &Wal<'a>, applied: u64) -> TouchedKeys<'a> {
+    /// Collects the keys of the entries after index `applied`.
+    pub fn by(wal: &Wal<'a>, applied: u64) -> TouchedKeys<'a> {
         let mut touched = TouchedKeys::default();
-        for entry in log.after(applied) {
-            // What cannot be read is refused when it is applied.
+        for entry in wal.after(applied) {
+            // The replay reports an entry that cannot be parsed.
             if let EntryData::Request(data) = entry.content
                 && let Ok(request) = Request::read(data)
             {
@@ -100,7 +100,8 @@ impl<'a> TouchedKeys<'a> {
         });
     }
 
-    /// Whether they ask for the key of `kv`. Wants to know of all records, in their order.
+    /// Returns true if the replay needs the key of `kv`. Must be called for all MVCC records, in
+    /// revision order.
     pub fn has(&mut self, kv: &KeyValue<'_>) -> bool {
         if self.keys.contains(kv.key) {
             return true;
@@ -113,7 +114,7 @@ impl<'a> TouchedKeys<'a> {
         if self.leases.is_empty() {
             return false;
         }
-        // A later record says whether it still has the lease.
+        // A later record of the key can detach it from the lease, so that record is needed too.
         if self.leases.contains(&kv.lease) {
             self.leased.insert(kv.key.to_vec());
         }

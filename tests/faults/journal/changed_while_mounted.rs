@@ -9,7 +9,7 @@ use crate::database;
 const HARMS: [(&str, &str); 2] = [
     (
         "truncate -s 1000 db.boltfs-journal",
-        "the journal was cut by another program",
+        "the journal was truncated by another program",
     ),
     (
         "printf harm | dd of=db.boltfs-journal bs=1 seek=5000 conv=notrunc status=none",
@@ -155,7 +155,7 @@ fn each_lost_key_is_named_once_as_root() {
              boltfs status mnt > status; boltfs umount mnt; wait; grep 'what was written' log; \
              grep -c lost status || true"
         ));
-        let second = "the journal was cut by another program";
+        let second = "the journal was truncated by another program";
         let told = |key: &str, why: &str| {
             format!(
                 "boltfs: what was written to b/{key} cannot be read back from the journal ({why}). \

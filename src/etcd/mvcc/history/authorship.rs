@@ -1,4 +1,4 @@
-//! Tells who changed a Kubernetes object, and when.
+//! Infers who changed a Kubernetes object, and when, from its `managedFields` and timestamps.
 //!
 //! etcd records neither. An object has timestamps, but many writes leave them as they were: a
 //! deletion, a second update within one second, an edit by boltfs. So a timestamp counts for a

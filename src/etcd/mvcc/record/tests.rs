@@ -38,7 +38,7 @@ fn what_is_no_record_key_is_told_apart() {
     assert_eq!(with(9, 0x80), Err(KeyError::Negative));
 }
 
-/// What etcd 3.4 stored for `put foo bar` with a lease.
+/// The bytes are those that etcd 3.4 stored for `put foo bar` with a lease.
 #[test]
 fn a_value_is_as_etcd_stores_it() {
     let stored =
@@ -74,7 +74,7 @@ fn a_value_that_cannot_be_decoded_is_refused() {
     for (bytes, error) in table {
         assert_eq!(KeyValue::from_bytes(bytes), Err(error), "{bytes:02x?}");
     }
-    // Fields of a later etcd are passed over.
+    // Unknown fields are ignored.
     assert_eq!(
         KeyValue::from_bytes(b"\x38\x01").unwrap(),
         KeyValue::default()

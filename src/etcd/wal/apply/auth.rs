@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `auth` | `authEnabled` (one byte), `authRevision` (8 bytes, big-endian) |
 //! | `authUsers` | name → User {1 name, 2 bcrypt hash, 3 roles, 4 options {1 no password}} |
-//! | `authRoles` | name → Role {1 name, 2 permissions {1 type, 2 key, 3 range end}} |
+//! | `authRoles` | name → Role {1 name, 2 permissions {1 type, 2 key, 3 range_end}} |
 
 use std::collections::BTreeMap;
 

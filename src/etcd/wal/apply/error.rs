@@ -1,19 +1,20 @@
 //! The errors of a WAL replay.
 
-use std::fmt;
-
 use super::rules::Ambiguity;
 use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::request::RequestError;
 
 /// Why a WAL cannot be replayed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// The keys of the database cannot be indexed.
+    #[error(transparent)]
     Index(IndexError),
     /// Bucket `key` has damaged places.
+    #[error("bucket `key` has {0} damaged places")]
     Damaged(u64),
     /// Entries between the database and the WAL are missing.
+    #[error("the database ends at entry {ends}, and the WAL begins at entry {begins}")]
     Gap {
         /// The last entry that the database holds.
         ends: u64,
@@ -21,30 +22,15 @@ pub enum ReplayError {
         begins: u64,
     },
     /// An entry cannot be parsed.
+    #[error("WAL entry {0} cannot be read: {1}")]
     Entry(u64, RequestError),
     /// An entry is not supported; the text completes "WAL entry N".
+    #[error("WAL entry {0} {1}")]
     Unknown(u64, &'static str),
     /// etcd may have applied or refused an entry, and the revisions of later writes depend on it.
+    #[error("{0}")]
     Ambiguous(Ambiguity),
     /// The revision would overflow.
+    #[error("there are no revisions left above the last one")]
     Exhausted,
 }
-
-impl fmt::Display for ReplayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ReplayError::Index(e) => e.fmt(f),
-            ReplayError::Damaged(count) => write!(f, "bucket `key` has {count} damaged places"),
-            ReplayError::Gap { ends, begins } => write!(
-                f,
-                "the database ends at entry {ends}, and the WAL begins at entry {begins}"
-            ),
-            ReplayError::Entry(index, e) => write!(f, "WAL entry {index} cannot be read: {e}"),
-            ReplayError::Unknown(index, what) => write!(f, "WAL entry {index} {what}"),
-            ReplayError::Ambiguous(ambiguity) => ambiguity.fmt(f),
-            ReplayError::Exhausted => f.write_str("there are no revisions left above the last one"),
-        }
-    }
-}
-
-impl std::error::Error for ReplayError {}

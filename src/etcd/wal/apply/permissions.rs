@@ -84,7 +84,7 @@ fn put<'a>(put: Message<'a>, checks_options: bool, needs: &mut Vec<Access<'a>>) 
     }
 }
 
-/// DeleteRangeRequest {1 key, 2 range end, 3 prev_kv}.
+/// DeleteRangeRequest {1 key, 2 range_end, 3 prev_kv}.
 fn delete<'a>(delete: Message<'a>, needs: &mut Vec<Access<'a>>) {
     needs.push(Access::Write(delete.span(1, 2)));
     if delete.number(3) != 0 {

@@ -13,8 +13,8 @@ pub struct Uncertainty {
     revisions: Vec<RangeInclusive<i64>>,
     /// Keys, each with revisions at which its state is unknown, in key order.
     keys: Vec<(Vec<u8>, Range<i64>)>,
-    /// Ranges that were deleted, as first key and `range_end`. Before the revision beside each,
-    /// the range may have held keys that are older than the WAL.
+    /// Ranges that were deleted, as first key and `range_end`. Before the revision paired with
+    /// each, the range may have held keys that are older than the WAL.
     ranges: Vec<(Vec<u8>, Vec<u8>, i64)>,
     /// Before this revision there may have been keys whose lease is older than the WAL.
     old_leases_until: i64,
