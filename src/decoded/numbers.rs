@@ -78,6 +78,11 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
     if is_float {
         floats(out);
     }
+    // Among one or two bytes, small negative numbers are common by chance.
+    let is_signed_likely = value.len() >= 4;
+    if is_signed_likely {
+        negative(out, value, orders);
+    }
     let bits = value.len() * 8;
     let [first, second] = orders.map(|(order, words)| (order.read(value), words));
     if first.0 == second.0 {
@@ -91,9 +96,39 @@ pub(super) fn fixed_width(out: &mut Out, value: &[u8]) {
             second.1, second.0
         ));
     }
+    if !is_signed_likely {
+        negative(out, value, orders);
+    }
     if !is_float {
         floats(out);
     }
+}
+
+/// Writes the signed reading of `value` if that is a small negative number.
+fn negative(out: &mut Out, value: &[u8], orders: [(ByteOrder, &str); 2]) {
+    let bits = value.len() * 8;
+    let has_order = value.iter().ne(value.iter().rev());
+    for (order, words) in orders {
+        match small_negative(value, order) {
+            Some(number) if has_order => {
+                out.line(format_args!("can be an int{bits}, {words}: {number}"));
+            }
+            Some(number) => return out.line(format_args!("can be an int{bits}: {number}")),
+            None => {}
+        }
+    }
+}
+
+/// Reads 1, 2, 4 or 8 bytes in two's complement. Returns the number if it is negative and its
+/// magnitude fits into half of the bytes, rounded up.
+fn small_negative(bytes: &[u8], order: ByteOrder) -> Option<i64> {
+    if !matches!(bytes.len(), 1 | 2 | 4 | 8) {
+        return None;
+    }
+    let unused = 64 - 8 * bytes.len();
+    let number = (order.read(bytes) << unused).cast_signed() >> unused;
+    let is_small = number.unsigned_abs() >> (8 * bytes.len().div_ceil(2)) == 0;
+    (number < 0 && is_small).then_some(number)
 }
 
 /// Returns the likeliest reading of a binary key.
@@ -120,7 +155,10 @@ pub(super) fn key(key: &[u8]) -> Option<String> {
             "a number, little-endian: {}",
             with_any_time(order.read(key))
         ),
-        _ => format!("a number: {}", number(key)),
+        _ => match small_negative(key, ByteOrder::BigEndian).filter(|_| key.len() >= 4) {
+            Some(negative) => format!("a number: {} ({negative})", number(key)),
+            None => format!("a number: {}", number(key)),
+        },
     })
 }
 

@@ -48,6 +48,32 @@ fn numbers_and_times() {
 
 // Proves C9.
 #[test]
+fn small_negative_numbers_have_a_signed_reading() {
+    let shown = |value: &[u8]| String::from_utf8_lossy(&decoded(value)).into_owned();
+    for (value, first) in [
+        (&(-5i64).to_be_bytes()[..], "int64, big-endian: -5"),
+        (&(-5i64).to_le_bytes(), "int64, little-endian: -5"),
+        (&(-300i32).to_be_bytes(), "int32, big-endian: -300"),
+        (&(-1i64).to_be_bytes(), "int64: -1"),
+    ] {
+        let shown = shown(value);
+        assert!(
+            shown.starts_with(&format!("can be an {first}\n")),
+            "{shown}"
+        );
+        assert_eq!(shown.matches("an int").count(), 1, "{shown}");
+    }
+    assert!(shown(&(-5i16).to_be_bytes()).contains("an int16, big-endian: -5\n"));
+    assert!(shown(&(-100i8).to_be_bytes()).contains("an int8: -100\n"));
+    for positive in [0, 255, 65_535, u64::from(u32::MAX), 1 << 63] {
+        assert!(!shown(&positive.to_be_bytes()).contains("an int"));
+    }
+    let key = decoded_key(&(-5i64).to_be_bytes());
+    assert_eq!(key.as_deref(), Some("a number: 18446744073709551611 (-5)"));
+}
+
+// Proves C9.
+#[test]
 fn floats() {
     let first = |value: &[u8]| {
         let shown = String::from_utf8_lossy(&decoded(value)).into_owned();
