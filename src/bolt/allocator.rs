@@ -1,26 +1,26 @@
-//! Decides which pages a transaction may write to.
+//! The page allocator of a write transaction.
 //!
-//! It may write to pages that a check has proved to be free, and to pages past the high-water mark.
-//! It never writes to a page that it frees itself, since the state before must stay intact until
-//! the new meta is durable. Nor does it write to a page past the high-water mark that something
-//! damaged refers to.
+//! A transaction may write to pages that a check has proved to be free, and to pages past the
+//! high-water mark. It never reuses a page that it frees itself, because the previous state must
+//! stay intact until the new meta page is durable. It also avoids pages past the high-water mark
+//! that a corrupted page refers to.
 
 use super::pageset::PageSet;
 use std::collections::BTreeMap;
 
-/// Hands out runs of pages, the lowest first. If no run is long enough, it takes pages from the
-/// high-water mark on.
+/// A first-fit allocator of page runs. If no free run is long enough, it raises the high-water
+/// mark.
 pub struct Allocator {
     available: PageSet,
     hwm: u64,
     avoid: PageSet,
-    /// By length of a run: the page below which there is no room for one. The page only rises,
-    /// since nothing is returned to `available`, and it counts for longer runs too.
+    /// For each run length, the page below which no such run is free. The bound only rises, because
+    /// nothing is returned to `available`, and it also holds for longer runs.
     no_room_below: BTreeMap<u64, u64>,
 }
 
 impl Allocator {
-    /// Hands out `available`, then pages from `hwm` on, but none of `avoid`.
+    /// Creates an allocator that uses `available`, then pages from `hwm` on, and skips `avoid`.
     pub fn new(mut available: PageSet, hwm: u64, avoid: PageSet) -> Allocator {
         for (first, count) in avoid.runs() {
             available.remove_run(first, count);
@@ -33,17 +33,17 @@ impl Allocator {
         }
     }
 
-    /// First page never handed out.
+    /// Returns the high-water mark: the first page that was never allocated.
     pub fn hwm(&self) -> u64 {
         self.hwm
     }
 
-    /// Pages that may still be handed out below the high-water mark.
+    /// Returns the free pages that remain below the high-water mark.
     pub fn available(&self) -> &PageSet {
         &self.available
     }
 
-    /// The first page of a run of `count` pages (at least one).
+    /// Allocates a run of `count` pages (at least one) and returns its first page.
     pub fn allocate(&mut self, count: u64) -> u64 {
         let floors = self.no_room_below.range(..=count).map(|(_, &page)| page);
         let from = floors.max().unwrap_or(0);

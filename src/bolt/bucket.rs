@@ -1,4 +1,4 @@
-//! Buckets: a leaf element with the bucket flag, whose value starts with a 16-byte header.
+//! The bucket header: the first 16 bytes of the value of a leaf element with the bucket flag.
 //!
 //! ```text
 //! 0 u64 root pgid | 8 u64 sequence | 16 … a whole leaf page, if root is 0 (an inline bucket)
@@ -7,17 +7,17 @@
 use super::error::{Damage, Error, Result};
 use super::page::{Element, HEADER, Header, LEAF, Page, u64_at};
 
-/// Bytes of a bucket header.
+/// Size of a bucket header in bytes.
 pub const BUCKET_HEADER: usize = 16;
 
-/// Where a bucket's content lies: all that is needed to open it again.
+/// The location of a bucket's content, sufficient to reopen the bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BucketRef {
     /// Root page, or 0 for an inline bucket.
     pub root: u64,
     /// The bucket's sequence number (u64, wraps).
     pub sequence: u64,
-    /// Where the value lies in the file, in bytes (0 for the root bucket, which has none).
+    /// File offset of the value (0 for the root bucket, which has none).
     pub value_offset: u64,
     /// Length of the value in bytes.
     pub value_len: usize,
@@ -45,13 +45,13 @@ impl BucketRef {
         })
     }
 
-    /// The bucket's only page is inside its value.
+    /// Returns true if the bucket is inline: its only page is stored in its value.
     pub fn is_inline(&self) -> bool {
         self.root == 0
     }
 }
 
-/// The page inside the value of an inline bucket, which lies at `offset` of the file.
+/// Parses the page in the value of an inline bucket. `offset` is the value's file offset.
 pub(crate) fn inline_page(pgid: u64, value: &[u8], offset: u64) -> Result<Page<'_>> {
     let damaged = || Error::page(pgid, Damage::BucketValue { len: value.len() });
     let image = value.get(BUCKET_HEADER..).ok_or_else(damaged)?;

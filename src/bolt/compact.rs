@@ -1,4 +1,5 @@
-//! All content of a database in a new one without free pages, which bbolt reads as fast as can be.
+//! Compaction (etcd's "defragment"): copies all content to a new, densely packed database without
+//! free pages.
 
 mod in_place;
 
@@ -17,11 +18,10 @@ pub use in_place::compact_in_place;
 /// its sequence number. Pages are filled to `fill` percent, 50 to 100. `each` is called for each
 /// key and each bucket.
 ///
-/// The content is what can be reached; whoever wants all of it has proved first that `source` is
-/// sound.
+/// Only reachable content is copied. To be sure that nothing is left out, check `source` first.
 ///
 /// # Errors
-/// Damage that is met; what the disk says.
+/// Corruption in `source`, or an I/O error of `disk`.
 pub fn compact(
     source: &Snapshot,
     disk: &dyn Disk,
@@ -36,8 +36,8 @@ pub fn compact(
     write_whole(disk, shape, content(source.root()), each)
 }
 
-/// As [`compact`], with some buckets alone: `wanted` has their names from the root down. Of those
-/// around them nothing else is written.
+/// Like [`compact`], but copies only the buckets in `wanted`, each given as a path from the root.
+/// Their ancestors are created without their other content.
 ///
 /// # Errors
 /// As [`compact`].
@@ -56,7 +56,7 @@ pub fn compact_some<'a>(
     write_whole(disk, shape, part(source.root(), wanted), each)
 }
 
-/// The edits that make the content of `bucket` in an empty one.
+/// Returns the edits that copy the content of `bucket` into an empty bucket.
 pub(crate) fn content(bucket: Bucket<'_>) -> Edits<'_> {
     Box::new(bucket.iter().map(move |element| {
         let element = element?;
@@ -64,7 +64,7 @@ pub(crate) fn content(bucket: Bucket<'_>) -> Edits<'_> {
     }))
 }
 
-/// As [`content`], with these buckets in it alone.
+/// Like [`content`], but for the `wanted` sub-buckets only.
 fn part<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
     if wanted.iter().any(|names| names.is_empty()) {
         return content(bucket);
@@ -84,7 +84,7 @@ fn part<'a>(bucket: Bucket<'a>, wanted: Vec<&'a [Vec<u8>]>) -> Edits<'a> {
     }))
 }
 
-/// The edit that makes `element` of `bucket`. `content` returns the edits of a sub-bucket.
+/// Returns the edit that copies `element` of `bucket`. `content` returns a sub-bucket's edits.
 pub(crate) fn edit<'a>(
     bucket: Bucket<'a>,
     element: &Element<'a>,

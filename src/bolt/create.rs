@@ -1,13 +1,13 @@
-//! A new, empty database.
+//! Creation of an empty database.
 
 use super::limits::MIN_FILE;
 use super::meta::Meta;
 use super::page::{FREELIST, HEADER, Header, LEAF};
 
-/// The bytes of an empty database, as bbolt creates it: two metas, an empty freelist, an empty root
-/// bucket. `page_size` in bytes must be a power of two, 512 to 16 MiB.
+/// Returns the bytes of an empty database as bbolt creates it: two meta pages, an empty freelist
+/// and an empty root bucket. `page_size` must be a power of two from 512 bytes to 16 MiB.
 ///
-/// Write them to a temporary file, sync that and rename it: no half of it is a database.
+/// Write the bytes to a temporary file, sync it and rename it: a partial file is not a database.
 pub fn empty_database(page_size: u32) -> Vec<u8> {
     let meta = |txid| Meta {
         page_size,

@@ -1,15 +1,15 @@
-//! A walk over the elements of one bucket, in key order, with an explicit stack.
+//! The cursor: iterates over the B+tree of one bucket in key order, with an explicit stack.
 //!
-//! A damaged page ends only its own subtree. The cursor returns the error once and goes on after
-//! it, so that a listing shows all that can still be read.
+//! A corrupted page affects only its own subtree. The cursor returns the error once and continues
+//! after the page, so a listing shows everything that is still readable.
 //!
-//! In a sound bucket keys ascend. If one does not, the cursor still follows the order of the pages,
-//! but returns no key twice: from there on it remembers the keys, and skips one that came before
-//! (from a page with two parents, a stale copy, a damaged key).
+//! In an intact bucket the keys ascend. If a key does not, the cursor still follows page order, but
+//! never returns a key twice: from then on it remembers the keys and skips duplicates (caused by a
+//! page with two parents, a stale copy or a corrupted key).
 //!
-//! A walk can continue after an element by a seek for its key, as long as everything was in order
-//! up to there ([`Cursor::is_disordered`]). A page that is reached from two places has keys that do
-//! not belong in one of them.
+//! Iteration can resume after an element by seeking its key, provided that everything before it was
+//! in order ([`Cursor::is_disordered`]). A page with two parents is detected, because its keys are
+//! out of range for one of them.
 
 use std::collections::HashSet;
 
@@ -17,49 +17,48 @@ use super::error::{Damage, Error, Result};
 use super::page::{Element, Page};
 use super::snapshot::{Bucket, MAX_LEVELS};
 
-/// The keys that a look-up would search for on a page: from the first bound up to the second, which
-/// is excluded.
+/// The key range that the parent branch pages assign to a page: inclusive start, exclusive end.
 type Bounds<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-/// An iterator over the elements of a bucket, sub-buckets among them.
+/// An iterator over the elements of a bucket, including sub-buckets.
 pub struct Cursor<'a> {
     bucket: Bucket<'a>,
     /// The path from the root page: each page with the index of its next element.
     stack: Vec<(Page<'a>, usize)>,
-    /// For each of these pages, what the branch pages above say about its keys.
+    /// The key range of each page in `stack`.
     bounds: Vec<Bounds<'a>>,
-    /// Something was found where no look-up would find it.
+    /// True if a key was found where a lookup would miss it.
     disordered: bool,
     /// The last key returned, which is the greatest as long as they ascend.
     greatest: &'a [u8],
-    /// All keys returned so far, once one did not ascend.
+    /// All keys returned so far. Set when the first key is out of order.
     answered: Option<HashSet<&'a [u8]>>,
-    /// Pages that may still be entered: a sound bucket has no more than the database has pages,
-    /// a damaged one could lead through the same pages for ever.
+    /// Number of pages that may still be entered. An intact bucket has no more pages than the
+    /// database, but a corrupted one could lead through the same pages forever.
     budget: u64,
     /// An error that was met while seeking. The first `next` returns it.
     failed: Option<Error>,
 }
 
 impl<'a> Bucket<'a> {
-    /// All elements, in the order of their keys.
+    /// Iterates over all elements in key order.
     pub fn iter(&self) -> Cursor<'a> {
         Cursor::first(*self)
     }
 
-    /// The elements from the first whose key is not less than `key`.
+    /// Iterates from the first element whose key is not less than `key`.
     pub fn iter_from(&self, key: &[u8]) -> Cursor<'a> {
         Cursor::seek(*self, key)
     }
 
-    /// The elements after `element`, which a walk over this bucket has returned.
+    /// Iterates from the element after `element`, which a cursor over this bucket has returned.
     pub fn iter_after(&self, element: &Element<'a>) -> Cursor<'a> {
         Cursor::after(*self, element)
     }
 }
 
 impl<'a> Cursor<'a> {
-    /// Before the first element of `bucket`.
+    /// Creates a cursor positioned before the first element of `bucket`.
     pub fn first(bucket: Bucket<'a>) -> Cursor<'a> {
         let mut cursor = Cursor {
             bucket,
@@ -78,14 +77,14 @@ impl<'a> Cursor<'a> {
         cursor
     }
 
-    /// Before the first element of `bucket` whose key is not less than `key`.
+    /// Creates a cursor positioned before the first element whose key is not less than `key`.
     pub fn seek(bucket: Bucket<'a>, key: &[u8]) -> Cursor<'a> {
         let mut cursor = Cursor::first(bucket);
         cursor.failed = cursor.failed.take().or_else(|| cursor.descend(key).err());
         cursor
     }
 
-    /// After `element`, which a cursor over `bucket` has returned: where a listing continues.
+    /// Creates a cursor positioned after `element`, which a cursor over `bucket` has returned.
     pub fn after(bucket: Bucket<'a>, element: &Element<'a>) -> Cursor<'a> {
         let mut cursor = Cursor::seek(bucket, element.key);
         if let Some(Ok(found)) = cursor.next()
@@ -134,7 +133,7 @@ impl<'a> Cursor<'a> {
         self.budget -= 1;
         let page = self.bucket.snapshot().page(pgid)?;
         let (low, high) = self.bounds.last().copied().unwrap_or_default();
-        // A key that is lower than all is looked for in the first child.
+        // A lookup for a key below all branch keys descends into the first child.
         let from = (index > 0).then_some(child.key);
         let to = if index + 1 < parent.count() {
             parent.child(index + 1).ok().map(|next| next.key)
@@ -164,12 +163,12 @@ impl<'a> Cursor<'a> {
         self.bounds.push(bounds);
     }
 
-    /// Whether something was found where no look-up would find it, or out of the order of keys.
+    /// Returns true if the cursor has met a key that is out of order, or that a lookup would miss.
     pub fn is_disordered(&self) -> bool {
         self.disordered || self.answered.is_some()
     }
 
-    /// The next element in page order.
+    /// Returns the next element in page order.
     fn step(&mut self) -> Option<Result<Element<'a>>> {
         if let Some(e) = self.failed.take() {
             return Some(Err(e));
@@ -198,12 +197,12 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// The page numbers and indexes that lead to where this cursor stands.
+    /// Returns the page IDs and indexes on the path to the cursor's position.
     fn place(&self) -> impl Iterator<Item = (u64, usize)> {
         self.stack.iter().map(|(page, next)| (page.pgid(), *next))
     }
 
-    /// The keys of the bucket before the element that the last `step` returned.
+    /// Collects the keys that precede the element returned by the last `step`.
     fn keys_before(&self) -> HashSet<&'a [u8]> {
         let mut keys = HashSet::new();
         let mut walk = Cursor::first(self.bucket);
@@ -215,7 +214,7 @@ impl<'a> Cursor<'a> {
         keys
     }
 
-    /// The leaf page of the element that the last `next` returned, and its index there.
+    /// Returns the leaf page and index of the element that the last `next` returned.
     pub fn position(&self) -> Option<(Page<'a>, usize)> {
         let &(page, next) = self.stack.last()?;
         Some((page, next.checked_sub(1)?))

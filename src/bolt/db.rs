@@ -1,4 +1,4 @@
-//! A database as a whole: open it, look at it, change it in transactions.
+//! The high-level API: open a database, then read and update it in transactions.
 
 use super::check::{Report, check};
 use super::edit::{BucketEdit, Changes, Edit, Edits, Source};
@@ -13,22 +13,22 @@ use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::Path;
 
-/// An open database. It holds bbolt's lock as long as it lives.
+/// An open database. Holds bbolt's file lock until it is dropped.
 ///
 /// Values that a transaction reads are slices of the mapped file, so nothing is copied.
 pub struct Db {
     file: DbFile,
     snapshot: Snapshot,
     proof: Option<Proof>,
-    /// It is not known whether the last transaction is durable, so none can follow it.
+    /// True if the outcome of the last commit is unknown. No further transaction may follow.
     unknown: bool,
 }
 
-/// What is known about the pages of the current state.
+/// The source of the proof of which pages are free in the current state.
 enum Proof {
-    /// By a check of it.
+    /// A check of the current state.
     Checked(Box<Report>),
-    /// By the transaction that made it, which started from a proof.
+    /// The transaction that wrote the current state, which itself started from a proof.
     Inherited(FreePages),
 }
 
@@ -36,13 +36,13 @@ impl Db {
     /// Opens a database for reading and writing.
     ///
     /// # Errors
-    /// What the operating system says; [`io::ErrorKind::WouldBlock`] if another program has the
-    /// file open; [`Error::Open`] if it is no database that can be used.
+    /// [`Error::Io`] if the file cannot be opened, with [`io::ErrorKind::WouldBlock`] if another
+    /// program holds the lock; [`Error::Open`] if the file is not a usable bbolt database.
     pub fn open(path: impl AsRef<Path>) -> Result<Db> {
         Db::open_as(path.as_ref(), true)
     }
 
-    /// Opens a database for reading, as several programs can at a time.
+    /// Opens a database read-only, with a shared lock.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -65,20 +65,20 @@ impl Db {
         })
     }
 
-    /// The current state, for everything that this type has no method for.
+    /// Returns the current state, for use with the lower-level API.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    /// Looks for damage.
+    /// Checks the database for corruption.
     pub fn check(&self) -> Report {
         check(&self.snapshot, Default::default(), &mut |_| ())
     }
 
-    /// Reads. `look` gets the root bucket.
+    /// Runs a read-only transaction. `look` receives the root bucket.
     ///
     /// # Errors
-    /// Those of `look`, and that the file has lost bytes while it ran.
+    /// Any error from `look`, or an I/O error if the file was truncated or unreadable meanwhile.
     pub fn view<T>(&self, look: impl for<'t> FnOnce(Bucket<'t>) -> Result<T>) -> Result<T> {
         let map = self.snapshot.map();
         let losses = map.losses();
@@ -90,16 +90,15 @@ impl Db {
         }
     }
 
-    /// Changes the database in one durable transaction. `change` gets the root bucket. If it
-    /// returns an error nothing is written. Its changes are held in memory until they are
-    /// committed.
+    /// Runs a read-write transaction and commits it durably. `change` receives the root bucket. If
+    /// it returns an error, nothing is written. Changes are held in memory until the commit.
     ///
     /// The first transaction reads the whole tree, to find out which pages are free.
     ///
     /// # Errors
-    /// Those of `change`, and [`CommitError`]. After [`CommitError::Unknown`] the database has to
-    /// be opened again. If [`CommitError::is_committed`] says so, the transaction is durable all
-    /// the same, and must not be made again.
+    /// Any error from `change`, or a failed commit. After [`CommitError::Unknown`] the database
+    /// must be reopened. If [`CommitError::is_committed`] returns true, the transaction is durable
+    /// despite the error and must not be repeated.
     pub fn update<T>(
         &mut self,
         change: impl for<'t, 'a> FnOnce(&mut BucketMut<'t, 'a>) -> Result<T>,
@@ -154,7 +153,7 @@ impl Db {
         commit(&self.file, &self.snapshot, None, changes, &options)
     }
 
-    /// Reads the state that was committed.
+    /// Switches to the newly committed state.
     fn move_on(&mut self, done: Committed) -> Result<()> {
         self.unknown = true;
         let map = self.file.map();
@@ -166,10 +165,10 @@ impl Db {
     }
 }
 
-/// What is to become of a bucket.
+/// The uncommitted changes of a bucket.
 #[derive(Default)]
 struct Staged {
-    /// It is a new one, in place of what is there.
+    /// True if the bucket is new and replaces whatever was at its key.
     fresh: bool,
     sequence: Option<u64>,
     entries: BTreeMap<Vec<u8>, Entry>,
@@ -182,7 +181,7 @@ enum Entry {
 }
 
 impl Staged {
-    /// Nothing changes.
+    /// Returns true if nothing changes.
     fn is_idle(&self) -> bool {
         let idle = |entry: &Entry| matches!(entry, Entry::Bucket(staged) if staged.is_idle());
         !self.fresh && self.sequence.is_none() && self.entries.values().all(idle)
@@ -210,15 +209,15 @@ impl Staged {
     }
 }
 
-/// A bucket in a transaction that changes it. What was changed is seen at once.
+/// A bucket in a read-write transaction. Reads see the transaction's own changes.
 pub struct BucketMut<'t, 'a> {
-    /// What was there before; `None` of a new bucket.
+    /// The bucket before the transaction; `None` for a new bucket.
     base: Option<Bucket<'a>>,
     staged: &'t mut Staged,
     is_root: bool,
 }
 
-/// What is at a key.
+/// The result of looking up a key.
 enum There<'s> {
     Nothing,
     Value(&'s [u8]),
@@ -241,10 +240,10 @@ impl<'a> BucketMut<'_, 'a> {
         })
     }
 
-    /// The value of a key; `None` where there is none, or a bucket.
+    /// Returns the value of a key, or `None` if the key is missing or is a bucket.
     ///
     /// # Errors
-    /// Damage.
+    /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn value(&self, key: &[u8]) -> Result<Option<&[u8]>> {
         Ok(match self.there(key)? {
             There::Value(value) => Some(value),
@@ -252,11 +251,11 @@ impl<'a> BucketMut<'_, 'a> {
         })
     }
 
-    /// Gives a key a value.
+    /// Sets the value of a key.
     ///
     /// # Errors
-    /// [`Error::Edit`]: the key is empty or too long, the value too long, a bucket is there, or
-    /// this is the root, which holds only buckets. Damage.
+    /// [`Error::Edit`] if the key is empty, too long or a bucket, if the value is too long, or if
+    /// this is the root bucket, which holds only buckets. [`Error::Page`] on corruption.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
         if self.is_root {
             return Err(Error::edit(key, EditError::KeyInRoot));
@@ -270,10 +269,10 @@ impl<'a> BucketMut<'_, 'a> {
         Ok(())
     }
 
-    /// Takes a key away, if there is one.
+    /// Deletes a key. Does nothing if the key does not exist.
     ///
     /// # Errors
-    /// [`Error::Edit`]: a bucket is there. Damage.
+    /// [`Error::Edit`] if the key is a bucket. [`Error::Page`] on corruption.
     pub fn delete(&mut self, key: &[u8]) -> Result<()> {
         match self.there(key)? {
             There::Bucket => return Err(Error::edit(key, EditError::IsBucket)),
@@ -284,10 +283,10 @@ impl<'a> BucketMut<'_, 'a> {
         Ok(())
     }
 
-    /// The bucket in this one with this name, if there is one.
+    /// Returns the sub-bucket with this name, if it exists.
     ///
     /// # Errors
-    /// Damage.
+    /// [`Error::Page`] on corruption.
     pub fn bucket(&mut self, name: &[u8]) -> Result<Option<BucketMut<'_, 'a>>> {
         if !matches!(self.there(name)?, There::Bucket) {
             return Ok(None);
@@ -308,10 +307,10 @@ impl<'a> BucketMut<'_, 'a> {
         }))
     }
 
-    /// Makes a bucket in this one.
+    /// Creates a sub-bucket.
     ///
     /// # Errors
-    /// [`Error::Edit`]: something is there, or the name is empty. Damage.
+    /// [`Error::Edit`] if the name exists or is empty. [`Error::Page`] on corruption.
     pub fn create_bucket(&mut self, name: &[u8]) -> Result<BucketMut<'_, 'a>> {
         if name.is_empty() {
             return Err(Error::edit(name, EditError::EmptyKey));
@@ -328,10 +327,10 @@ impl<'a> BucketMut<'_, 'a> {
         made.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
-    /// The bucket with this name, which is made if there is none.
+    /// Returns the sub-bucket with this name, creating it if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Edit`]: a key is there, or the name is empty. Damage.
+    /// [`Error::Edit`] if the name is a plain key or is empty. [`Error::Page`] on corruption.
     pub fn create_bucket_if_missing(&mut self, name: &[u8]) -> Result<BucketMut<'_, 'a>> {
         if !matches!(self.there(name)?, There::Bucket) {
             return self.create_bucket(name);
@@ -340,10 +339,10 @@ impl<'a> BucketMut<'_, 'a> {
         there.ok_or_else(|| Error::edit(name, EditError::NoBucket))
     }
 
-    /// Takes a bucket away, with all that is in it.
+    /// Deletes a sub-bucket and all its content.
     ///
     /// # Errors
-    /// [`Error::Edit`]: there is none. Damage.
+    /// [`Error::Edit`] if there is no such bucket. [`Error::Page`] on corruption.
     pub fn delete_bucket(&mut self, name: &[u8]) -> Result<()> {
         if !matches!(self.there(name)?, There::Bucket) {
             return Err(Error::edit(name, EditError::NoBucket));
@@ -352,30 +351,30 @@ impl<'a> BucketMut<'_, 'a> {
         Ok(())
     }
 
-    /// The bucket's sequence number.
+    /// Returns the bucket's sequence number.
     pub fn sequence(&self) -> u64 {
         let base = self.base.map_or(0, |base| base.sequence());
         self.staged.sequence.unwrap_or(base)
     }
 
-    /// Gives the bucket a sequence number. That of the root is not stored.
+    /// Sets the bucket's sequence number. The root bucket's sequence number is not stored.
     pub fn set_sequence(&mut self, sequence: u64) {
         if !self.is_root {
             self.staged.sequence = Some(sequence);
         }
     }
 
-    /// The next sequence number, which is the bucket's from now on. It starts again after 2^64-1.
+    /// Increments the sequence number and returns it (bbolt's `NextSequence`). Wraps after 2^64-1.
     pub fn next_sequence(&mut self) -> u64 {
         let next = self.sequence().wrapping_add(1);
         self.set_sequence(next);
         next
     }
 
-    /// Every key, in order, with its value; `None` for a bucket.
+    /// Iterates over all keys in order, with their values. The value of a sub-bucket is `None`.
     ///
     /// # Errors
-    /// Each item: damage, after which the rest follows.
+    /// An item is an error where a page is corrupted. Iteration continues after it.
     pub fn iter(&self) -> impl Iterator<Item = Result<(&[u8], Option<&[u8]>)>> {
         let mut base = self
             .base

@@ -1,49 +1,49 @@
-//! What a commit takes: edits of buckets, in key order.
+//! The input of a commit: the edits of each bucket, in key order.
 
 use super::error::Result;
 use super::page::Element;
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-/// Edits of one bucket, their keys strictly ascending. They are made while the commit runs, so
-/// that nothing of what they carry need be copied before.
+/// The edits of one bucket, with strictly ascending keys. The commit consumes them lazily, so their
+/// values need not be copied in advance.
 pub type Edits<'a> = Box<dyn Iterator<Item = Result<(Cow<'a, [u8]>, Edit<'a>)>> + 'a>;
 
-/// What becomes of one key of a bucket.
+/// An edit of one key of a bucket.
 pub enum Edit<'a> {
-    /// The key goes away, or the bucket with all that is in it. Nothing happens if there is none.
+    /// Deletes the key, or the bucket with all its content. Does nothing if neither exists.
     Delete,
-    /// The key has this value from now on.
+    /// Sets the key's value.
     Put(Cow<'a, [u8]>),
-    /// A bucket is here from now on, with this content.
+    /// Creates, moves or edits a bucket at this key.
     Bucket(BucketEdit<'a>),
 }
 
-/// Where a bucket's content comes from, before it is edited.
+/// The origin of a bucket's content, before its edits are applied.
 pub enum Source<'a> {
     /// The bucket that is at this key already.
     Existing,
-    /// An empty one, in place of whatever is at this key.
+    /// An empty bucket, which replaces whatever is at this key.
     New,
-    /// A bucket of the same snapshot from another place. Its pages are taken over, not copied.
+    /// A bucket from elsewhere in the same snapshot. Its pages are reused, not copied.
     Moved(Element<'a>),
 }
 
-/// A bucket and the edits of what is in it.
+/// A bucket and the edits of its content.
 pub struct BucketEdit<'a> {
-    /// What it starts from.
+    /// The initial content.
     pub source: Source<'a>,
-    /// Its new sequence number; `None` leaves it as it is, 0 for a new bucket.
+    /// The new sequence number. `None` keeps the current one, which is 0 for a new bucket.
     pub sequence: Option<u64>,
-    /// What changes in it.
+    /// The edits of the content.
     pub edits: Edits<'a>,
 }
 
 /// All edits of one commit.
 pub struct Changes<'a> {
-    /// Those of the root bucket.
+    /// The edits of the root bucket.
     pub edits: Edits<'a>,
-    /// The [offsets](Element::offset) of the bucket elements that live on at another place by
-    /// [`Source::Moved`]: where they were, their pages are not freed.
+    /// The [offsets](Element::offset) of the bucket elements that [`Source::Moved`] refers to.
+    /// Removing them from their old location does not free their pages.
     pub moved: HashSet<u64>,
 }

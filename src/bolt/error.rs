@@ -1,74 +1,73 @@
-//! What can be wrong with a database. Every error names the page or the meta it was found on, so
-//! that a message can say where to look.
+//! The library's error types. Errors about corruption name the affected page or meta page.
 
 use std::{fmt, io};
 
-/// A result whose error says what is wrong with the database.
+/// A result with this library's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why a database, or one part of it, cannot be used.
+/// An error while opening, reading or changing a database.
 #[derive(Debug)]
 pub enum Error {
-    /// The operating system refused.
+    /// An I/O operation failed.
     Io {
-        /// What was being done, as a verb phrase: "write page 12".
+        /// The operation, as a verb phrase: "write page 12".
         doing: String,
-        /// The operating system's reason.
+        /// The underlying error.
         source: io::Error,
     },
     /// The file cannot be opened as a bbolt database.
     Open(OpenError),
-    /// One page, or something on it, is damaged. The rest of the database may be sound.
+    /// A page or one of its elements is corrupted. The rest of the database may be intact.
     Page {
         /// The first page of the damaged run.
         pgid: u64,
-        /// What is wrong with it.
+        /// The kind of corruption.
         damage: Damage,
     },
-    /// An edit that the format has no room for, or that does not fit what is there.
+    /// An edit exceeds a limit of the format, or conflicts with the existing content.
     Edit {
         /// The key, or the name of the bucket.
         key: Vec<u8>,
-        /// Why it is refused.
+        /// The reason for the refusal.
         why: EditError,
     },
-    /// The program that made the edits cannot read back a value that one of them was to store.
-    /// Nothing is wrong with the database.
+    /// The caller cannot read back a value that one of its edits was to store. The database itself
+    /// is intact.
     LostEdit {
-        /// What is lost, for messages.
+        /// A description of the lost value, for messages.
         what: String,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The whole database would pass a limit of the format.
+    /// The database would exceed a limit of the format.
     Limit(Limit),
-    /// The edits of a transaction contradict each other or the snapshot they were made for. This is
-    /// a fault of the program that made them.
+    /// The edits of a transaction contradict each other or their base snapshot. This is a bug in
+    /// the caller.
     Contradiction(String),
-    /// An error of the program itself, which it has returned from a transaction to end it.
+    /// An error that the caller returned to abort a transaction.
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Why an edit of one key or bucket is refused.
+/// The reason why an edit of a key or bucket is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EditError {
-    /// Keys and names have at least one byte.
+    /// The key or bucket name is empty.
     EmptyKey,
     /// The key is longer than [`MAX_KEY`](super::limits::MAX_KEY).
     KeyTooLong {
-        /// Its length in bytes.
+        /// The key's length in bytes.
         len: usize,
-        /// The length of the longest that bbolt takes.
+        /// The maximum length that bbolt accepts.
         most: usize,
     },
     /// The value is longer than bbolt can read back together with its key.
     ValueTooLong {
-        /// Its length in bytes.
+        /// The value's length in bytes.
         len: usize,
     },
     /// The root bucket holds only buckets.
     KeyInRoot,
-    /// There is a bucket where a key is needed.
+    /// The key is a bucket, but the operation needs a plain key.
     IsBucket,
     /// There is no bucket with this name.
     NoBucket,
@@ -79,64 +78,64 @@ pub enum EditError {
 /// A limit of the format that a whole database can reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Limit {
-    /// The last transaction has the highest number that there is.
+    /// Transaction IDs are exhausted.
     Transactions,
     /// The file would have more than 2^64 bytes.
     FileSize,
     /// One page would be longer than bbolt can read.
     PageSize {
-        /// Its length in bytes, overflow pages included.
+        /// The page's length in bytes, including overflow pages.
         len: usize,
     },
 }
 
-/// Why a file as a whole is not a bbolt database that can be opened.
+/// The reason why a file cannot be opened as a bbolt database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpenError {
-    /// The file has no bytes.
+    /// The file is empty.
     Empty,
-    /// All bytes where the metas must be are zero: creation was interrupted.
+    /// The meta pages are all zeros: creation of the database was interrupted.
     NeverInitialised,
-    /// Zeros stand where the two meta pages belong, and other bytes after them.
+    /// Both meta pages are zeroed, but data follows them.
     MetasLost {
-        /// Where the first byte lies that is not zero, in bytes from the start.
+        /// Offset of the first non-zero byte.
         data: u64,
     },
-    /// No meta with bbolt's magic number: some other kind of file.
+    /// No meta page has bbolt's magic number.
     NotBolt,
     /// Written on a big-endian machine (s390x, ppc64): every number has the other byte order.
     BigEndian,
     /// The format version is not 2.
     Version(u32),
-    /// Both metas have the magic number, and neither has a right checksum.
+    /// Both meta pages have the magic number, but neither has a valid checksum.
     Checksum,
-    /// The meta's page size is no power of two from 512 B to 16 MiB.
+    /// The page size is not a power of two from 512 B to 16 MiB.
     PageSize(u32),
-    /// The two metas name different page sizes.
+    /// The two meta pages specify different page sizes.
     PageSizeConflict(u32, u32),
     /// The file ends before the high-water mark of the meta.
     Truncated {
-        /// Bytes that the meta says are in use.
+        /// Bytes in use according to the meta page.
         need: u64,
-        /// Bytes the file has.
+        /// Length of the file in bytes.
         have: u64,
-        /// The other meta describes a state that lies wholly inside the file.
+        /// True if the state of the other meta page lies entirely inside the file.
         other_fits: bool,
     },
-    /// The meta's high-water mark cannot be right.
+    /// The high-water mark in the meta page is implausible.
     HighWaterMark(u64),
     /// The root bucket's page is outside the pages in use.
     Root {
-        /// The page the meta names.
+        /// The root page according to the meta page.
         root: u64,
         /// The first page never allocated.
         hwm: u64,
     },
-    /// The meta in this slot was asked for and is not valid.
+    /// The requested meta page is invalid.
     NoSuchMeta(u8),
 }
 
-/// What is wrong with a page, or with one element of it.
+/// A kind of corruption of a page or of one of its elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Damage {
     /// The page number is below 2 or not below the high-water mark.
@@ -153,14 +152,14 @@ pub enum Damage {
         /// The number found.
         found: u64,
     },
-    /// The header's flags are not those of the kind of page that belongs here.
+    /// The header's flags do not match the expected page type.
     WrongKind {
         /// The flags found.
         found: u16,
-        /// What must be here: "a leaf or branch page".
+        /// The expected page type: "a leaf or branch page".
         want: &'static str,
     },
-    /// The run of pages goes past the high-water mark.
+    /// The overflow pages extend past the high-water mark.
     OverflowPastEnd {
         /// The overflow count found.
         overflow: u32,
@@ -170,7 +169,7 @@ pub enum Damage {
         /// The count found.
         count: usize,
     },
-    /// More elements lie on the page than its header says.
+    /// The page holds more elements than its header's count.
     CountTooLow {
         /// The count found.
         count: usize,
@@ -192,9 +191,9 @@ pub enum Damage {
         /// The index of the offending element.
         index: usize,
     },
-    /// A key that lies where no look-up finds it.
+    /// A key outside the page's key range, where a lookup would miss it.
     Displaced,
-    /// Part of a tree of another shape than bbolt builds, which leaves no room for an edit.
+    /// Part of a B+tree whose shape bbolt never produces, and which cannot be edited here.
     Misshapen,
     /// A page that is its own ancestor.
     Cycle,
@@ -209,9 +208,9 @@ pub enum Damage {
     },
     /// A bucket that contains itself.
     BucketCycle,
-    /// The pages cannot be read any more: somebody else made the file shorter.
+    /// The page is no longer readable, because another program truncated the file.
     Gone,
-    /// The disk cannot read the pages.
+    /// Reading the page from disk failed.
     Unreadable,
 }
 
@@ -399,7 +398,7 @@ impl From<OpenError> for Error {
 }
 
 impl Error {
-    /// An I/O error with what was being done.
+    /// Creates an I/O error. `doing` names the operation as a verb phrase.
     pub fn io(doing: impl Into<String>, source: io::Error) -> Self {
         Error::Io {
             doing: doing.into(),
@@ -407,12 +406,12 @@ impl Error {
         }
     }
 
-    /// An error of another program, which ends its transaction.
+    /// Wraps a caller's error, to abort a transaction.
     pub fn other(e: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Error::Other(e.into())
     }
 
-    /// An edit of `key` that is refused.
+    /// Creates the error for a refused edit of `key`.
     pub fn edit(key: &[u8], why: EditError) -> Self {
         Error::Edit {
             key: key.to_vec(),
@@ -420,13 +419,13 @@ impl Error {
         }
     }
 
-    /// Bytes were lost while they were needed.
+    /// Creates the error for a file that was truncated or became unreadable while in use.
     pub fn lost() -> Self {
         let why = "it was cut short by another program, or its disk fails";
         Error::io("rely on what the file holds", io::Error::other(why))
     }
 
-    /// Damage found on page `pgid`.
+    /// Creates the error for corruption on page `pgid`.
     pub fn page(pgid: u64, damage: Damage) -> Self {
         Error::Page { pgid, damage }
     }

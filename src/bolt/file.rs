@@ -1,7 +1,7 @@
-//! The one seam to the disk: open, lock, map, write, sync.
+//! File I/O: open, lock, map, write and sync.
 //!
-//! Everything above reads a database through a [`Map`] and writes it through a [`Disk`], so that
-//! tests can put a disk in its place that forgets, tears and refuses.
+//! All other code reads a database through a [`Map`] and writes it through a [`Disk`], so that
+//! tests can substitute a disk that loses, tears or fails writes.
 
 use super::layer::Layer;
 use super::map::Map;
@@ -12,36 +12,36 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A file as the writer needs it. Offsets and lengths are bytes.
+/// The file operations that the writer needs. Offsets and lengths are in bytes.
 pub trait Disk: Send + Sync {
-    /// Length of the file.
+    /// Returns the length of the file.
     fn size(&self) -> io::Result<u64>;
 
-    /// Fills `buf` from `offset`; an error if the file ends before.
+    /// Fills `buf` from `offset`. Fails if the file is too short.
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()>;
 
-    /// Writes all of `buf` at `offset`, growing the file where it ends before.
+    /// Writes all of `buf` at `offset`, extending the file if necessary.
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Cuts the file, or grows it with a hole.
+    /// Truncates the file, or extends it with a hole.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
-    /// Makes room for the bytes from `from` to `to`, which may lie behind the end of the file. Its
-    /// length stays. Does nothing where that cannot be had beforehand.
+    /// Preallocates the bytes from `from` to `to`, which may lie past the end of the file, without
+    /// changing the file's length. Does nothing if preallocation is unsupported.
     ///
     /// # Errors
-    /// The disk is full, or the quota of this user is used up.
+    /// The disk is full, or the user's quota is exceeded.
     fn make_room(&self, from: u64, to: u64) -> io::Result<()> {
         let _ = (from, to);
         Ok(())
     }
 
-    /// Makes all that was written durable, the file's length with it. After an error nothing may
-    /// be assumed about any write since the last success, and the call is not to be repeated: the
-    /// kernel may have dropped the pages.
+    /// Makes all writes and the file's length durable. After an error, nothing may be assumed about
+    /// any write since the last successful sync. Do not retry: the kernel may have dropped the
+    /// dirty pages.
     fn sync(&self) -> io::Result<()>;
 
-    /// The bytes of the file as they are now, for reading.
+    /// Maps the file's current content for reading.
     fn map(&self) -> io::Result<Map>;
 }
 
@@ -51,7 +51,7 @@ pub struct DbFile {
     file: Arc<File>,
     path: PathBuf,
     writable: bool,
-    /// What is read in place of the start and the end of the file.
+    /// A layer that replaces the start and the end of the file for reads.
     layer: Option<Arc<Layer>>,
 }
 
@@ -59,9 +59,9 @@ impl DbFile {
     /// Opens an existing database for reading, or for reading and writing. Takes no lock.
     ///
     /// # Errors
-    /// What `open(2)` says.
+    /// Any error from `open(2)`.
     pub fn open(path: &Path, write: bool) -> io::Result<DbFile> {
-        // O_NONBLOCK: opening a FIFO must fail later by its kind, not hang here.
+        // O_NONBLOCK: a FIFO must be rejected later by its file type, not block here.
         let file = OpenOptions::new()
             .read(true)
             .write(write)
@@ -75,7 +75,7 @@ impl DbFile {
         })
     }
 
-    /// A file that is open for reading and writing already.
+    /// Wraps a file that is already open for reading and writing.
     pub fn from_file(file: File, path: &Path) -> DbFile {
         DbFile {
             file: Arc::new(file),
@@ -92,7 +92,7 @@ impl DbFile {
     /// `false` if another process holds it.
     ///
     /// # Errors
-    /// Anything else that `flock(2)` says.
+    /// Any other error from `flock(2)`.
     pub fn try_lock(&self) -> io::Result<bool> {
         let taken = if self.writable {
             self.file.try_lock()
@@ -106,30 +106,30 @@ impl DbFile {
         }
     }
 
-    /// The path it was opened by.
+    /// Returns the path with which the file was opened.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Opened for writing.
+    /// Returns true if the file is open for writing.
     pub fn is_writable(&self) -> bool {
         self.writable
     }
 
-    /// The open file. If there is a [`layer`](Self::layer), it lacks a part of the content.
+    /// Returns the open file, which lacks part of the content if there is a [`layer`](Self::layer).
     pub fn file(&self) -> &File {
         &self.file
     }
 
-    /// The file that holds the start and the end of the content, with the range between them that
-    /// is in [`file`](Self::file); `None` if all of it is there.
+    /// Returns the file that holds the start and the end of the content, and the range between them
+    /// that is read from [`file`](Self::file). Returns `None` if there is no layer.
     #[doc(hidden)]
     pub fn layer(&self) -> Option<(&File, Range<u64>)> {
         let layer = self.layer.as_ref()?;
         Some((&layer.file, layer.below.clone()))
     }
 
-    /// The same file with this layer over it.
+    /// Returns the same file with `layer` over it.
     pub(super) fn under(&self, layer: Arc<Layer>) -> DbFile {
         DbFile {
             layer: Some(layer),
@@ -137,12 +137,12 @@ impl DbFile {
         }
     }
 
-    /// The file that ends where the content does.
+    /// Returns the file that holds the end of the content.
     fn last(&self) -> &File {
         self.layer.as_ref().map_or(&*self.file, |layer| &layer.file)
     }
 
-    /// Refuses what would change a file that has a layer over it.
+    /// Fails if the file has a layer, and so must not be modified.
     fn verify_whole(&self) -> io::Result<()> {
         match self.layer {
             None => Ok(()),
@@ -150,10 +150,10 @@ impl DbFile {
         }
     }
 
-    /// The path still names the file that is open: nobody has put another one in its place.
+    /// Returns true if the path still refers to the open file.
     ///
     /// # Errors
-    /// What `stat(2)` says. A path that is gone is no error: the answer is `false`.
+    /// Any error from `stat(2)`, except that a missing path returns `false`.
     pub fn is_in_place(&self) -> io::Result<bool> {
         let mine = self.file.metadata()?;
         match std::fs::metadata(&self.path) {
@@ -194,7 +194,7 @@ impl Disk for DbFile {
             Err(e) if [rustix::io::Errno::NOSPC, rustix::io::Errno::DQUOT].contains(&e) => {
                 Err(e.into())
             }
-            // Not every file system can do it.
+            // Not every file system supports preallocation.
             _ => Ok(()),
         }
     }

@@ -1,26 +1,27 @@
 //! Proof that pages are free.
 //!
-//! The writer may use a page again only if nothing of the committed state reaches it. A wrong
-//! answer destroys data, so the set of these pages is a type of its own: only a check of that state
-//! makes one, or a transaction that started from one.
+//! The writer may reuse a page only if it is unreachable from the committed state. A mistake
+//! destroys data, so the set of free pages has its own type, which only a check of that state can
+//! create, or a transaction that started from such a set.
 
 use super::meta::Meta;
 use super::pageset::PageSet;
 use std::ops::Deref;
 
-/// The pages of one committed state that nothing reaches. It can be read like any [`PageSet`].
+/// The pages that are unreachable in one committed state. Can be read like a [`PageSet`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FreePages {
     state: Meta,
     pages: PageSet,
-    /// The pages that the stored list is on and that nothing else reaches.
+    /// The pages that hold the stored freelist and have no other use.
     list: PageSet,
     /// Leaves in use that the check found to have no overflow pages and no nested buckets.
     plain_leaves: PageSet,
 }
 
 impl FreePages {
-    /// States that nothing of the state of `meta` reaches `pages`, and nothing but the meta `list`.
+    /// Records that `pages` are unreachable in `state`, and that only its meta page refers to
+    /// `list`.
     pub(super) fn proven(state: Meta, pages: PageSet, list: PageSet) -> FreePages {
         FreePages {
             state,
@@ -43,12 +44,12 @@ impl FreePages {
         &self.plain_leaves
     }
 
-    /// Pages that are free as soon as the stored list is not needed any more.
+    /// Returns the freelist's own pages, which become free when the freelist is replaced.
     pub(super) fn list(&self) -> &PageSet {
         &self.list
     }
 
-    /// Whether this is about the state of `meta`.
+    /// Returns true if this proof applies to the state of `meta`.
     pub(super) fn is_of(&self, meta: &Meta) -> bool {
         self.state == *meta
     }

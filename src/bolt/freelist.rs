@@ -1,8 +1,8 @@
-//! The freelist: a run with the ids of the pages that no state in use reaches.
+//! The freelist page: a run that holds the IDs of all free pages.
 //!
-//! `count` u64 ids follow the page header; a `count` of 65535 says that the true number is the
-//! u64 at 16 and the ids start at 24. bbolt writes the long form from 65535 ids on, and reads it
-//! for any number.
+//! `count` u64 IDs follow the page header. A `count` of 65535 means that the real count is the u64
+//! at offset 16 and the IDs start at 24. bbolt writes this long form for 65535 IDs or more, and
+//! reads it for any count.
 
 use super::error::{Damage, Error, Result};
 use super::page::{FREELIST, HEADER, Header, u64_at};
@@ -10,7 +10,7 @@ use super::page::{FREELIST, HEADER, Header, u64_at};
 /// The `count` of a freelist whose true number of ids follows the header.
 pub const LONG: u16 = 0xFFFF;
 
-/// The ids of the freelist run `bytes`, as stored: neither sorted nor verified.
+/// Returns the page IDs in the freelist run `bytes` as stored: neither sorted nor verified.
 ///
 /// # Errors
 /// [`Damage::WrongKind`], or [`Damage::CountPastEnd`] if the ids do not fit the run.
@@ -42,7 +42,7 @@ pub fn ids(pgid: u64, bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>
     Ok(ids.chunks_exact(8).map(|b| u64_at(b, 0).unwrap_or(0)))
 }
 
-/// Bytes of a freelist with `n` ids, page header included.
+/// Returns the size in bytes of a freelist with `n` IDs, including the page header.
 pub fn size(n: usize) -> usize {
     HEADER + 8 * if n < usize::from(LONG) { n } else { n + 1 }
 }

@@ -1,21 +1,21 @@
-//! The start and the end of a database, which lie over those of its file.
+//! A sparse file that overlays the start and the end of a database file.
 
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-/// A file that is read in the place of another one, but for a range in the middle.
+/// A file that is read instead of the database file, except for one range in the middle.
 #[derive(Debug)]
 pub struct Layer {
-    /// As long as the database.
+    /// The overlay, as long as the whole database.
     pub file: File,
-    /// The bytes that are read from the database's file: whole pages of this machine.
+    /// The byte range that is read from the database file, aligned to the OS page size.
     pub below: Range<u64>,
 }
 
 impl Layer {
-    /// Fills `buf` from `offset`, with what is `under` the layer between its ends.
+    /// Fills `buf` from `offset`, reading the middle range from `under`.
     pub fn read_exact_at(&self, under: &File, buf: &mut [u8], offset: u64) -> io::Result<()> {
         let (mut rest, mut at) = (buf, offset);
         while !rest.is_empty() {

@@ -1,9 +1,9 @@
-//! A database whose newest state is not in its file: what is written goes to a layer over it.
+//! Commits to a database without modifying its file: writes go to a layer over the file.
 //!
-//! A commit that knows of no free pages writes to two places alone: the pages of the metas, and
-//! those after the last page in use. So a second file, as long as the database, holds its start and
-//! its end, and has a hole between them, where the database's own bytes are read. It takes as much
-//! room as what was written, however large the database is.
+//! A commit that is given no free pages writes only to the meta pages and after the last page in
+//! use. So a second, sparse file holds the start and the end of the database, and the hole between
+//! them is read from the original. The layer takes only as much space as was written, however large
+//! the database is.
 
 use super::file::{DbFile, Disk};
 use super::layer::Layer;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Bytes that are copied at a time.
 const PART: u64 = 1 << 20;
 
-/// A database that is written to, and whose file stays as it is.
+/// A writable view of a database that leaves the original file unchanged.
 #[derive(Debug)]
 pub struct Layered {
     file: DbFile,
@@ -26,7 +26,7 @@ pub struct Layered {
 }
 
 impl Layered {
-    /// Starts with the state `base` of `source`. `new` is an empty file for what will be written.
+    /// Starts from the state `base` of `source`. `new` is an empty file that receives the writes.
     ///
     /// # Errors
     /// Any I/O error.
@@ -38,7 +38,7 @@ impl Layered {
         })
     }
 
-    /// The database with what was written. It cannot be written to any more.
+    /// Returns the database, including all writes, as a read-only file.
     pub fn finish(self) -> DbFile {
         self.file
     }
@@ -69,7 +69,7 @@ impl Disk for Layered {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // It need not last, but what the disk refuses must be known now.
+        // Durability is not needed, but write errors must surface now.
         self.layer.file.sync_data()
     }
 

@@ -1,24 +1,24 @@
-//! How long keys, values and files may be, as bbolt has it.
+//! bbolt's size limits for keys, values and files.
 
 use super::error::EditError;
 use super::page::HEADER;
 
-/// Longest key that bbolt stores, in bytes (`MaxKeySize`). A longer one, that another program has
-/// written, is read all the same.
+/// Maximum key length in bytes (bbolt's `MaxKeySize`). A longer key written by another program can
+/// still be read.
 pub const MAX_KEY: usize = 32_768;
 
-/// Longest element that bbolt reads, in bytes: its header, key and value together. It takes a slice
-/// of them whose length must stay below 2 GiB.
+/// Maximum size in bytes of an element's header, key and value together. bbolt reads them through
+/// one slice, which must be shorter than 2 GiB.
 pub const MAX_ELEMENT: usize = (1 << 31) - 1;
 
-/// Longest value that fits beside every key, in bytes.
+/// Maximum value length in bytes that is valid with a key of any length.
 pub const MAX_VALUE: u64 = (MAX_ELEMENT - HEADER - MAX_KEY) as u64;
 
 /// Smallest file that bbolt opens, in bytes: it reads that many to find the meta pages.
 pub const MIN_FILE: u64 = 4096;
 
-/// Verifies that bbolt can read back an element with this key and a value of `value` bytes. A long
-/// key that is there already may stay.
+/// Verifies that bbolt can read back an element with this key and a value of `value` bytes. An
+/// overlong key is accepted if it already exists.
 pub(super) fn verify(key: &[u8], value: usize, is_new: bool) -> Result<(), EditError> {
     if key.is_empty() {
         return Err(EditError::EmptyKey);

@@ -1,21 +1,21 @@
-//! The bytes of a file, mapped for reading: a database, a journal, memory that the kernel takes
-//! files from. The one place with `unsafe` in it.
+//! Read-only memory maps that survive SIGBUS, for databases, journals and the prefetch buffer. All
+//! of the library's `unsafe` code is here.
 //!
-//! A mapped file can lose bytes under us. Another program makes it shorter, or the disk can no
-//! longer read a part of it: touching such a page raises SIGBUS, which ends the process. Here it
-//! does not, once [`survive_lost_bytes`] was called. A handler notes the loss, and then puts zeros
-//! in the place of the lost bytes, so that the reader can go on. What was read counts only if no
-//! loss was noted meanwhile. [`Map::steady`] reads that way.
+//! A mapped file can lose bytes: another program truncates it, or the disk fails to read a part of
+//! it. Touching such a page raises SIGBUS, which normally kills the process. After
+//! [`survive_lost_bytes`], a signal handler records the loss and maps zeros over the lost bytes, so
+//! that the reader can continue. A read is valid only if no loss was recorded meanwhile.
+//! [`Map::steady`] implements this protocol.
 //!
-//! What holds, and why it is enough:
-//! - The note comes before the zeros: a reader that has read one of these zeros sees the note
-//!   afterwards.
-//! - Where a file is cut inside a page, the rest of that page reads as zeros without any signal.
-//!   The file already has its new length then, so a look at the length after reading finds the
+//! Invariants:
+//! - The loss is recorded before the zeros are mapped, so a reader that has seen the zeros also
+//!   sees the record.
+//! - If a file is truncated inside a page, the rest of that page reads as zeros without a signal.
+//!   The file already has its new length by then, so checking the length after the read detects the
 //!   loss.
-//! - A full tmpfs raises SIGBUS for a hole, since it allocates a page to map one. The zeros are the
-//!   content then, and no loss is noted.
-//! - What was lost once stays lost ([`Map::has_lost`]), even if the file grows again.
+//! - A full tmpfs raises SIGBUS for a hole, because it must allocate a page to map one. The zeros
+//!   are then the real content, and no loss is recorded.
+//! - Lost bytes stay lost ([`Map::has_lost`]), even if the file grows again.
 
 use std::fs::File;
 use std::io;
@@ -34,7 +34,7 @@ use libc::__error as errno_location;
 
 mod watch;
 
-/// The bytes of a file for reading: mapped, never read whole.
+/// A read-only memory map of a file.
 #[derive(Clone)]
 pub struct Map(Bytes);
 
@@ -48,7 +48,7 @@ impl Map {
     /// Maps the whole of `file`.
     ///
     /// # Errors
-    /// What `mmap(2)` says.
+    /// Any error from `mmap(2)`.
     pub fn of(file: &File) -> io::Result<Map> {
         Map::shared(Arc::new(file.try_clone()?))
     }
@@ -56,35 +56,34 @@ impl Map {
     /// Maps the whole of `file`, which stays open as long as the map.
     ///
     /// # Errors
-    /// What `mmap(2)` says.
+    /// Any error from `mmap(2)`.
     #[allow(unsafe_code)]
     pub fn shared(file: Arc<File>) -> io::Result<Map> {
         if file.metadata()?.len() == 0 {
             return Ok(Map::from(Vec::new())); // mmap(2) refuses a length of 0
         }
-        // SAFETY: the slice is sound as long as nobody changes those of the file's bytes that are
-        // read from it.
-        // - A database: bbolt's lock, held as long as it is read, keeps every program out that
-        //   follows bbolt's rules. Our own writer writes only pages that no state we read reaches,
-        //   and a meta page, which was copied when the database was opened.
-        // - The journal of this mount grows while it is mapped, and a record that was taken back is
-        //   written over: what is read is what a content refers to, and none does to that. It is
-        //   copied and verified by its checksum before it is used.
-        // - The journal of an earlier mount is locked, and cut only when all of it was read.
-        // - The memory of the prefetch is written to as we like, and never read through its map.
-        // A program that ignores locks, or a mount whose journal we are asked to show, can change
-        // bytes under us: they are plain numbers that are bounds-checked at each use, so
-        // the worst is a wrong value. Pages that are taken away become zeros.
+        // SAFETY: the slice is sound as long as the bytes that are read from it do not change.
+        // - Database: bbolt's lock is held while it is read, and excludes every program that
+        //   respects the lock. Our writer writes only pages that are unreachable from the states
+        //   being read, and a meta page, which was copied when the database was opened.
+        // - This mount's journal: it grows while mapped, and a rolled-back record is overwritten.
+        //   Only records that a file's content refers to are read, and none refers to a rolled-back
+        //   one. Data is copied and its checksum verified before use.
+        // - An earlier mount's journal: it is locked, and truncated only after it has been read.
+        // - The prefetch buffer: it is written freely, but never read through its map.
+        // A program that ignores locks, or a live mount whose journal is being shown, can still
+        // change the bytes. They are plain integers, bounds-checked at each use, so the worst
+        // outcome is a wrong value. Truncated pages become zeros.
         let bytes = unsafe { memmap2::Mmap::map(&*file)? };
         let needed = bytes.len();
         Ok(Map::new(bytes, file, needed))
     }
 
-    /// Maps the whole of `over`, with the bytes `below` of `file` in the place of its own. That
-    /// range consists of whole pages of this machine. `file` stays open as long as the map.
+    /// Maps the whole of `over`, but takes the range `below` from `file`. The range must be aligned
+    /// to the OS page size. `file` stays open as long as the map.
     ///
     /// # Errors
-    /// What `mmap(2)` says, or the range lies outside of `over`.
+    /// Any error from `mmap(2)`, or the range lies outside `over`.
     #[allow(unsafe_code)]
     pub(super) fn layered(file: Arc<File>, over: &File, below: Range<u64>) -> io::Result<Map> {
         let unit = unit() as u64;
@@ -92,9 +91,9 @@ impl Map {
         if !is_inside || !below.start.is_multiple_of(unit) || !below.end.is_multiple_of(unit) {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        // SAFETY: nobody else has the file of a layer, and what was read of it is not written to.
-        // The range is inside this new map, so no other memory is mapped anew. For its bytes holds
-        // what holds for those of a file that is mapped alone.
+        // SAFETY: a layer's file is private, and bytes that were read from it are not rewritten.
+        // The range is inside this new map, so no other memory is remapped. The argument for a file
+        // that is mapped alone applies to the range's bytes.
         let bytes = unsafe {
             let bytes = memmap2::Mmap::map(over)?;
             if !below.is_empty() {
@@ -116,7 +115,7 @@ impl Map {
         Ok(Map::new(bytes, file, below.end as usize))
     }
 
-    /// A map that needs `needed` bytes of `file`.
+    /// Creates a map that requires `file` to have at least `needed` bytes.
     fn new(bytes: memmap2::Mmap, file: Arc<File>, needed: usize) -> Map {
         note_page_size();
         let watch = Watch::start(&bytes, &file, needed);
@@ -124,11 +123,11 @@ impl Map {
         Map(Bytes::Mapped(Arc::new(Mapped { watch, bytes, file })))
     }
 
-    /// Closes the file. From here on a cut of it is found only when the missing part is read, so
-    /// this is for files that nobody else cuts.
+    /// Closes the file. Afterwards a truncation is detected only when the missing part is read, so
+    /// use this only for files that no other program truncates.
     ///
     /// # Returns
-    /// Whether it is closed. It stays open as long as there is another copy of this map.
+    /// True if the file is closed. It stays open while another clone of this map exists.
     pub fn close_file(&mut self) -> bool {
         let Bytes::Mapped(map) = &mut self.0 else {
             return true;
@@ -136,27 +135,27 @@ impl Map {
         let Some(map) = Arc::get_mut(map) else {
             return false;
         };
-        // Its number may be that of another file soon.
+        // The descriptor number may soon be reused for another file.
         map.watch.file.store(NO_FILE, Ordering::SeqCst);
         map.file = None;
         true
     }
 
-    /// Returns what `read` returns. `read` must do nothing but read from this map, since it runs
-    /// again if bytes of the file were lost meanwhile. The second time it finds them in
-    /// [`has_lost`](Self::has_lost).
+    /// Runs `read` and returns its result, repeating it if bytes of the file were lost meanwhile.
+    /// `read` must therefore have no side effects. On the repeat, [`has_lost`](Self::has_lost)
+    /// reports the lost bytes.
     pub fn steady<T>(&self, mut read: impl FnMut() -> T) -> T {
         loop {
             let before = self.losses();
             let answer = read();
-            // Each time more is lost, so this ends.
+            // Each repeat needs a new loss, so the loop terminates.
             if !self.has_lost_since(before) {
                 return answer;
             }
         }
     }
 
-    /// Number of losses noted so far. Take it before reading and hand it to
+    /// Returns the number of losses recorded so far. Call it before reading, and pass the result to
     /// [`has_lost_since`](Self::has_lost_since) afterwards.
     pub fn losses(&self) -> usize {
         match &self.0 {
@@ -165,22 +164,22 @@ impl Map {
         }
     }
 
-    /// Whether anything was lost since there were this many [`losses`](Self::losses). If so, what
-    /// was read since may be zeros. Asks the operating system for the file's length.
+    /// Returns true if bytes were lost since [`losses`](Self::losses) returned `losses`. Data read
+    /// since then may be zeros. Makes a system call for the file's length.
     pub fn has_lost_since(&self, losses: usize) -> bool {
         let Bytes::Mapped(map) = &self.0 else {
             return false;
         };
-        // What was read was read before the question is asked.
+        // Order the caller's reads before the check.
         fence(Ordering::SeqCst);
-        // A length that cannot be asked for says nothing about the file.
+        // A failed fstat is no evidence of a loss.
         let metadata = map.file.as_ref().and_then(|file| file.metadata().ok());
         let len = metadata.map_or(u64::MAX, |m| m.len());
         map.watch.found(usize::try_from(len).unwrap_or(usize::MAX));
         self.losses() != losses
     }
 
-    /// Whether any of these bytes is known to be lost. Cheap.
+    /// Returns true if any byte in `range` is known to be lost. Cheap.
     pub fn has_lost(&self, range: Range<usize>) -> bool {
         match &self.0 {
             Bytes::Mapped(map) => map.watch.has_lost(range),
@@ -188,14 +187,14 @@ impl Map {
         }
     }
 
-    /// Marks all bytes as lost: the file was cut at an unknown place, and has grown again.
+    /// Marks all bytes as lost: the file was truncated at an unknown offset and has grown again.
     pub fn give_up(&self) {
         if let Bytes::Mapped(map) = &self.0 {
             map.watch.cut_to(0);
         }
     }
 
-    /// The length, in bytes, to which the file was cut, if it was found shorter than it was.
+    /// Returns the length in bytes to which the file was truncated, if a truncation was detected.
     pub fn cut(&self) -> Option<u64> {
         let Bytes::Mapped(map) = &self.0 else {
             return None;
@@ -225,31 +224,31 @@ impl Deref for Map {
 struct Mapped {
     watch: &'static Watch,
     bytes: memmap2::Mmap,
-    /// To ask for the length; `None` once it is closed.
+    /// Used to query the length; `None` once closed.
     file: Option<Arc<File>>,
 }
 
 impl Drop for Mapped {
     fn drop(&mut self) {
-        // Before the address is given back, and the descriptor closed.
+        // Must happen before the memory is unmapped and the descriptor closed.
         self.watch.start.store(FREE, Ordering::SeqCst);
     }
 }
 
-/// What SIGBUS did before.
+/// The previous SIGBUS action.
 static BEFORE: OnceLock<libc::sigaction> = OnceLock::new();
 
-/// Keeps the process alive when a mapped file loses bytes. It installs a handler for SIGBUS: a
-/// fault in a [`Map`] puts zeros in the place of the lost bytes, and the reader gets an error. Any
-/// other SIGBUS goes to the handler that was there before.
+/// Installs a SIGBUS handler that keeps the process alive when a mapped file loses bytes. A fault
+/// in a [`Map`] replaces the lost bytes with zeros, and the reader gets an error. Any other SIGBUS
+/// goes to the previous handler.
 ///
-/// The library installs nothing by itself. Without this call the process ends if another program
-/// cuts the file or its disk fails while it is read, as with every mapped file.
+/// The library never installs the handler by itself. Without this call, the process is killed if
+/// the file is truncated or its disk fails during a read, as with any mapped file.
 pub fn survive_lost_bytes() {
     static ONCE: Once = Once::new();
     note_page_size();
-    // SAFETY: both structures are valid for the calls. The handler keeps to what a handler may do:
-    // it allocates nothing and takes no lock.
+    // SAFETY: both structures are valid for the calls. The handler is async-signal-safe: it does
+    // not allocate or take locks.
     #[allow(unsafe_code)]
     ONCE.call_once(|| unsafe {
         let mut before: libc::sigaction = std::mem::zeroed();
@@ -263,23 +262,23 @@ pub fn survive_lost_bytes() {
     });
 }
 
-/// Bytes of a page of this machine: what is mapped begins at a multiple of it.
+/// Returns the OS page size in bytes, to which mappings are aligned.
 pub(super) fn unit() -> usize {
     note_page_size();
     page_size()
 }
 
-/// Before the handler is installed, and before a loss is noted.
+/// Stores the OS page size. Must run before the handler is installed or a loss is recorded.
 #[allow(unsafe_code)]
 fn note_page_size() {
-    // SAFETY: it takes a number and returns one.
+    // SAFETY: sysconf(3) takes and returns plain integers.
     let size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
     if let Ok(size @ 1..) = usize::try_from(size) {
         PAGE_SIZE.store(size, Ordering::Relaxed);
     }
 }
 
-/// Puts zeros in the place of lost bytes, if lost bytes are the reason for the signal.
+/// Handles SIGBUS: if lost bytes caused the signal, maps zeros over them.
 ///
 /// # Safety
 /// To be called by the kernel.
@@ -289,8 +288,8 @@ unsafe extern "C" fn on_sigbus(
     info: *mut libc::siginfo_t,
     context: *mut libc::c_void,
 ) {
-    // SAFETY: the kernel hands valid pointers to a handler with SA_SIGINFO. errno is the thread's
-    // own, and put back as the code that was interrupted may be about to look at it.
+    // SAFETY: the kernel passes valid pointers to a handler with SA_SIGINFO. errno is thread-local,
+    // and is restored because the interrupted code may be about to read it.
     unsafe {
         let errno = errno_location();
         let saved = *errno;
@@ -306,8 +305,8 @@ unsafe extern "C" fn on_sigbus(
     }
 }
 
-/// Notes that the page at `address` is gone, with everything after it if the file was cut, and puts
-/// zeros there. Returns `false` if that fails.
+/// Records the loss of the page at `address`, and of everything after it if the file was truncated,
+/// then maps zeros there. Returns `false` on failure.
 ///
 /// # Safety
 /// To be called by the handler, for a map that has this address.
@@ -319,9 +318,9 @@ unsafe fn give_up(watch: &Watch, address: usize) -> bool {
     let Some(offset) = page.checked_sub(start) else {
         return false;
     };
-    // SAFETY: fstat(2) fills the structure or fails. The range that is mapped anew lies inside a
-    // map that is alive, as the interrupted code was reading from it; readers of it go on reading,
-    // as the protection is the same.
+    // SAFETY: fstat(2) fills the structure or fails. The remapped range lies inside a live map,
+    // since the interrupted code was reading from it. The protection is unchanged, so other readers
+    // can continue.
     unsafe {
         let mut stat: libc::stat = std::mem::zeroed();
         let file = watch.file.load(Ordering::SeqCst);
@@ -329,7 +328,7 @@ unsafe fn give_up(watch: &Watch, address: usize) -> bool {
         let size = usize::try_from(stat.st_size).unwrap_or(0);
         let is_inside = known && (offset < size || !watch.is_cut(size));
         let is_hole = || is_hole(file, offset..watch.needed().min(offset + page_size()));
-        // The notes come before the zeros.
+        // Record the loss before mapping the zeros.
         let len = if is_inside && (is_hole() || watch.cannot_read(offset)) {
             page_size()
         } else {
@@ -375,14 +374,15 @@ fn is_hole(_file: libc::c_int, _range: Range<usize>) -> bool {
     false
 }
 
-/// Does what the signal did before this handler was installed.
+/// Forwards the signal to the previous handler.
 ///
 /// # Safety
 /// To be called by the handler, with its own arguments.
 #[allow(unsafe_code)]
 unsafe fn not_ours(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
-    // SAFETY: a handler that was installed with SA_SIGINFO takes these arguments, one without takes
-    // the first. Without a handler the default comes back: the fault happens again, and ends us.
+    // SAFETY: a handler installed with SA_SIGINFO takes these arguments; one without takes only the
+    // first. If there was no handler, the default action is restored, and the repeated fault kills
+    // the process.
     unsafe {
         let before = BEFORE.get();
         match before {

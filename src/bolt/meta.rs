@@ -1,4 +1,4 @@
-//! Metas: the two records that name the roots of the two last committed states.
+//! Meta pages: the two records that point to the roots of the last two committed states.
 //!
 //! ```text
 //! 0 u32 magic | 4 u32 version | 8 u32 page size | 12 u32 flags
@@ -6,20 +6,20 @@
 //! 48 u64 txid | 56 u64 checksum: FNV-1a 64 of the 56 bytes before it
 //! ```
 //!
-//! The record follows the 16-byte header of pages 0 and 1. The state of a file is the valid meta
-//! with the higher txid; nothing but the checksum makes a meta valid to bbolt, so what it names
-//! is verified here too before it is used.
+//! The record follows the 16-byte header of pages 0 and 1. The current state is the valid meta page
+//! with the higher txid. bbolt does not validate the fields that the checksum covers, so this
+//! library also verifies them before use.
 
 use super::error::{OpenError, Result};
 use super::page::{HEADER, Header, META, u32_at, u64_at};
 
 /// First bytes of a meta record.
 pub const MAGIC: u32 = 0xED0C_DAED;
-/// The one format version there is.
+/// The only supported format version.
 pub const VERSION: u32 = 2;
 /// Bytes of a meta record.
 pub const META_LEN: usize = 64;
-/// The freelist pgid that says that none is stored.
+/// The freelist pgid that means that no freelist is stored (`NoFreelistSync`).
 pub const NO_FREELIST: u64 = u64::MAX;
 /// Smallest page size that is read.
 pub const MIN_PAGE_SIZE: u32 = 512;
@@ -39,28 +39,28 @@ pub fn fnv1a(bytes: &[u8]) -> u64 {
 pub struct Meta {
     /// Page size in bytes.
     pub page_size: u32,
-    /// 0, or 4 after `bbolt surgery meta update`; without meaning.
+    /// 0, or 4 after `bbolt surgery meta update`. Unused.
     pub flags: u32,
     /// Root page of the root bucket.
     pub root: u64,
-    /// Sequence of the root bucket: always 0 in files by bbolt, carried on here.
+    /// Sequence of the root bucket: always 0 in files written by bbolt, but preserved here.
     pub sequence: u64,
     /// First page of the freelist, or [`NO_FREELIST`].
     pub freelist: u64,
     /// The high-water mark: first page never allocated.
     pub hwm: u64,
-    /// Number of the transaction that wrote this state.
+    /// ID of the transaction that wrote this state.
     pub txid: u64,
 }
 
-/// Why a meta record is not valid, in bbolt's order of tests.
+/// The reason why a meta record is invalid, in the order in which bbolt validates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetaError {
     /// The file ends before the record does.
     Missing,
     /// Not bbolt's magic number.
     Magic,
-    /// Another version.
+    /// An unsupported format version.
     Version(u32),
     /// The checksum does not match.
     Checksum,
@@ -81,7 +81,7 @@ impl Meta {
     /// Reads the record of the meta page that starts at `b`.
     ///
     /// # Errors
-    /// The first of bbolt's tests that fails.
+    /// The first of bbolt's validations that fails.
     pub fn read(b: &[u8]) -> Result<Meta, MetaError> {
         let record = b.get(HEADER..HEADER + META_LEN).ok_or(MetaError::Missing)?;
         let u32_of = |off| u32_at(record, off).ok_or(MetaError::Missing);
@@ -107,8 +107,8 @@ impl Meta {
         })
     }
 
-    /// The page of this meta for `slot`, header and checksum included; the rest of the page is
-    /// zeros. `page_size` bytes long, and at least 80.
+    /// Encodes the meta page for `slot`, with header and checksum, padded with zeros to `page_size`
+    /// bytes (at least 80).
     pub fn to_page(&self, slot: u8) -> Vec<u8> {
         let header = Header {
             id: u64::from(slot),
@@ -130,19 +130,19 @@ impl Meta {
         b
     }
 
-    /// Bytes of the file that this state uses; `None` where the product overflows.
+    /// Returns the number of bytes that this state uses, or `None` on overflow.
     pub fn bytes_in_use(&self) -> Option<u64> {
         self.hwm.checked_mul(u64::from(self.page_size))
     }
 
-    /// The checksum as stored.
+    /// Returns the checksum in its stored form.
     pub fn checksum(&self) -> u64 {
         let page = self.to_page(0);
         u64_at(&page, HEADER + 56).unwrap_or(0)
     }
 }
 
-/// The two metas of a file, and which page size they stand at.
+/// Both meta pages of a file, and its page size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metas {
     /// Page size in bytes: a power of two, [`MIN_PAGE_SIZE`] to [`MAX_PAGE_SIZE`].
@@ -152,11 +152,11 @@ pub struct Metas {
 }
 
 impl Metas {
-    /// Finds the page size and the metas of `file`, as bbolt 1.5 does and more carefully: a meta
-    /// 1 counts only where its position is its page size and its page carries number 1.
+    /// Finds the page size and the meta pages of `file`. Stricter than bbolt 1.5: meta page 1 is
+    /// accepted only if its offset equals its page size and its header has page ID 1.
     ///
     /// # Errors
-    /// Why the file is no database that can be opened.
+    /// The reason why the file cannot be opened as a database.
     pub fn find(file: &[u8]) -> Result<Metas, OpenError> {
         if file.is_empty() {
             return Err(OpenError::Empty);
@@ -164,7 +164,7 @@ impl Metas {
         let first = Meta::read(file);
         let second = second_meta(file);
         let page_size = match (&first, second) {
-            // A meta 1 inside what meta 0 takes for page 0: one of the two is lying.
+            // Meta page 1 lies inside page 0 as meta page 0 sizes it: one of them is wrong.
             (Ok(a), Some(b)) if b < a.page_size => {
                 return Err(OpenError::PageSizeConflict(a.page_size, b));
             }
@@ -192,7 +192,7 @@ impl Metas {
         })
     }
 
-    /// The slot of the current state: the valid meta with the higher txid, slot 0 on a tie.
+    /// Returns the current slot: the valid meta page with the higher txid, or slot 0 on a tie.
     pub fn current(&self) -> Option<u8> {
         match self.slots {
             [Ok(a), Ok(b)] => Some(u8::from(b.txid > a.txid)),
@@ -202,7 +202,7 @@ impl Metas {
         }
     }
 
-    /// The meta in `slot`, if it is valid.
+    /// Returns the meta record in `slot`, if it is valid.
     pub fn get(&self, slot: u8) -> Option<Meta> {
         self.slots
             .get(usize::from(slot))
@@ -215,7 +215,7 @@ fn valid_page_size(n: u32) -> bool {
     n.is_power_of_two() && (MIN_PAGE_SIZE..=MAX_PAGE_SIZE).contains(&n)
 }
 
-/// The page size of a meta 1 found by trying each possible position.
+/// Probes each possible offset for meta page 1, and returns its page size.
 fn second_meta(file: &[u8]) -> Option<u32> {
     let sizes = (0..)
         .map(|i| MIN_PAGE_SIZE << i)
@@ -229,7 +229,7 @@ fn second_meta(file: &[u8]) -> Option<u32> {
     })
 }
 
-/// Names what a file without a valid meta is.
+/// Diagnoses a file without a valid meta page.
 fn why_not(file: &[u8], first: MetaError) -> OpenError {
     let record = file.get(HEADER..HEADER + META_LEN);
     if record.and_then(|r| u32_at(r, 0)) == Some(MAGIC.swap_bytes()) {
@@ -247,7 +247,7 @@ fn why_not(file: &[u8], first: MetaError) -> OpenError {
     }
 }
 
-/// Where the first byte of `file` lies that is not zero.
+/// Returns the offset of the first non-zero byte of `file`.
 fn first_data(file: &[u8]) -> Option<u64> {
     const BLOCK: usize = 4096;
     let (number, block) = file

@@ -1,5 +1,5 @@
-//! A library for bbolt files: it reads them, writes them, and checks them. bbolt is the embedded
-//! database of etcd, containerd, Consul and many others.
+//! A library that reads, writes and checks bbolt (BoltDB) files. bbolt is the embedded
+//! copy-on-write B+tree key/value store of etcd, containerd, Consul and many others.
 //!
 //! ```no_run
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -15,26 +15,25 @@
 //! # Ok(()) }
 //! ```
 //!
-//! # What holds
+//! # Guarantees
 //!
-//! - No file makes this library panic, loop for ever, or read outside the file. Damage is an
-//!   [`Error`] that names the page. Everything else in the file can still be read.
-//! - A transaction is durable as a whole, or the file shows the state before it. bbolt reads what
-//!   this library writes.
-//! - bbolt's lock is held as long as a [`Db`] is open, so no program that follows bbolt's rules
-//!   interferes.
-//! - A file that another program cuts while it is read gives an error and never zeros. The process
-//!   survives it only after a call of [`survive_lost_bytes`].
+//! - No file makes this library panic, loop forever, or read out of bounds. Corruption is reported
+//!   as an [`Error`] that names the page. The rest of the file can still be read.
+//! - Transactions are atomic and durable. bbolt can read everything that this library writes.
+//! - bbolt's file lock is held while a [`Db`] is open, which excludes every program that respects
+//!   the lock.
+//! - If another program truncates the file during a read, the read returns an error, never zeros.
+//!   The process survives the SIGBUS only if [`survive_lost_bytes`] was called.
 //!
-//! # Parts
+//! # Components
 //!
-//! [`Db`] is enough for most programs. It is made of parts that can be used alone: a [`Snapshot`]
-//! is a committed state, read from a [`Map`]. [`commit`] writes the next state to a [`Disk`] from
-//! [`Changes`] that are made while it runs. [`check`](mod@check) finds damage, and [`repair`] mends
-//! what lies beside content. [`salvage`] saves what is left of a damaged file, and [`stats`] tells
-//! what takes the room. `docs/format.md` in the repository describes the format.
+//! [`Db`] is enough for most programs. Its components can also be used directly. A [`Snapshot`] is
+//! a committed state, read from a [`Map`]. [`commit`] applies a stream of [`Changes`] and writes
+//! the next state to a [`Disk`]. [`check`](mod@check) finds corruption, [`repair`] fixes the
+//! freelist, meta pages and B+tree shape, [`salvage`] recovers data from a corrupted file, and
+//! [`stats`] reports disk usage. `docs/format.md` in the repository describes the file format.
 
-// Typed views of bytes.
+// The file format.
 pub(crate) mod bucket;
 pub(crate) mod error;
 pub(crate) mod freelist;
@@ -52,7 +51,7 @@ pub(crate) mod layered;
 pub(crate) mod map;
 pub(crate) mod snapshot;
 
-// Writing the next one, and verifying it.
+// Writing, checking and maintenance.
 pub(crate) mod allocator;
 pub mod check;
 pub mod compact;

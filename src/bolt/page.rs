@@ -1,4 +1,4 @@
-//! Pages: the unit of the file, read in place with every bound checked.
+//! B+tree leaf and branch pages, read in place with every bound checked.
 //!
 //! ```text
 //! header   0 u64 id | 8 u16 flags | 10 u16 count | 12 u32 overflow
@@ -10,7 +10,7 @@
 //! the element header itself; a leaf value follows its key. All numbers are little-endian here:
 //! a file in the other byte order is refused on opening.
 //!
-//! A *run* is a logical page: the page with the header and its `overflow` continuation pages.
+//! A *run* is a logical page: the page with the header, followed by its overflow pages.
 
 use super::error::{Damage, Error, Result};
 
@@ -24,11 +24,11 @@ pub(crate) const OVERFLOW: usize = 12;
 
 /// Page flags: exactly one is set.
 pub const BRANCH: u16 = 0x01;
-/// A page of keys and values.
+/// A leaf page, which holds keys and values.
 pub const LEAF: u16 = 0x02;
-/// One of the two pages with a meta.
+/// One of the two meta pages.
 pub const META: u16 = 0x04;
-/// The list of free pages.
+/// A freelist page.
 pub const FREELIST: u16 = 0x10;
 
 /// Leaf element flag: the value is a bucket.
@@ -37,19 +37,19 @@ pub const BUCKET_FLAG: u32 = 0x01;
 /// Most elements of one page that bbolt can write (it panics above).
 pub const MAX_COUNT: usize = 65534;
 
-/// Reads a number at `off`; `None` where the bytes end before it does.
+/// Reads a little-endian integer at `off`. Returns `None` if it is out of bounds.
 #[doc(hidden)]
 pub fn u16_at(b: &[u8], off: usize) -> Option<u16> {
     Some(u16::from_le_bytes(*b.get(off..)?.first_chunk()?))
 }
 
-/// Reads a number at `off`; `None` where the bytes end before it does.
+/// Reads a little-endian integer at `off`. Returns `None` if it is out of bounds.
 #[doc(hidden)]
 pub fn u32_at(b: &[u8], off: usize) -> Option<u32> {
     Some(u32::from_le_bytes(*b.get(off..)?.first_chunk()?))
 }
 
-/// Reads a number at `off`; `None` where the bytes end before it does.
+/// Reads a little-endian integer at `off`. Returns `None` if it is out of bounds.
 #[doc(hidden)]
 pub fn u64_at(b: &[u8], off: usize) -> Option<u64> {
     Some(u64::from_le_bytes(*b.get(off..)?.first_chunk()?))
@@ -64,7 +64,7 @@ pub struct Header {
     pub flags: u16,
     /// Number of elements.
     pub count: u16,
-    /// Continuation pages of the run.
+    /// Number of overflow pages.
     pub overflow: u32,
 }
 
@@ -79,7 +79,7 @@ impl Header {
         })
     }
 
-    /// The 16 bytes as stored.
+    /// Encodes the header.
     pub fn to_bytes(self) -> [u8; HEADER] {
         let mut b = [0; HEADER];
         b[ID..FLAGS].copy_from_slice(&self.id.to_le_bytes());
@@ -93,20 +93,20 @@ impl Header {
 /// One entry of a leaf page: a key with its value, or a bucket.
 #[derive(Debug, Clone, Copy)]
 pub struct Element<'a> {
-    /// Flags as stored; bbolt knows bit 0 alone and ignores the others.
+    /// Flags as stored. bbolt uses only bit 0 and ignores the others.
     pub flags: u32,
     /// The key, never empty.
     pub key: &'a [u8],
     /// The value, or the bucket's header with its inline page.
     pub value: &'a [u8],
-    /// Where the element header lies in the file, in bytes.
+    /// File offset of the element header.
     pub offset: u64,
-    /// Where the value lies in the file, in bytes.
+    /// File offset of the value.
     pub value_offset: u64,
 }
 
 impl Element<'_> {
-    /// The value is a bucket.
+    /// Returns true if the value is a bucket.
     pub fn is_bucket(&self) -> bool {
         self.flags & BUCKET_FLAG != 0
     }
@@ -121,14 +121,14 @@ pub struct Child<'a> {
     pub pgid: u64,
 }
 
-/// A leaf or branch page whose header and element array were found sound.
+/// A leaf or branch page whose header and element array have been validated.
 #[derive(Debug, Clone, Copy)]
 pub struct Page<'a> {
     /// For messages: the page's number, or that of the page an inline page lies on.
     pgid: u64,
     leaf: bool,
     count: usize,
-    /// Continuation pages of the run (0 for an inline page).
+    /// Number of overflow pages (0 for an inline page).
     overflow: u32,
     /// Where `bytes` starts in the file.
     offset: u64,
@@ -137,8 +137,8 @@ pub struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// Takes `bytes`, a run that starts at `offset` in the file, for the page `pgid`. The caller
-    /// has verified the id and cut `bytes` to the run.
+    /// Parses `bytes`, a run at file offset `offset`, as page `pgid`. The caller has verified the
+    /// ID and limited `bytes` to the run.
     pub(crate) fn new(pgid: u64, header: Header, offset: u64, bytes: &'a [u8]) -> Result<Page<'a>> {
         let count = usize::from(header.count);
         let leaf = match header.flags {
@@ -170,32 +170,32 @@ impl<'a> Page<'a> {
         Ok(page)
     }
 
-    /// The page's number; for an inline page, that of the page that its bucket's value lies on.
+    /// Returns the page ID. For an inline page, returns the ID of the page that contains it.
     pub fn pgid(&self) -> u64 {
         self.pgid
     }
 
-    /// A leaf, not a branch.
+    /// Returns true for a leaf page, false for a branch page.
     pub fn is_leaf(&self) -> bool {
         self.leaf
     }
 
-    /// Number of elements.
+    /// Returns the number of elements.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Continuation pages of the run.
+    /// Returns the number of overflow pages.
     pub fn overflow(&self) -> u32 {
         self.overflow
     }
 
-    /// Where the page starts in the file, in bytes.
+    /// Returns the page's file offset.
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// The bytes of the run.
+    /// Returns the bytes of the page and its overflow pages.
     pub fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
@@ -219,7 +219,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// One more element header follows the last one, and its data follows the data of the last.
+    /// Returns true if an uncounted element follows the last one, with both header and data.
     fn has_more(&self) -> bool {
         let next = HEADER + HEADER * self.count;
         let Some(h) = self.bytes.get(next..).and_then(|b| b.first_chunk()) else {
@@ -242,8 +242,8 @@ impl<'a> Page<'a> {
         place(0).is_some_and(is_behind) && place(last).is_some_and(|(at, len)| at + len == start)
     }
 
-    /// Where the data of the element with header `h` at `at` starts in `bytes`, and its length;
-    /// `None` where no writer could have made such a header.
+    /// Returns the start in `bytes` and the length of the data of the element header `h` at `at`,
+    /// or `None` if no writer could have produced that header.
     fn place(&self, at: usize, h: &[u8; HEADER]) -> Option<(u64, u64)> {
         let [flags, pos, ksize, vsize] = match (self.leaf, words(h)) {
             (true, words) => words,
@@ -256,7 +256,7 @@ impl<'a> Page<'a> {
         ))
     }
 
-    /// Cuts `[start, start + len)` out of the data area of the run.
+    /// Returns `[start, start + len)` if it lies in the data area of the run.
     fn data(&self, index: usize, start: u64, len: u64) -> Result<&'a [u8]> {
         let floor = (HEADER + HEADER * self.count) as u64;
         let end = start.checked_add(len);
@@ -268,7 +268,7 @@ impl<'a> Page<'a> {
             .ok_or_else(|| self.err(Damage::ElementOutside { index }))
     }
 
-    /// Start of element header `index` in `bytes`, and the header.
+    /// Returns the offset in `bytes` of element header `index`, and the header.
     fn element(&self, index: usize) -> Result<(usize, &'a [u8; HEADER])> {
         let at = HEADER + HEADER * index;
         let header = self.bytes.get(at..).and_then(|b| b.first_chunk());
@@ -278,7 +278,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Element `index` of a leaf page.
+    /// Returns element `index` of a leaf page.
     ///
     /// # Errors
     /// [`Damage::ElementOutside`] if it reaches out of the run, [`Damage::EmptyKey`].
@@ -303,7 +303,7 @@ impl<'a> Page<'a> {
         })
     }
 
-    /// Element `index` of a branch page.
+    /// Returns element `index` of a branch page.
     ///
     /// # Errors
     /// [`Damage::ElementOutside`] if its key reaches out of the run. The child's number is not
@@ -318,7 +318,7 @@ impl<'a> Page<'a> {
         })
     }
 
-    /// The key of element `index`, whatever the kind of page.
+    /// Returns the key of element `index` of a leaf or branch page.
     ///
     /// # Errors
     /// As [`leaf`](Self::leaf) and [`child`](Self::child).
@@ -330,7 +330,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// The first element whose key is not less than `key`, by binary search: `Ok` if it is equal.
+    /// Binary-searches for the first key not less than `key`. The index is `Ok` if it is equal.
     pub fn search(&self, key: &[u8]) -> Result<std::result::Result<usize, usize>> {
         let (mut lo, mut hi) = (0, self.count);
         while lo < hi {
@@ -344,7 +344,7 @@ impl<'a> Page<'a> {
         Ok(Err(lo))
     }
 
-    /// The child to follow for `key`: the last one whose key is not greater, or the first.
+    /// Returns the child to follow for `key`: the last whose key is not greater, or else the first.
     pub fn child_for(&self, key: &[u8]) -> Result<usize> {
         Ok(match self.search(key)? {
             Ok(index) => index,
@@ -352,7 +352,7 @@ impl<'a> Page<'a> {
         })
     }
 
-    /// Verifies that the keys ascend strictly, and that they are all there.
+    /// Verifies that the keys ascend strictly, and that the count includes all of them.
     ///
     /// # Errors
     /// [`Damage::Unsorted`] with the first element that is not greater than the one before it;
@@ -370,7 +370,7 @@ impl<'a> Page<'a> {
         Ok(())
     }
 
-    /// Bytes from the start of the run to the end of its last data: what the content needs.
+    /// Returns the number of bytes from the start of the run to the end of its last data.
     ///
     /// # Errors
     /// An element that reaches out of the run; [`Damage::CountTooLow`].
@@ -394,8 +394,8 @@ impl<'a> Page<'a> {
 
 /// Reads the leaf element header that lies at `offset` of `file`, whatever page it is on.
 ///
-/// The number comes from outside (an inode number), so only the bounds of `file` are trusted.
-/// Returns `None` if the element reaches past them.
+/// The offset is untrusted (it comes from an inode number), so it is checked against the bounds of
+/// `file`. Returns `None` if the element extends past them.
 pub(crate) fn element_at(file: &[u8], offset: u64) -> Option<Element<'_>> {
     let at = usize::try_from(offset).ok()?;
     let h = file.get(at..)?.first_chunk()?;

@@ -1,4 +1,4 @@
-//! A set of page numbers: a bitmap that takes memory only where it has members.
+//! A set of page IDs, stored as a sparse bitmap.
 
 use std::iter::FusedIterator;
 
@@ -11,9 +11,9 @@ type Words = Box<[u64; WORDS]>;
 
 /// A set of page numbers.
 ///
-/// A block of 8 KiB for each 65,536 pages between which there are members, so that a set over a
-/// sparse file of terabytes stays small. Members come from page numbers that were found below the
-/// high-water mark, which [`Snapshot`](super::Snapshot) bounds to 2^40.
+/// Allocates one 8 KiB block for each range of 65,536 pages that has members, so a set over a
+/// sparse file of terabytes stays small. Members are below the high-water mark, which
+/// [`Snapshot`](super::Snapshot) limits to 2^40.
 #[derive(Clone, Default)]
 pub struct PageSet {
     blocks: Vec<Option<Words>>,
@@ -21,7 +21,7 @@ pub struct PageSet {
 }
 
 impl PageSet {
-    /// The empty set.
+    /// Creates an empty set.
     pub fn new() -> PageSet {
         PageSet::default()
     }
@@ -54,7 +54,7 @@ impl PageSet {
         self.len - before == count
     }
 
-    /// Takes a page out; `false` if it was no member.
+    /// Removes a page. Returns `false` if it was not a member.
     pub fn remove(&mut self, pgid: u64) -> bool {
         let (block, word, bit) = Self::place(pgid);
         let Some(Some(words)) = self.blocks.get_mut(block) else {
@@ -66,36 +66,36 @@ impl PageSet {
         was
     }
 
-    /// Takes the `count` pages from `first` on out.
+    /// Removes `count` pages starting at `first`.
     pub fn remove_run(&mut self, first: u64, count: u64) {
         for pgid in first..first.saturating_add(count) {
             self.remove(pgid);
         }
     }
 
-    /// The page is a member.
+    /// Returns true if the page is a member.
     pub fn contains(&self, pgid: u64) -> bool {
         let (block, word, bit) = Self::place(pgid);
         let words = self.blocks.get(block).and_then(Option::as_ref);
         words.is_some_and(|words| words[word] & bit != 0)
     }
 
-    /// Number of members.
+    /// Returns the number of members.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// No member.
+    /// Returns true if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The lowest member that is not below `from`.
+    /// Returns the lowest member that is at least `from`.
     pub fn next_from(&self, from: u64) -> Option<u64> {
         self.scan(from, |word| word, 0)
     }
 
-    /// The lowest page not below `from` that is no member.
+    /// Returns the lowest non-member that is at least `from`.
     fn next_absent(&self, from: u64) -> u64 {
         let end = self.blocks.len() as u64 * BLOCK;
         self.scan(from, |word| !word, u64::MAX)
@@ -103,8 +103,8 @@ impl PageSet {
             .max(from)
     }
 
-    /// The first page from `from` on whose bit of `pick(word)` is set; `empty` is what `pick` makes
-    /// of a block without members.
+    /// Returns the first page from `from` on whose bit is set in `pick(word)`. `empty` is the
+    /// result of `pick` for an unallocated block.
     fn scan(&self, from: u64, pick: impl Fn(u64) -> u64, empty: u64) -> Option<u64> {
         let (first, mut word, bit) = Self::place(from);
         let mut mask = !(bit - 1); // the bits from `from` on, in the first word
@@ -128,12 +128,12 @@ impl PageSet {
         None
     }
 
-    /// The members, ascending.
+    /// Iterates over the members in ascending order.
     pub fn iter(&self) -> impl FusedIterator<Item = u64> + '_ {
         self.runs().flat_map(|(first, count)| first..first + count)
     }
 
-    /// The maximal runs of consecutive members, ascending: the first page, and how many.
+    /// Iterates over the maximal runs of consecutive members, ascending, as (first page, count).
     pub fn runs(&self) -> impl FusedIterator<Item = (u64, u64)> + '_ {
         let mut at = 0;
         std::iter::from_fn(move || {
@@ -144,7 +144,7 @@ impl PageSet {
         .fuse()
     }
 
-    /// The lowest `first` not below `from` such that the `count` pages from it on are members.
+    /// Returns the start of the first run of `count` members at or after `from`.
     pub fn first_fit(&self, count: u64, from: u64) -> Option<u64> {
         let mut at = from;
         loop {
@@ -159,7 +159,7 @@ impl PageSet {
         }
     }
 
-    /// The pages of `[low, high)` that are no members.
+    /// Returns the pages in `[low, high)` that are not members.
     pub fn absent_in(&self, low: u64, high: u64) -> PageSet {
         let mut absent = PageSet::new();
         let mut at = low;
@@ -174,7 +174,7 @@ impl PageSet {
         absent
     }
 
-    /// Some page is a member of both.
+    /// Returns true if the sets have a page in common.
     pub fn intersects(&self, other: &PageSet) -> bool {
         let pairs = self.blocks.iter().zip(&other.blocks);
         pairs.into_iter().any(|pair| match pair {

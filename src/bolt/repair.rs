@@ -1,8 +1,8 @@
-//! Repairs a database without changing content. After this transaction bbolt opens, checks and
-//! writes the file.
+//! Structural repair: one transaction that changes no content, after which bbolt can open, check
+//! and write the file.
 //!
-//! It repairs the list of free pages, a meta page, and the shape of a bucket's tree. It cannot
-//! bring content back, so there is no plan if the check found damaged content.
+//! A repair fixes the freelist, a meta page, and the shape of a bucket's B+tree. It cannot recover
+//! data, so there is no plan if the check found corrupted content.
 
 use super::check::{Kind, Place, Report};
 use super::cursor::Cursor;
@@ -17,22 +17,22 @@ use std::collections::{BTreeMap, HashSet};
 /// Buckets nested deeper than this are not rebuilt.
 const MOST_LEVELS: usize = 512;
 
-/// What a repair of one state would do.
+/// The steps needed to repair one state.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// Store a right list of free pages, since the stored one is wrong or incomplete.
+    /// Rebuild the freelist, because the stored one is wrong or incomplete.
     pub freelist: bool,
-    /// Write the page of the meta that is damaged or has a wrong header.
+    /// Rewrite the meta page that is corrupted or has a wrong header.
     pub meta: bool,
-    /// Make this state the current one: it is the older of the two.
+    /// Roll back: make this state, the older of the two, the current one.
     pub go_back: bool,
-    /// Buckets to rebuild, by the names from the root down (none: the root bucket), since bbolt's
-    /// next write would damage them.
+    /// Buckets to rebuild because bbolt's next write would corrupt them, as paths from the root
+    /// (empty for the root bucket).
     pub buckets: Vec<Vec<Vec<u8>>>,
 }
 
 impl Plan {
-    /// What to do about what the check of `snapshot` found.
+    /// Plans the repair of the findings in `report`, the check of `snapshot`.
     ///
     /// # Returns
     /// `None` if content is damaged, or if it is not certain which pages are in use. An
@@ -66,13 +66,13 @@ impl Plan {
         Some(plan)
     }
 
-    /// There is nothing to do.
+    /// Returns true if there is nothing to repair.
     pub fn is_empty(&self) -> bool {
         *self == Plan::default()
     }
 
-    /// Carries the plan out as one transaction. The plan was made from `report`, which a check of
-    /// `base` has returned.
+    /// Executes the plan as one transaction. `report` is the check of `base` that the plan is based
+    /// on.
     ///
     /// # Errors
     /// As [`commit`].
@@ -95,8 +95,7 @@ impl Plan {
             moved: HashSet::new(),
         };
         let done = commit(disk, base, None, changes, &options)?;
-        // The meta page of the state before is not needed any more, so its header can be repaired
-        // now.
+        // The previous state's meta page is no longer needed, so its header can be repaired now.
         let page = base.meta().to_page(base.slot());
         let offset = u64::from(base.slot()) * base.page_size() as u64;
         let mended = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
@@ -127,7 +126,7 @@ impl Rebuild {
         at.whole = true;
     }
 
-    /// Edits of `bucket` that change nothing and touch each page that is to be rebuilt.
+    /// Returns no-op edits of `bucket` that touch each page to be rebuilt.
     fn edits<'a>(self, bucket: Bucket<'a>) -> Edits<'a> {
         if !self.whole {
             let edits = self.below.into_iter().map(move |(name, inner)| {
@@ -156,7 +155,7 @@ impl Rebuild {
     }
 }
 
-/// Every element of a bucket as an edit that leaves it as it is.
+/// An iterator that yields a no-op edit for every element of a bucket.
 struct Touched<'a> {
     elements: std::iter::Peekable<Cursor<'a>>,
     bucket: Bucket<'a>,
@@ -187,7 +186,7 @@ fn none<'a>() -> Edits<'a> {
     Box::new(std::iter::empty())
 }
 
-/// The bucket that is there already, with these edits.
+/// Wraps `edits` as an edit of an existing bucket.
 fn existing(edits: Edits<'_>) -> Edit<'_> {
     Edit::Bucket(BucketEdit {
         source: Source::Existing,

@@ -1,8 +1,8 @@
-//! A committed state of a database, read in place: the tree below one meta.
+//! A snapshot: one committed state of a database, read in place from the B+tree below a meta page.
 //!
-//! Nothing is trusted: each page is verified when it is reached (its number, its kind, that its
-//! run lies inside the pages in use and inside the file), each element when it is read. An error
-//! concerns the one subtree it was found in.
+//! Nothing is trusted. Each page is verified when it is reached (its ID, its type, and that its run
+//! lies below the high-water mark and inside the file), and each element when it is read. An error
+//! affects only the subtree in which it was found.
 
 use super::bucket::{BucketRef, inline_page};
 use super::error::{Damage, Error, OpenError, Result};
@@ -11,15 +11,15 @@ use super::map::Map;
 use super::meta::{Meta, MetaError, Metas, NO_FREELIST};
 use super::page::{self, Element, HEADER, Header, Page};
 
-/// Most levels of pages in one bucket that are followed. A real tree has fewer than ten.
+/// Maximum B+tree height that is followed. A real tree has fewer than ten levels.
 pub const MAX_LEVELS: usize = 256;
 
-/// How to open a database.
+/// Options for opening a [`Snapshot`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct OpenOptions {
     /// The meta to use (0 or 1) instead of the current one.
     pub meta: Option<u8>,
-    /// Open a file that ends before its high-water mark; what is cut off reads as damaged.
+    /// Open a file that ends before its high-water mark. Missing pages read as corrupted.
     pub allow_truncated: bool,
 }
 
@@ -38,13 +38,13 @@ impl Snapshot {
     /// Opens the current state of the database in `map`, or the one `options` ask for.
     ///
     /// # Errors
-    /// [`Error::Open`]: why the file as a whole cannot be used.
+    /// [`Error::Open`] if the file is not a usable bbolt database.
     pub fn open(map: Map, options: OpenOptions) -> Result<Snapshot> {
         let metas = Metas::find(&map)?;
         Snapshot::with(map, metas, options)
     }
 
-    /// Opens the state that the file would show if `meta` stood in `slot`.
+    /// Opens the state that the file would have if `slot` held `meta`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -77,7 +77,7 @@ impl Snapshot {
         };
         let meta = metas.get(slot).ok_or(OpenError::NoSuchMeta(slot))?;
         let have = map.len() as u64;
-        // Far above any file there is: keeps all arithmetic on pages far from overflowing.
+        // Far larger than any real file, and small enough that page arithmetic cannot overflow.
         const MOST_PAGES: u64 = 1 << 40;
         let need = match meta.bytes_in_use() {
             Some(need) if (3..=MOST_PAGES).contains(&meta.hwm) => need,
@@ -112,50 +112,50 @@ impl Snapshot {
         })
     }
 
-    /// The meta of this state.
+    /// Returns the meta record of this state.
     pub fn meta(&self) -> &Meta {
         &self.meta
     }
 
-    /// Both metas of the file, as they were at opening.
+    /// Returns both meta pages as they were when the snapshot was opened.
     pub fn metas(&self) -> &Metas {
         &self.metas
     }
 
-    /// The slot (0 or 1) of this state's meta.
+    /// Returns the slot (0 or 1) of this state's meta page.
     pub fn slot(&self) -> u8 {
         self.slot
     }
 
-    /// The meta of the current state, where this is not it but the older one.
+    /// Returns the current meta record, if this snapshot is of the older state.
     pub fn newer(&self) -> Option<Meta> {
         let current = self.metas.get(self.metas.current()?)?;
         (current != self.meta).then_some(current)
     }
 
-    /// The file ended before the pages in use do when it was opened.
+    /// Returns true if the file was truncated below the high-water mark when it was opened.
     pub fn is_cut(&self) -> bool {
         self.meta
             .bytes_in_use()
             .is_none_or(|need| need > self.in_use as u64)
     }
 
-    /// Page size in bytes.
+    /// Returns the page size in bytes.
     pub fn page_size(&self) -> usize {
         self.metas.page_size as usize
     }
 
-    /// Bytes of the file at opening, with whatever follows the high-water mark.
+    /// Returns the file's length when it was opened, including data past the high-water mark.
     pub fn file_len(&self) -> u64 {
         self.map.len() as u64
     }
 
-    /// The file's bytes.
+    /// Returns the memory map of the file.
     pub fn map(&self) -> &Map {
         &self.map
     }
 
-    /// The page on which the byte at `offset` lies, for messages.
+    /// Returns the page that contains the byte at `offset`, for messages.
     pub fn pgid_at(&self, offset: u64) -> u64 {
         offset / u64::from(self.metas.page_size)
     }
@@ -175,11 +175,11 @@ impl Snapshot {
         ))
     }
 
-    /// The bytes of the run that starts at page `pgid`, and its header. The page's number and the
-    /// extent of the run are verified, its kind is not.
+    /// Returns the header and bytes of the run that starts at page `pgid`. Verifies the page ID and
+    /// the run's extent, but not the page type.
     ///
     /// # Errors
-    /// [`Error::Page`] with what is wrong.
+    /// [`Error::Page`] if the page is corrupted.
     pub fn run(&self, pgid: u64) -> Result<(Header, &[u8])> {
         let err = |damage| Err(Error::page(pgid, damage));
         let hwm = self.meta.hwm;
@@ -218,20 +218,20 @@ impl Snapshot {
         }
     }
 
-    /// The leaf or branch page `pgid`.
+    /// Returns the leaf or branch page `pgid`.
     ///
     /// # Errors
-    /// [`Error::Page`] with what is wrong.
+    /// [`Error::Page`] if the page is corrupted.
     pub fn page(&self, pgid: u64) -> Result<Page<'_>> {
         let (header, run) = self.run(pgid)?;
         Page::new(pgid, header, pgid * self.page_size() as u64, run)
     }
 
-    /// The stored freelist's ids, in the order stored and not verified; `None` where none is
+    /// Returns the freelist's page IDs, unverified and in stored order, or `None` if no freelist is
     /// stored.
     ///
     /// # Errors
-    /// [`Error::Page`] where the freelist's run is damaged.
+    /// [`Error::Page`] if the freelist page is corrupted.
     pub fn freelist(&self) -> Result<Option<impl ExactSizeIterator<Item = u64> + '_>> {
         let pgid = self.meta.freelist;
         if pgid == NO_FREELIST {
@@ -241,7 +241,7 @@ impl Snapshot {
         freelist::ids(pgid, run).map(Some)
     }
 
-    /// Where the root bucket's content lies.
+    /// Returns the location of the root bucket.
     pub fn root_ref(&self) -> BucketRef {
         let Meta { root, sequence, .. } = self.meta;
         BucketRef {
@@ -252,28 +252,28 @@ impl Snapshot {
         }
     }
 
-    /// The root bucket.
+    /// Returns the root bucket.
     pub fn root(&self) -> Bucket<'_> {
         self.bucket(self.root_ref())
     }
 
-    /// The bucket that `at` stands for.
+    /// Returns the bucket that `at` refers to.
     pub fn bucket(&self, at: BucketRef) -> Bucket<'_> {
         Bucket { snapshot: self, at }
     }
 
-    /// The bucket in the value of `element`.
+    /// Reads the bucket header in the value of `element`.
     ///
     /// # Errors
-    /// [`Damage::BucketValue`] where the value is too short.
+    /// [`Damage::BucketValue`] if the value is too short.
     pub fn bucket_ref(&self, element: &Element<'_>) -> Result<BucketRef> {
         BucketRef::read(element, self.pgid_at(element.offset))
     }
 
-    /// The element whose header lies at `offset` of the file, as a cursor gave it out.
+    /// Returns the element at file offset `offset`, which a cursor returned earlier.
     ///
     /// # Errors
-    /// [`Damage::ElementOutside`] where it reaches out of the pages in use.
+    /// [`Damage::ElementOutside`] if the element extends past the pages in use.
     pub fn element_at(&self, offset: u64) -> Result<Element<'_>> {
         let pgid = self.pgid_at(offset);
         let outside = || Error::page(pgid, Damage::ElementOutside { index: 0 });
@@ -298,25 +298,25 @@ pub struct Bucket<'a> {
 }
 
 impl<'a> Bucket<'a> {
-    /// Where the bucket's content lies.
+    /// Returns the location of the bucket's content.
     pub fn at(&self) -> BucketRef {
         self.at
     }
 
-    /// The snapshot it is part of.
+    /// Returns the snapshot that the bucket belongs to.
     pub fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }
 
-    /// The bucket's sequence number.
+    /// Returns the bucket's sequence number.
     pub fn sequence(&self) -> u64 {
         self.at.sequence
     }
 
-    /// The bucket's root page, inline or not.
+    /// Returns the bucket's root page, which may be inline.
     ///
     /// # Errors
-    /// [`Error::Page`] with what is wrong with it.
+    /// [`Error::Page`] if the page is corrupted.
     pub fn root_page(&self) -> Result<Page<'a>> {
         if self.at.root != 0 {
             return self.snapshot.page(self.at.root);
@@ -332,40 +332,40 @@ impl<'a> Bucket<'a> {
         inline_page(pgid, value, offset)
     }
 
-    /// The value of a key; `None` where there is none, or a bucket.
+    /// Returns the value of a key, or `None` if the key is missing or is a bucket.
     ///
     /// # Errors
-    /// Damage on the way to it.
+    /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn value(&self, key: &[u8]) -> Result<Option<&'a [u8]>> {
         let element = self.get(key)?.filter(|e| !e.is_bucket());
         Ok(element.map(|e| e.value))
     }
 
-    /// The bucket in this one with this name; `None` where there is none.
+    /// Returns the sub-bucket with this name, if it exists.
     ///
     /// # Errors
-    /// Damage on the way to it, or of its value.
+    /// [`Error::Page`] if a page on the path to the bucket, or its header, is corrupted.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'a>>> {
         let element = self.get(name)?.filter(Element::is_bucket);
         element.map(|e| self.sub_bucket(&e)).transpose()
     }
 
-    /// The element with this key.
+    /// Looks up the element with this key.
     ///
     /// Returns `None` only if the keys on the way there are in order. If they are not, or one
     /// cannot be read, the whole leaf is searched.
     ///
     /// # Errors
-    /// [`Error::Page`] where a page on the way is damaged.
+    /// [`Error::Page`] if a page on the path to the key is corrupted.
     pub fn get(&self, key: &[u8]) -> Result<Option<Element<'a>>> {
         self.get_knowing(key, |_| false)
     }
 
-    /// Like [`get`](Self::get). `known` returns whether a page is known to be in order: then a miss
-    /// need not compare each of its keys.
+    /// Like [`get`](Self::get). `known` returns true for pages that are known to be sorted, which
+    /// spares a miss from comparing all their keys.
     ///
     /// # Errors
-    /// As there.
+    /// As [`get`](Self::get).
     pub fn get_knowing(
         &self,
         key: &[u8],
@@ -383,7 +383,7 @@ impl<'a> Bucket<'a> {
             let Err(damage) = self.verify_path(key, known) else {
                 return Ok(None);
             };
-            // One damaged element must not hide the sound ones beside it.
+            // One corrupted element must not hide its intact neighbours.
             let mut sound = (0..page.count()).filter_map(|index| page.leaf(index).ok());
             return match sound.find(|element| element.key == key) {
                 Some(element) => Ok(Some(element)),
@@ -393,11 +393,11 @@ impl<'a> Bucket<'a> {
         Err(Error::page(page.pgid(), Damage::TooDeep))
     }
 
-    /// Verifies that the keys are in order on every page from the root to where `key` belongs: an
-    /// edit there can be written back. `known` returns whether a page was verified before.
+    /// Verifies that every page on the path from the root to `key` is sorted, so that an edit of
+    /// `key` can be committed. `known` returns true for pages that were already verified.
     ///
     /// # Errors
-    /// What is wrong with the first page on the way that is not sound.
+    /// [`Error::Page`] for the first corrupted page on the path.
     pub fn verify_path(&self, key: &[u8], mut known: impl FnMut(u64) -> bool) -> Result<()> {
         let mut page = self.root_page()?;
         for _ in 0..MAX_LEVELS {
@@ -412,10 +412,10 @@ impl<'a> Bucket<'a> {
         Err(Error::page(page.pgid(), Damage::TooDeep))
     }
 
-    /// The sub-bucket in the value of `element`, which is of this bucket.
+    /// Opens the sub-bucket stored in `element`, an element of this bucket.
     ///
     /// # Errors
-    /// [`Damage::BucketValue`] where the value is too short.
+    /// [`Damage::BucketValue`] if the value is too short.
     pub fn sub_bucket(&self, element: &Element<'_>) -> Result<Bucket<'a>> {
         Ok(self.snapshot.bucket(self.snapshot.bucket_ref(element)?))
     }

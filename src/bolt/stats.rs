@@ -1,7 +1,7 @@
-//! What takes the room in a database: keys, values and pages, bucket by bucket.
+//! Disk usage of a database: keys, values and pages for each bucket.
 //!
-//! The walk reads each page once and ends on any file. What cannot be read is missing in the
-//! numbers, and listed ([`Stats::damage`]).
+//! The walk reads each page once and terminates on any file. Unreadable parts are left out of the
+//! totals and listed in [`Stats::damage`].
 
 use super::bucket::BucketRef;
 use super::error::{Damage, Error, Result};
@@ -15,10 +15,10 @@ use super::writer::Measure;
 const LARGEST: usize = 10;
 /// Number of damaged places that are remembered; the others are counted.
 const KEPT: usize = 20;
-/// Most inline buckets one inside the other that are followed. bbolt writes none.
+/// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE: u32 = 16;
 
-/// What a bucket consists of, with all buckets in it.
+/// Totals for a bucket, including its sub-buckets.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Totals {
     /// Number of keys.
@@ -27,85 +27,85 @@ pub struct Totals {
     pub key_bytes: u64,
     /// Bytes of all values.
     pub value_bytes: u64,
-    /// Number of buckets in it, at any depth.
+    /// Number of sub-buckets, at any depth.
     pub buckets: u64,
     /// Number of buckets without pages of their own, this one included.
     pub inline_buckets: u64,
     /// Bytes of these inline buckets.
     pub inline_bytes: u64,
-    /// Number of branch pages, without continuation pages.
+    /// Number of branch pages, excluding overflow pages.
     pub branches: u64,
-    /// Number of leaf pages, without continuation pages.
+    /// Number of leaf pages, excluding overflow pages.
     pub leaves: u64,
-    /// Number of continuation pages: of branch and leaf pages that are longer than one page.
+    /// Number of overflow pages of branch and leaf pages.
     pub overflow: u64,
     /// Bytes of all these pages that hold content.
     pub used: u64,
 }
 
 impl Totals {
-    /// Number of all pages.
+    /// Returns the total number of pages.
     pub fn pages(&self) -> u64 {
         self.branches + self.leaves + self.overflow
     }
 }
 
-/// A bucket that lies directly in the one that was asked for.
+/// A direct sub-bucket of the measured bucket.
 #[derive(Debug, Clone, Copy)]
 pub struct Row<'a> {
     /// The bucket's name.
     pub name: &'a [u8],
-    /// It has no pages of its own.
+    /// True if the bucket has no pages of its own.
     pub is_inline: bool,
-    /// What it consists of.
+    /// The bucket's totals.
     pub totals: Totals,
 }
 
 /// One of the largest values.
 #[derive(Debug, Clone)]
 pub struct Large<'a> {
-    /// Names of the buckets it is in, from the one that was asked for down, and its key.
+    /// The path from the measured bucket: bucket names, then the key.
     pub path: Vec<&'a [u8]>,
     /// Its length in bytes.
     pub len: usize,
 }
 
-/// What takes the room in a bucket, or in a whole database.
+/// The disk usage of a bucket or of a whole database.
 #[derive(Debug)]
 pub struct Stats<'a> {
-    /// All of it.
+    /// The grand total.
     pub total: Totals,
     /// The part that is in none of `rows`: the bucket's own keys and pages.
     pub own: Totals,
-    /// The buckets in it, in key order.
+    /// The direct sub-buckets, in key order.
     pub rows: Vec<Row<'a>>,
     /// The largest values, the largest first.
     pub largest: Vec<Large<'a>>,
-    /// What could not be read, as far as it was remembered.
+    /// The first errors that were met.
     pub damage: Vec<Error>,
-    /// Number of places that could not be read. The numbers lack what is there.
+    /// Number of unreadable parts, which are missing from the totals.
     pub damaged: u64,
     /// Every page that was reached.
     pub reached: PageSet,
-    /// Number of pages that the trees would take if they were written anew.
+    /// Number of pages that the B+trees would take after compaction.
     pages_anew: u64,
 }
 
 impl Stats<'_> {
-    /// Length in bytes that the file would have after a compaction, if this is about the whole
-    /// database. `None` if something could not be read.
+    /// Returns the file length in bytes after compaction, or `None` if something was unreadable.
+    /// Meaningful only for the statistics of a whole database.
     pub fn compacted(&self, page_size: usize) -> Option<u64> {
-        /// Both metas and the list of free pages.
+        /// Both meta pages and the freelist.
         const OTHERS: u64 = 3;
         let pages = self.pages_anew + OTHERS;
         (self.damaged == 0).then(|| (pages * page_size as u64).max(MIN_FILE))
     }
 }
 
-/// Counts what is in `bucket`. `progress` gets the number of pages that were read.
+/// Measures `bucket`. `progress` receives the number of pages read.
 pub fn stats<'a>(bucket: Bucket<'a>, progress: &mut dyn FnMut(u64)) -> Stats<'a> {
     let map = bucket.snapshot().map();
-    // The second time, bytes that the disk could not read are known to be lost.
+    // If the walk is repeated, unreadable bytes are already known to be lost.
     map.steady(|| Walk::new(bucket).run(progress))
 }
 
@@ -113,11 +113,11 @@ pub fn stats<'a>(bucket: Bucket<'a>, progress: &mut dyn FnMut(u64)) -> Stats<'a>
 struct Frame<'a> {
     page: Page<'a>,
     next: usize,
-    /// It is the root page of its bucket.
+    /// True for the root page of a bucket.
     is_root: bool,
-    /// How many inline buckets it is in.
+    /// Number of enclosing inline buckets.
     inline: u32,
-    /// Bytes on it that inline buckets can still take. Elements of a hostile page may share theirs.
+    /// Bytes left for inline buckets on this page. Elements of a hostile page may overlap.
     room: usize,
 }
 
@@ -140,7 +140,7 @@ struct Walk<'a> {
     nests: Vec<Nest<'a>>,
     stats: Stats<'a>,
     largest: Vec<Candidate<'a>>,
-    /// Buckets by which [`Walk::largest`] is named: the one above, and the name.
+    /// The buckets on the paths in [`Walk::largest`], as (parent index, name).
     names: Vec<(usize, &'a [u8])>,
     /// The current bucket in `names`.
     at: usize,
@@ -199,7 +199,7 @@ impl<'a> Walk<'a> {
         self.finish()
     }
 
-    /// What counts for the current page: the row it belongs to.
+    /// Returns the totals of the row that the current page belongs to.
     fn totals(&mut self) -> &mut Totals {
         match self.stats.rows.last_mut() {
             Some(row) if self.nests.len() > 1 => &mut row.totals,
@@ -240,7 +240,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Enters a bucket, which may be that the walk begins with.
+    /// Enters a bucket, possibly the one where the walk starts.
     fn open(&mut self, name: &'a [u8], at: BucketRef) {
         if self.nests.len() == 1 {
             self.stats.rows.push(Row {
@@ -277,7 +277,7 @@ impl<'a> Walk<'a> {
         }
         let left = self.at;
         self.at = self.names.get(left).map_or(0, |&(above, _)| above);
-        // Only buckets that a name needs are kept.
+        // Keep only buckets that are on the path to one of the largest values.
         if self.largest.iter().all(|large| large.bucket < left) {
             self.names.truncate(left);
         }
@@ -301,7 +301,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Begins with a page. What can be read of it counts even if it has more.
+    /// Starts counting a page. Its readable elements count even if others are unreadable.
     fn push(&mut self, page: Page<'a>, is_root: bool, inline: u32) {
         self.frames.push(Frame {
             page,
@@ -323,7 +323,7 @@ impl<'a> Walk<'a> {
         }
         let overflow = u64::from(page.overflow());
         let mut rest = pgid + 1..=pgid + overflow;
-        // Not further: many runs that each claim the rest of the file would take too long.
+        // Stop here: many runs that each claim the rest of the file would take quadratic time.
         let twice = rest.find(|&next| !self.stats.reached.insert(next));
         let used = page.used().unwrap_or(0) as u64;
         let totals = self.totals();

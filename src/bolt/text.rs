@@ -1,7 +1,7 @@
-//! Keys as text for people. Most keys are text, and many others are but for a few bytes.
+//! Rendering of keys as text. Most keys are text, and many others are text except for a few bytes.
 
-/// Bytes that have to be escaped at the head of a key: a name that looks like a directory, or like
-/// hex.
+/// Returns the number of leading bytes to escape so that the key is not mistaken for a special
+/// directory name or for hex.
 pub fn escaped_head(key: &[u8]) -> usize {
     match key {
         b".." => 2,
@@ -10,10 +10,10 @@ pub fn escaped_head(key: &[u8]) -> usize {
     }
 }
 
-/// Whether all of the key is text.
+/// Returns true if the whole key is text.
 pub fn is_text(key: &[u8]) -> bool {
-    // No branch for each byte here either. The only control characters outside ASCII are C1: 0xC2
-    // and a byte below 0xA0.
+    // The loop is branchless. The only control characters outside ASCII are C1: 0xC2 followed by a
+    // byte below 0xA0.
     let (mut control, mut before) = (false, 0);
     for &b in key {
         control |= (b < 0x20) | (b == 0x7f) | ((before == 0xc2) & (b < 0xa0));
@@ -22,8 +22,8 @@ pub fn is_text(key: &[u8]) -> bool {
     !control && !key.is_empty() && std::str::from_utf8(key).is_ok()
 }
 
-/// Whether at least three quarters of the bytes of the key are text. Keys as long as numbers and
-/// ids never are: some of these would look like text by chance, beside others in hex.
+/// Returns true if at least three quarters of the key's bytes are text. Keys with the length of an
+/// integer or ID never qualify: some would look like text by chance, next to others in hex.
 pub fn is_mostly_text(key: &[u8]) -> bool {
     if matches!(key.len(), 0..=4 | 8 | 12 | 16) {
         return false;
@@ -34,9 +34,9 @@ pub fn is_mostly_text(key: &[u8]) -> bool {
     text > 0 && text >= key.len() - key.len() / 4
 }
 
-/// Appends a key as it is, but for its first `head` bytes, those that are escaped anywhere, and
-/// what is not text: as much of it as fits into `room` bytes, up to a whole character or escape.
-/// Returns whether that is all of it.
+/// Appends a key, escaping its first `head` bytes, bytes that are always escaped, and non-text
+/// bytes. Writes at most `room` bytes and never splits a character or an escape. Returns true if
+/// the whole key fit.
 pub fn push_escaped(out: &mut Vec<u8>, key: &[u8], head: usize, room: usize) -> bool {
     const UPPER: &[u8; 16] = b"0123456789ABCDEF";
     let end = out.len().saturating_add(room);

@@ -1,15 +1,15 @@
-//! Overwrites what a database no longer uses, so that deleted content is gone from the file.
+//! Zeroes the unused pages of a database, so that deleted data is gone from the file.
 //!
-//! A page that the last commit can reach is never written to. So:
+//! A page that the last commit can reach is never overwritten. The steps are:
 //!
-//! 1. A transaction without an edit is committed ([`renew`]). The state before stays whole.
-//! 2. The meta page of the state before is written anew, for the new state. Until that is durable
-//!    nothing else is written.
-//! 3. Now nothing refers to the pages that only older states used. They get zeros, and so does
-//!    what follows the pages in use ([`overwrite`]).
+//! 1. Commit an empty transaction ([`renew`]). The previous state stays intact.
+//! 2. Rewrite the previous state's meta page to describe the new state. Nothing else is written
+//!    until that is durable.
+//! 3. Zero the pages that only older states used, which are now unreferenced, and everything past
+//!    the high-water mark ([`overwrite`]).
 //!
-//! The machine may stop at any moment: both metas lead to whole pages, and the next run does the
-//! rest. Bytes behind the content of pages in use stay. [`Unused`] counts them.
+//! A crash at any point is safe: both meta pages lead to intact pages, and the next run finishes
+//! the job. Slack bytes in pages that are in use are not wiped. [`Unused`] counts those pages.
 
 use super::check::{Kind, Report};
 use super::edit::Changes;
@@ -24,27 +24,26 @@ use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 
-/// Number of bytes that are looked at, and written, at once.
+/// Chunk size in bytes for reads and writes.
 const PART: usize = 1 << 20;
 
 static ZEROS: [u8; PART] = [0; PART];
 
-/// Bytes of a database that are not zeros, although nothing refers to them.
+/// The amount of non-zero data in a database that nothing refers to.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Unused {
-    /// Bytes of free pages with something on them, and of what follows the pages in use.
+    /// Bytes of non-zero free pages, and of data past the high-water mark.
     pub free: u64,
-    /// Number of pages in use with something behind or between their content.
+    /// Number of pages in use that have non-zero bytes after or between their elements.
     pub slack: u64,
 }
 
 impl Unused {
-    /// Looks for them in the first `len` bytes of `disk`, of which `snapshot` is the state.
-    /// `report` is what a check has found in it. `tick` is called with the number of bytes looked
-    /// at, from time to time.
+    /// Measures the unused data in the first `len` bytes of `disk`. `snapshot` is the current state
+    /// and `report` its check. `tick` is called periodically with the number of bytes scanned.
     ///
     /// # Errors
-    /// A part that cannot be read.
+    /// A part of the file cannot be read.
     pub fn find(
         disk: &dyn Disk,
         snapshot: &Snapshot,
@@ -84,7 +83,7 @@ impl Unused {
     }
 }
 
-/// Something lies behind the content of `page`, or between its elements.
+/// Returns true if `page` has non-zero bytes after or between its elements.
 fn has_slack(page: &Page<'_>) -> Result<bool> {
     let used = page.used()?;
     let mut content = HEADER + HEADER * page.count();
@@ -102,13 +101,13 @@ fn has_slack(page: &Page<'_>) -> Result<bool> {
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
-    // In pieces that the compiler can compare as a whole.
+    // In chunks, so that the compiler can vectorise the comparison.
     bytes
         .chunks(4096)
         .all(|piece| piece.iter().fold(0, |any, &byte| any | byte) == 0)
 }
 
-/// Where the pages `free` lie in a file of `len` bytes, and what follows the pages in use.
+/// Returns the byte ranges of `free`, and of the data past the high-water mark up to `len`.
 fn ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
     let size = u64::from(meta.page_size);
     let hwm = meta.hwm;
@@ -121,8 +120,8 @@ fn ranges(free: &PageSet, meta: &Meta, len: u64) -> Vec<Range<u64>> {
     ranges
 }
 
-/// Commits a transaction without an edit, from which [`overwrite`] starts. `report` is what a check
-/// of `base` found: no errors.
+/// Commits an empty transaction in preparation for [`overwrite`]. `report` is the check of `base`,
+/// and must have no errors.
 ///
 /// # Errors
 /// As [`commit`].
@@ -138,12 +137,11 @@ pub fn renew(
     commit(disk, base, None, changes, &CommitOptions::proven_by(report))
 }
 
-/// Overwrites with zeros what the state `done` does not use, which [`renew`] has committed. Returns
-/// the number of bytes that were overwritten. `tick` is called with the number of bytes that were
-/// looked at.
+/// Zeroes everything unused by the state `done`, which [`renew`] has committed. Returns the number
+/// of bytes overwritten. `tick` is called with the number of bytes scanned.
 ///
 /// # Errors
-/// What the disk says. The state `done` is whole then, and not everything is overwritten.
+/// Any I/O error. The state `done` is then intact, but the wipe is incomplete.
 pub fn overwrite(
     disk: &dyn Disk,
     base: &Snapshot,
@@ -152,7 +150,7 @@ pub fn overwrite(
     tick: &mut dyn FnMut(u64),
 ) -> Result<u64> {
     let writing = |e| Error::io("overwrite what is not in use", e);
-    // The state before: nothing leads to its pages any more.
+    // Replace the previous meta page, so that nothing refers to the old pages.
     let older = Meta {
         txid: done.meta.txid.saturating_sub(1),
         ..done.meta
@@ -163,7 +161,7 @@ pub fn overwrite(
         .map_err(writing)?;
     disk.sync().map_err(writing)?;
 
-    // Where no list is stored, the commit wrote to no free page.
+    // If no freelist is stored, the commit reused no free page.
     let free = done.free.as_ref().or(report.free.as_ref());
     let mut free = free.map(|free| PageSet::clone(free)).unwrap_or_default();
     for (first, count) in done.pages().runs() {
@@ -171,7 +169,7 @@ pub fn overwrite(
     }
     let len = disk.size().map_err(writing)?;
     let mut overwritten = 0;
-    // Holes, and what was overwritten before, stay as they are.
+    // Holes and already zeroed ranges are left alone.
     scan(
         disk,
         &ranges(&free, &done.meta, len),
@@ -186,10 +184,10 @@ pub fn overwrite(
     Ok(overwritten)
 }
 
-/// Reads these ranges of `disk` piece by piece, and calls `found` with each piece that has more
-/// than zeros, and its place. Returns the number of bytes read.
+/// Reads these ranges of `disk` in chunks, and calls `found` with each non-zero chunk and its
+/// offset. Returns the number of bytes read.
 ///
-/// Not by a memory map, by which a hole in a full tmpfs cannot be read.
+/// Avoids the memory map, which cannot read a hole on a full tmpfs.
 fn scan(
     disk: &dyn Disk,
     ranges: &[Range<u64>],

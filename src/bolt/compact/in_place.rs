@@ -1,13 +1,13 @@
-//! The same in the file itself, which holds all content at any moment.
+//! In-place compaction. The file holds the complete content at every moment.
 //!
-//! 1. The compact tree is written behind all pages in use, and made durable.
-//! 2. Its meta makes it the current state. When that is durable, the other meta is written anew for
-//!    the same tree: now nothing refers to older pages.
-//! 3. The tree is written once more, from page 2 on, and becomes current in the same way.
-//! 4. The file is cut behind it.
+//! 1. The compacted B+tree is written after all pages in use, and synced.
+//! 2. A meta page makes that tree the current state. Once it is durable, the other meta page is
+//!    rewritten for the same tree, so nothing refers to older pages.
+//! 3. The tree is written again, starting at page 2, and made current in the same way.
+//! 4. The file is truncated after the tree.
 //!
-//! So no page that the last commit can reach is ever overwritten. A program that waits for the lock
-//! meanwhile reads the metas once it has it, and goes on with what it finds there.
+//! No page that the last commit can reach is ever overwritten. A program that is waiting for the
+//! lock reads the meta pages only after acquiring it, and so sees the new state.
 
 use super::content;
 use crate::bolt::error::{Error, Limit, Result};
@@ -17,17 +17,16 @@ use crate::bolt::meta::{Meta, Metas};
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use crate::bolt::writer::{CommitError, Shape, Witness, write_from};
 
-/// Writes the content of `base`, the current state of the database on `disk`, to the first pages of
-/// it, and cuts the rest off. Pages are filled to `fill` percent, 50 to 100. `each` is called
-/// twice, rarely three times, for each key and each bucket. The new state has another transaction
-/// number.
+/// Rewrites `base`, the current state of the database on `disk`, at the start of the file and
+/// truncates the rest. Pages are filled to `fill` percent, 50 to 100. `each` is called twice,
+/// rarely three times, for each key and each bucket. The new state has a new transaction ID.
 ///
-/// Meanwhile the file needs room for both: what is in it, and the new pages. `base` cannot be read
-/// any more afterwards.
+/// The file temporarily needs space for both the old and the new pages. `base` cannot be read
+/// afterwards.
 ///
 /// # Errors
-/// As [`commit`](crate::bolt::commit). If [`CommitError::is_committed`] says so, all content is
-/// there, and the file may be longer than it was. It can be compacted again.
+/// As [`commit`](crate::bolt::commit). If [`CommitError::is_committed`] returns true, the content
+/// is complete, but the file may have grown. It can be compacted again.
 pub fn compact_in_place(
     disk: &dyn Disk,
     base: &Snapshot,
@@ -42,7 +41,7 @@ pub fn compact_in_place(
     let mut now = move_to(disk, base, first, fill, each)?;
     let txid = now.meta().txid;
     let mut finish = || -> Result<Meta, CommitError> {
-        // The list is last, and has one page if nothing is free.
+        // The freelist comes last, and takes one page if nothing is free.
         while now.meta().freelist - first + 3 > first {
             first = now.meta().hwm;
             now = move_to(disk, &now, first, fill, each)?;
@@ -56,14 +55,14 @@ pub fn compact_in_place(
     finish().map_err(|e| e.after_commit(txid))
 }
 
-/// Bytes that a file needs for this state.
+/// Returns the file length in bytes that this state needs.
 fn len(meta: &Meta) -> Result<u64> {
     let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
     Ok(in_use.max(MIN_FILE))
 }
 
-/// Writes the content of `source` to pages from `first` on, which no state uses, and makes that the
-/// only state of the file.
+/// Writes the content of `source` to unused pages starting at `first`, and makes the copy the only
+/// state of the file.
 fn move_to(
     disk: &dyn Disk,
     source: &Snapshot,
@@ -93,7 +92,7 @@ fn move_to(
         Ok(meta)
     };
     let meta = write().inspect_err(|_| {
-        // What was appended. Nobody sees it, so a failure only costs space.
+        // Remove the appended pages. Nothing refers to them, so a failure only costs space.
         let is_ours = source.map().cut().is_none();
         if is_ours && disk.size().is_ok_and(|size| size > before) {
             let _ = disk.set_len(before);
@@ -117,8 +116,8 @@ fn move_to(
     renew().map_err(|e| CommitError::from(e).after_commit(meta.txid))
 }
 
-/// The number of the next transaction. Its parity names the slot of its meta, and that must not be
-/// the slot of `source`.
+/// Returns the next transaction ID. Its parity selects the meta slot, which must differ from the
+/// slot of `source`.
 fn next_transaction(source: &Snapshot) -> Result<u64> {
     let next = source.meta().txid.checked_add(2);
     let next = next.ok_or(Error::Limit(Limit::Transactions))?;
@@ -134,8 +133,7 @@ fn put_meta(disk: &dyn Disk, meta: Meta, slot: u8) -> Result<()> {
         .map_err(writing)
 }
 
-/// Verifies that no other program has written to the file or cut it: what was read is what was
-/// there.
+/// Verifies that no other program has modified or truncated the file, so the data read is valid.
 fn verify_alone(
     disk: &dyn Disk,
     source: &Snapshot,

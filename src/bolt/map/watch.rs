@@ -1,4 +1,4 @@
-//! What is known of the bytes that mapped files have lost, for readers and for the signal handler.
+//! Lock-free records of the bytes that each map has lost, shared with the SIGBUS handler.
 
 use std::fs::File;
 use std::ops::Range;
@@ -6,16 +6,15 @@ use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 
-/// Bytes of a page of the machine: the unit in which bytes are lost. Set before the handler is
-/// installed.
+/// The OS page size in bytes: the granularity of losses. Set before the handler is installed.
 pub static PAGE_SIZE: AtomicUsize = AtomicUsize::new(4096);
 
 pub fn page_size() -> usize {
     PAGE_SIZE.load(Ordering::Relaxed)
 }
 
-/// What the signal handler knows about one map. It is never freed, since the handler may read it at
-/// any moment; it is used again for other maps.
+/// The signal handler's record of one map. Never freed, because the handler may read it at any
+/// moment; it is reused for other maps instead.
 pub struct Watch {
     /// Address of the map, [`FREE`] or [`CLAIMED`]. Set last.
     pub start: AtomicUsize,
@@ -25,10 +24,9 @@ pub struct Watch {
     pub file: AtomicI32,
     /// Number of bytes that this file must have.
     needed: AtomicUsize,
-    /// Number of bytes from the start that are there, apart from those in `unreadable`. It only
-    /// falls.
+    /// Length of the prefix that is still readable, apart from `unreadable`. Only decreases.
     pub whole: AtomicUsize,
-    /// How often something below changed. Set after it.
+    /// Number of recorded losses. Incremented after the loss itself is stored.
     pub losses: AtomicUsize,
     /// Offsets of pages that are inside the file and could not be read from the disk, each with
     /// [`TAKEN`]. The first 0 ends the list.
@@ -38,21 +36,21 @@ pub struct Watch {
 
 /// No map.
 pub const FREE: usize = 0;
-/// About to be used; no address is this small.
+/// Reserved for a new map. No real address is this small.
 const CLAIMED: usize = 1;
-/// Marks an offset in `unreadable`, where that of a page has no bit.
+/// Marks a used slot in `unreadable`. Page-aligned offsets never have this bit set.
 const TAKEN: usize = 1;
 /// Number of single pages that a disk may fail to read before the rest of the file counts as lost.
 const MOST_UNREADABLE: usize = 256;
 
-/// No descriptor: nothing can be asked about the file.
+/// No descriptor: the file cannot be queried.
 pub const NO_FILE: i32 = -1;
 
-/// The first of all watches.
+/// The head of the list of watches.
 static FIRST: OnceLock<&Watch> = OnceLock::new();
 
 impl Watch {
-    /// Watches over `bytes`, which need `needed` bytes of `file`.
+    /// Registers the map `bytes`, which requires `file` to have at least `needed` bytes.
     pub fn start(bytes: &[u8], file: &File, needed: usize) -> &'static Watch {
         let watch = Watch::claim();
         watch.len.store(bytes.len(), Ordering::SeqCst);
@@ -95,11 +93,11 @@ impl Watch {
         watch
     }
 
-    /// The map has the byte at this address.
+    /// Returns true if the map contains `address`.
     pub fn covers(&self, address: usize) -> bool {
         let start = self.start.load(Ordering::SeqCst);
         let len = self.len.load(Ordering::SeqCst);
-        // The map of `start` has this length only if it was not exchanged meanwhile.
+        // The length belongs to `start` only if the watch was not reused meanwhile.
         start > CLAIMED
             && self.start.load(Ordering::SeqCst) == start
             && address.checked_sub(start).is_some_and(|at| at < len)
@@ -110,26 +108,26 @@ impl Watch {
         self.needed.load(Ordering::SeqCst)
     }
 
-    /// Whether a file of `len` bytes is cut.
+    /// Returns true if a file length of `len` bytes means that the file was truncated.
     pub fn is_cut(&self, len: usize) -> bool {
         len < self.needed()
     }
 
-    /// The file has `len` bytes.
+    /// Records that the file currently has `len` bytes.
     pub fn found(&self, len: usize) {
         if self.is_cut(len) {
             self.cut_to(len);
         }
     }
 
-    /// Only the first `len` bytes are there.
+    /// Records that only the first `len` bytes remain.
     pub fn cut_to(&self, len: usize) {
         if self.whole.fetch_min(len, Ordering::SeqCst) > len {
             self.losses.fetch_add(1, Ordering::SeqCst);
         }
     }
 
-    /// The disk cannot read the page at `offset`. `false` if there is no room to remember it.
+    /// Records a read error on the page at `offset`. Returns `false` if the list is full.
     pub fn cannot_read(&self, offset: usize) -> bool {
         let new = offset | TAKEN;
         for place in &self.unreadable {
@@ -145,8 +143,7 @@ impl Watch {
         false
     }
 
-    /// Counts a loss, for whoever reads another map of the same file, too: a part of what is read
-    /// can come from this one.
+    /// Counts a loss, also on other maps of the same file: their readers may use this map too.
     fn tell(&self) {
         let file = self.file.load(Ordering::SeqCst);
         self.losses.fetch_add(1, Ordering::SeqCst);
@@ -172,7 +169,7 @@ impl Watch {
     }
 }
 
-/// All watches. Asks nothing of the operating system, and takes no lock.
+/// Iterates over all watches, without system calls or locks.
 pub fn watches() -> impl Iterator<Item = &'static Watch> {
     let next = |watch: &&'static Watch| watch.next.get().copied();
     std::iter::successors(FIRST.get().copied(), next)
