@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line: argument parsing, dispatch to commands and mounts, help and man pages.
 
 mod aliases;
 mod args;
@@ -47,8 +47,8 @@ pub fn run() -> ExitCode {
     })
 }
 
-/// Runs `boltfs` as it was typed, if that can be meant. Returns its exit status. Public for the
-/// tests that count the allocations of a command.
+/// Runs `boltfs` with the arguments as typed, after resolving aliases and common mistakes. Returns
+/// the exit status. Public for the tests that count the allocations of a command.
 #[doc(hidden)]
 pub fn run_first(args: &[OsString]) -> u8 {
     match suggestions::meaning(args, &definition()) {
@@ -78,7 +78,7 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
     })
 }
 
-/// Becomes the command that a database was mounted for.
+/// Replaces this process with the COMMAND of `boltfs DB -- COMMAND`. Returns only on failure.
 fn execute(args: &[OsString]) -> u8 {
     let (open_files, command) = match args {
         [open_files, command @ ..] => (open_files.as_os_str(), command),
@@ -90,7 +90,7 @@ fn execute(args: &[OsString]) -> u8 {
     status
 }
 
-/// `args` is what `cli` was made of.
+/// Runs the parsed command. `args` are the arguments that `cli` was parsed from.
 fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     match cli.command {
         Some(TopCommand::Command(command)) => command.run(),
@@ -103,10 +103,10 @@ fn dispatch(cli: Cli, args: &[OsString], process: Process) -> Result<u8> {
     }
 }
 
-/// With `--shell` the command is a shell in the mount.
+/// Turns `--shell` into a COMMAND that starts a shell in the mount.
 fn in_shell(mut cli: Cli) -> Cli {
     if cli.shell {
-        say(&"this shell is in the database; its end (exit, Ctrl-D) commits what you edit");
+        say(&"this shell is in the database; leaving it (exit, Ctrl-D) commits your edits");
         let start = "cd \"$BOLTFS_MOUNT\" && exec \"${SHELL:-/bin/sh}\"";
         cli.run = ["/bin/sh", "-c", start].map(OsString::from).to_vec();
     }

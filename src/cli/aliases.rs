@@ -1,9 +1,9 @@
-//! Words that can mean only one thing here: it is done.
+//! Aliases: unambiguous words that are rewritten to a real command.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// `--generate man|bash|zsh|fish`, which was the command `generate` once.
+/// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
 pub fn generate(args: &[OsString]) -> Option<Vec<OsString>> {
     let first = args.first()?.to_str()?.strip_prefix("--generate")?;
     let what = match first.strip_prefix('=') {
@@ -18,8 +18,8 @@ pub fn generate(args: &[OsString]) -> Option<Vec<OsString>> {
     Some(words.into_iter().map(OsString::from).collect())
 }
 
-/// The line that does what `word` means; `before` and `rest` are the arguments around it. `None`:
-/// it is not clear.
+/// Returns the command line that the alias `word` stands for, or `None` if `word` is not an alias
+/// or is ambiguous here. `before` and `rest` are the arguments around `word`.
 pub fn line(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<OsString>> {
     let is_option = |arg: &&OsString| arg.as_encoded_bytes().starts_with(b"-");
     let operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
@@ -47,7 +47,7 @@ pub fn line(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<Os
     }
 }
 
-/// Where a mount has a key; one with a leading slash is etcd's.
+/// Returns the path of `key` in a mount. A key with a leading slash is an etcd key.
 fn in_mount(key: &OsStr) -> OsString {
     let is_of_etcd = key.as_encoded_bytes().starts_with(b"/");
     let mut path = OsString::from(if is_of_etcd { ".etcd" } else { "" });

@@ -1,4 +1,5 @@
-//! What can be typed. The help, the man page and the completions of shells are made from this.
+//! The top-level arguments. The help, the man page and the shell completions are generated from
+//! this definition.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,15 +18,15 @@ const AFTER_HELP: &str = "More: boltfs --help, boltfs COMMAND --help, man boltfs
 
 const AFTER_LONG_HELP: &str = "\
 Examples:
-    boltfs db --shell                    edit in a shell; its end commits
+    boltfs db --shell                    edit in a shell; leaving it commits
     boltfs cat db members/dd212e7b59732e04
-    boltfs diff db1 db2                  what is different in db2
+    boltfs diff db1 db2                  compare two databases
     boltfs check db; boltfs salvage db saved.db
     boltfs db -- sh -c 'sed -i s/a/b/ $BOLTFS_MOUNT/members/*'
 
-Exit status: 0 done; 1 not done or errors found; 2 wrong usage; or COMMAND's";
+Exit status: 0 success; 1 failure or errors found; 2 wrong usage; or COMMAND's";
 
-// A command line. Its doc comments are the help texts, so this is none.
+// The parsed command line. Not a doc comment, because clap would use it as help text.
 #[derive(Debug, Parser)]
 #[command(
     name = "boltfs",
@@ -48,7 +49,7 @@ pub struct Cli {
     #[command(subcommand)]
     pub command: Option<TopCommand>,
 
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB", required = true, hide = true)]
     pub database: Option<PathBuf>,
 
@@ -60,7 +61,7 @@ pub struct Cli {
     )]
     pub point: Option<PathBuf>,
 
-    /// Mount, run this, commit if it exits with 0, else ask or discard
+    /// Mount, run COMMAND, and commit if it exits with 0; otherwise ask or discard
     #[arg(
         value_name = "COMMAND",
         last = true,
@@ -69,7 +70,7 @@ pub struct Cli {
     )]
     pub run: Vec<OsString>,
 
-    /// Mount, and open a shell there; its end commits
+    /// Mount and open a shell there; leaving the shell commits
     #[arg(long, conflicts_with = "foreground", hide_short_help = true)]
     pub shell: bool,
 
@@ -77,11 +78,11 @@ pub struct Cli {
     #[arg(short, long, hide_short_help = true)]
     pub foreground: bool,
 
-    /// Look only. With --snapshot also while DB is in use
+    /// Mount read-only; add --snapshot if DB is in use
     #[arg(short, long)]
     pub read_only: bool,
 
-    /// With -r: look at a copy of a DB that is in use, made now in TMPDIR
+    /// With -r: mount a temporary copy (in TMPDIR) of a DB that is in use
     #[arg(
         long,
         requires = "read_only",
@@ -90,11 +91,11 @@ pub struct Cli {
     )]
     pub snapshot: bool,
 
-    /// Make a new, empty database first
+    /// Create a new, empty database first
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub create: bool,
 
-    /// Mount the state of meta page N, 0 or 1 (else the newer)
+    /// Mount the state of meta page N, 0 or 1 (default: the newer)
     #[arg(
         long,
         value_name = "N",
@@ -107,23 +108,23 @@ pub struct Cli {
     #[command(flatten)]
     pub view: ViewArgs,
 
-    /// Commit nothing that there is a remark on
+    /// Refuse to commit if any edit has a warning
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub strict: bool,
 
-    /// Keep a copy from before the commit (never over a file)
+    /// Copy DB to FILE (must not exist) before the commit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["read_only", "create"])]
     pub backup: Option<PathBuf>,
 
-    /// Commit into a copy, not into DB (never over a file)
+    /// Commit to a copy, FILE (must not exist), not to DB
     #[arg(long, value_name = "FILE", conflicts_with_all = ["read_only", "create"])]
     pub output: Option<PathBuf>,
 
-    /// Only tell what would be committed; make no file
+    /// Show what would be committed; write nothing
     #[arg(long, conflicts_with_all = ["read_only", "create", "recover", "discard"])]
     pub dry_run: bool,
 
-    /// Show etcd's keys alone, in MOUNTPOINT itself instead of MOUNTPOINT/.etcd
+    /// Mount only etcd's keys, at MOUNTPOINT instead of MOUNTPOINT/.etcd
     #[arg(long, conflicts_with = "create", hide_short_help = true)]
     pub etcd: bool,
 
@@ -145,11 +146,11 @@ pub struct Cli {
     #[command(flatten)]
     pub lock: LockArgs,
 
-    /// Take up the edits of a mount that was killed (else asks)
+    /// Recover uncommitted edits after a crash (default: ask)
     #[arg(long, conflicts_with_all = ["discard", "read_only"])]
     pub recover: bool,
 
-    /// Take up those edits of a killed mount that still fit the database
+    /// Recover the uncommitted edits that still apply to the database
     ///
     /// The others are listed. The whole journal is kept as DB.boltfs-journal.kept.
     #[arg(
@@ -159,20 +160,25 @@ pub struct Cli {
     )]
     pub recover_partial: bool,
 
-    /// Drop the edits of a mount that was killed
+    /// Discard uncommitted edits after a crash
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub discard: bool,
 
-    /// Options as mount(8) passes them: ro, allow_other, raw, …
+    /// Mount options, comma-separated
+    ///
+    /// ro, rw, allow_other, allow_root, etcd, k8s=FORM, encryption-config=FILE, wal-dir=DIR,
+    /// names=hex, names=text, strict, uid=USER, gid=GROUP, umask=OCTAL, raw, salvage, meta=N,
+    /// backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
     #[arg(short = 'o', value_name = "OPTIONS", action = ArgAction::Append, hide_short_help = true)]
     pub options: Vec<OsString>,
 
-    /// Say more (twice: every request)
+    /// Print more details (twice: every request)
     #[arg(short, long, action = ArgAction::Count, global = true, hide_short_help = true)]
     pub verbose: u8,
 }
 
-// What comes first if it is no database. There is one.
+// The subcommand, if the first operand is not a database. Only one value exists, so its size does
+// not matter.
 #[derive(Debug, Subcommand)]
 #[allow(clippy::large_enum_variant)]
 pub enum TopCommand {

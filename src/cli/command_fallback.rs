@@ -1,4 +1,5 @@
-//! `boltfs DB -- COMMAND` where nothing can be mounted.
+//! The fallback for `boltfs DB -- COMMAND` where mounting is not possible, and the types that
+//! builds with and without FUSE share.
 
 use crate::cli::args::Cli;
 use crate::commands::args::destination;
@@ -10,24 +11,24 @@ use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandRequest, run_command};
 use crate::overlay::ViewOptions;
 
-/// A mount in the background has two processes. This is one of them.
+/// The role of this process in a background mount, which has two processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Process {
-    /// The one that the person called. It starts the other, and ends when the mount is there.
+    /// The process that the user started. It starts the daemon and exits when the mount is ready.
     Caller,
-    /// The one that serves the mount.
+    /// The mount daemon.
     Server,
 }
 
 /// Why nothing was mounted.
 pub enum NotMounted {
-    /// The command line makes no sense.
+    /// The command line is invalid.
     Usage(clap::Error),
-    /// It could not be done.
+    /// Mounting failed.
     Failed(Failure),
 }
 
-/// How the database is shown: as the options after `-o` say, and the others.
+/// Applies the command-line flags to `view`, which holds the `-o` options.
 pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     cli.view.apply_to(&mut view);
     view.read_only |= cli.read_only;
@@ -37,7 +38,8 @@ pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     view
 }
 
-/// What the command line asks for, if its command can work on plain files.
+/// Returns a request to run COMMAND on exported files, or `None` if there is no COMMAND or an
+/// option needs a real mount.
 pub fn request(cli: &Cli) -> Option<CommandRequest> {
     let needs_mount = cli.create
         || cli.snapshot
@@ -70,7 +72,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
     })
 }
 
-/// Runs the command. Returns its exit status, or that of a failure of ours.
+/// Runs the command. Returns its exit status, or [`FAILURE_WITH_COMMAND`] if boltfs failed.
 pub fn run(request: &CommandRequest) -> u8 {
     match run_command(request) {
         Ok((status, false)) => status,

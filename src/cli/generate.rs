@@ -14,16 +14,16 @@ use crate::commands::exit::{SUCCESS, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
 
-/// What can be printed.
+/// The kinds of output that `boltfs generate` can print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
-    /// The man page, of section 1.
+    /// The man page boltfs(1).
     Man,
-    /// The man page of section 7: what a mount does and does not do.
+    /// The man page boltfs-semantics(7).
     Semantics,
-    /// What a shell completes.
+    /// Shell completions.
     Completions,
-    /// A script that root runs.
+    /// A script for root that installs the mount helpers.
     Helpers,
 }
 
@@ -38,10 +38,10 @@ pub enum Shell {
     Fish,
 }
 
-/// Print the man page, completions, or how to install the helpers
+/// Print man pages, shell completions or a helper installer
 ///
-/// man: the man page. completions: what SHELL completes. helpers: a shell script for root that
-/// installs what mount(8) and umount(8) run, as `boltfs generate helpers | sudo sh`.
+/// man, semantics: the man pages. completions: completions for SHELL. helpers: a shell script that
+/// installs the helpers of mount(8) and umount(8); run it as `boltfs generate helpers | sudo sh`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs generate completions bash > boltfs.bash")]
 pub struct GenerateArgs {
@@ -55,13 +55,13 @@ pub struct GenerateArgs {
 }
 
 impl GenerateArgs {
-    /// Writes what was asked for to standard output. `command` is the command line.
+    /// Writes the requested text to standard output. `command` is the command-line definition.
     ///
     /// # Errors
     /// Standard output cannot be written, or the path of this program is unknown.
     pub fn run(self, mut command: Command) -> Result<u8> {
         if self.shell.is_some() && self.kind != Kind::Completions {
-            let e = "only completions are made for a shell";
+            let e = "SHELL is only valid with `completions`";
             return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
         }
         let text = generate(self.kind, self.shell, command).map_err(|e| {
@@ -77,7 +77,7 @@ impl GenerateArgs {
 /// Returns the text to print. Only the search for this program's path can fail.
 fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    // The help leaves some options out, to stay on one screen.
+    // The help hides some options to fit on one screen. Show them all here.
     let command = command.mut_args(|arg| {
         let is_operand = arg.is_positional();
         arg.hide(is_operand)
@@ -104,12 +104,12 @@ fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Ve
     Ok(text)
 }
 
-/// The names of the helpers.
+/// The file names of the mount and unmount helpers.
 pub const HELPERS: [&str; 2] = ["mount.fuse.boltfs", "umount.fuse.boltfs"];
 
 /// Directories that only root can write to. A helper may link to a program there. If it linked to a
 /// program elsewhere, root would run what an ordinary user can replace.
-const OF_ROOT: [&str; 2] = ["/usr", "/opt"];
+const ROOT_OWNED: [&str; 2] = ["/usr", "/opt"];
 
 /// Where the script installs this program if it is elsewhere.
 const INSTALLED: &str = "/usr/local/bin/boltfs";
@@ -117,15 +117,15 @@ const INSTALLED: &str = "/usr/local/bin/boltfs";
 /// Returns a shell script that installs the helpers of mount(8) and umount(8).
 fn helpers(program: &Path) -> String {
     let mut script = "set -e\n".to_owned();
-    let mut of_root = program;
-    if !OF_ROOT.iter().any(|root| program.starts_with(root)) {
-        of_root = Path::new(INSTALLED);
-        let (from, to) = (program.maybe_quote(), of_root.maybe_quote());
+    let mut target = program;
+    if !ROOT_OWNED.iter().any(|root| program.starts_with(root)) {
+        target = Path::new(INSTALLED);
+        let (from, to) = (program.maybe_quote(), target.maybe_quote());
         script.push_str(&format!("install -D -m 755 {from} {to}\n"));
     }
-    let of_root = of_root.maybe_quote();
+    let target = target.maybe_quote();
     for name in HELPERS {
-        script.push_str(&format!("ln -sfn {of_root} /sbin/{name}\n"));
+        script.push_str(&format!("ln -sfn {target} /sbin/{name}\n"));
     }
     script
 }
@@ -146,7 +146,7 @@ fn without_operands(command: &Command) -> Command {
         .subcommands(command.get_subcommands().cloned())
 }
 
-/// Makes zsh complete files as well as commands in the first place, and files after a database.
+/// Makes zsh complete files as well as commands for the first word, and files after a database.
 fn with_files(script: &str) -> String {
     let commands = "_describe -t commands 'boltfs commands' commands \"$@\"\n";
     let script = script.replacen(commands, &format!("{commands}    _files\n"), 1);
@@ -158,16 +158,24 @@ fn with_files(script: &str) -> String {
     format!("{before}            (*)\n_files && ret=0\n;;\n{last_case}{after}")
 }
 
-/// Makes zsh complete paths inside of a database for the operands that are such.
+/// Makes zsh complete paths inside the database for the operands that take such a path.
 fn with_paths(script: &str) -> String {
-    const MARKS: [&str; 3] = ["as a mount names", "Its new path", "Which keys"];
+    const COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "sequence", "export", "get"];
     let (head, rest) = script.split_once("\n_boltfs() {").unwrap_or((script, ""));
     let mut text = format!(
         "{head}\n{}_boltfs() {{",
         include_str!("completions/paths.zsh")
     );
+    let mut command = "";
     for line in rest.split_inclusive('\n') {
-        match MARKS.iter().any(|mark| line.contains(mark)) {
+        // Each command is a `(NAME)` branch of a `case`, with one line for each argument.
+        let branch = line
+            .trim()
+            .strip_prefix('(')
+            .and_then(|line| line.strip_suffix(')'));
+        command = branch.unwrap_or(command);
+        let is_operand = line.starts_with("':") || line.starts_with("'*:");
+        match COMMANDS.contains(&command) && is_operand && !line.starts_with("'::number ") {
             true => text.push_str(&line.replace(":_default'", ":_boltfs_paths'")),
             false => text.push_str(line),
         }
@@ -180,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn helpers_are_links_to_a_program_of_roots() {
+    fn helpers_link_to_a_root_owned_program() {
         let links = "ln -sfn /usr/local/bin/boltfs /sbin/mount.fuse.boltfs\n\
                      ln -sfn /usr/local/bin/boltfs /sbin/umount.fuse.boltfs\n";
         let of = |program| helpers(Path::new(program));

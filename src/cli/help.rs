@@ -1,30 +1,33 @@
-//! The help of the program: what there is, by what one wants, on one screen or in full.
+//! The top-level help: an example and the commands by task, on one screen (`-h`) or in full
+//! (`--help`).
 
 use clap::{Command, CommandFactory};
 
 use super::args::Cli;
 use crate::commands;
 
-/// What fits on a screen.
-const START: &str = "\
+/// The introduction of `-h`, which must fit on one screen.
+const SHORT_INTRO: &str = "\
 Mount, edit, unmount: all edits are committed in one transaction, or none.
     boltfs db mnt                mount it on a directory; edit it with any tool
     boltfs umount mnt            commit all edits in one transaction
     boltfs db --shell            both, with a shell in between
-    boltfs cat db BUCKET/KEY     one look or one change needs no mount";
+    boltfs cat db BUCKET/KEY     a single read or change needs no mount";
 
-const STORY: &str = "\
+/// The introduction of `--help`.
+const LONG_INTRO: &str = "\
 Mount, edit, unmount: all edits are committed in one transaction, or none.
-Example: remove the dead member from a copy of etcd's database:
+Buckets are directories, keys are files, and JSON values are indented:
     boltfs db mnt/
-    grep -L '\"name\"' mnt/members/*
-    rm mnt/members/dd212e7b59732e04
+    cat mnt/users/alice
+    grep -r example.org mnt/
+    rm mnt/users/bob
     boltfs umount mnt";
 
-/// What a command is called, and what it does.
+/// The name of a command and its one-line description.
 type Entry = (String, String);
 
-/// The definition of the command line, with its help.
+/// Returns the definition of the command line, including its help.
 pub fn definition() -> Command {
     let boltfs = Cli::command();
     let groups = groups(&boltfs);
@@ -32,7 +35,7 @@ pub fn definition() -> Command {
     for (group, entries) in &groups {
         let all: Vec<_> = entries.iter().map(|(word, _)| &**word).collect();
         let all = all.join(", ");
-        // `etcd status|get|…`: the first word of all of them once.
+        // Print the shared first word only once: `etcd status|get|…`.
         let all = all.replace(&format!(", {group} "), "|");
         words.push_str(&format!("\n{group:8}{all}"));
         lines.push_str(&format!("\n\n{group}:"));
@@ -41,11 +44,11 @@ pub fn definition() -> Command {
         }
     }
     boltfs
-        .before_help(format!("{START}\n{words}"))
-        .before_long_help(format!("{STORY}{lines}"))
+        .before_help(format!("{SHORT_INTRO}\n{words}"))
+        .before_long_help(format!("{LONG_INTRO}{lines}"))
 }
 
-/// The commands, by what one wants.
+/// Returns the commands, grouped by task.
 fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
     let mut all = boltfs.get_subcommands();
     let mut groups = Vec::new();
@@ -58,7 +61,7 @@ fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
                 .collect::<Vec<_>>(),
         ));
     }
-    // Those that need this definition.
+    // Commands defined in `cli` itself (`generate`) join the last group.
     let others: Vec<_> = all.flat_map(entries).collect();
     if let Some((_, last)) = groups.last_mut() {
         last.extend(others);
@@ -66,7 +69,7 @@ fn groups(boltfs: &Command) -> Vec<(&'static str, Vec<Entry>)> {
     groups
 }
 
-/// A command, or all those in it.
+/// Returns the entry for a command, or the entries for its subcommands.
 fn entries(command: &Command) -> Vec<Entry> {
     let name = command.get_name();
     let inside = command.get_subcommands().flat_map(entries);

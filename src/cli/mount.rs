@@ -1,4 +1,4 @@
-//! `boltfs DB MOUNTPOINT`: what the options of a mount mean together.
+//! `boltfs DB MOUNTPOINT`: validates the mount options and turns them into a mount request.
 
 use std::ffi::OsString;
 
@@ -17,10 +17,10 @@ use crate::mount::request::{self, MountRequest};
 use crate::mount::serve::Mode;
 use crate::store::recovery::prompt::Decision;
 
-/// Mounts a database. `args` is what `cli` was made from. Returns the exit status.
+/// Mounts a database and returns the exit status. `cli` was parsed from `args`.
 ///
 /// # Errors
-/// Nothing was mounted, and nobody has said why yet.
+/// The options are invalid, or mounting failed. The error has not been printed yet.
 pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMounted> {
     let options = all_options(&cli)?;
     let mode = if !cli.run.is_empty() {
@@ -49,7 +49,7 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     }
 }
 
-/// Reads the options after `-o`, and refuses those that contradict others.
+/// Parses the `-o` options, and refuses those that conflict with other options.
 fn all_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
     let usage = |kind, e: &dyn std::fmt::Display| NotMounted::Usage(Cli::command().error(kind, e));
     let mut options = MountOptions::default();
@@ -64,7 +64,7 @@ fn all_options(cli: &Cli) -> Result<MountOptions, NotMounted> {
     }
 }
 
-/// Names an option that contradicts another one. What clap finds out by itself is not among them.
+/// Returns a message for a conflict between options that clap cannot detect.
 fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     let (meta, backup) = (options.meta, &options.backup);
     if cli.meta.is_some() && meta.is_some() && cli.meta != meta {
@@ -77,13 +77,13 @@ fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
     let edits = copies || cli.create || cli.dry_run || cli.recover || cli.recover_partial;
     if options.salvage && edits {
         return Some(
-            "nothing can be edited with -o salvage: edit what `boltfs salvage DB OUT` makes",
+            "nothing can be edited with -o salvage: run `boltfs salvage DB OUT` and edit OUT",
         );
     }
     if options.salvage && cli.snapshot {
         return Some(
-            "--snapshot copies a sound database that is in use, -o salvage what is left of a \
-             damaged one: give one of them",
+            "--snapshot is for an intact database that is in use, -o salvage for a damaged one: \
+             give one of them",
         );
     }
     if cli.create && meta.is_some() {

@@ -1,11 +1,11 @@
 //! The helpers that mount(8) and umount(8) look for in /sbin: this program under other names.
 //!
 //! `mount -t fuse.boltfs DB MOUNTPOINT -o OPTIONS`, or a line of /etc/fstab, runs
-//! `mount.fuse.boltfs DB MOUNTPOINT [-sfnv] [-N HELPERSPACE] [-o OPTIONS] [-t TYPE]`.
+//! `mount.fuse.boltfs DB MOUNTPOINT [-sfnv] [-N NAMESPACE] [-o OPTIONS] [-t TYPE]`.
 //! Without the helper, mount(8) runs `mount.fuse`, which runs `boltfs`. That also works if fuse3 is
 //! installed and `boltfs` is in the path, but without `-f` and `-s`.
 //!
-//! `umount MOUNTPOINT` runs `umount.fuse.boltfs MOUNTPOINT [-nlfvr] [-N HELPERSPACE] [-t TYPE]` and
+//! `umount MOUNTPOINT` runs `umount.fuse.boltfs MOUNTPOINT [-nlfvr] [-N NAMESPACE] [-t TYPE]` and
 //! waits for it, so it returns when the edits are committed. Without the helper, `umount` returns
 //! earlier.
 //!
@@ -20,14 +20,14 @@ use crate::commands::exit;
 use crate::control::client::Unmount;
 use crate::mount::options::MountOptions;
 
-/// Everything went well.
+/// Success.
 pub const SUCCESS: u8 = 0;
 /// Wrong usage.
 pub const USAGE: u8 = 1;
 /// Not mounted, not unmounted, or not committed.
 pub const FAILURE: u8 = 32;
 
-/// A helper.
+/// The helper that the program was invoked as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Helper {
     /// `mount.fuse.boltfs`.
@@ -48,7 +48,7 @@ impl Helper {
     }
 }
 
-/// What a helper is asked for.
+/// The parsed command line of a helper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Request {
     operands: Vec<OsString>,
@@ -60,7 +60,8 @@ struct Request {
     verbose: bool,
 }
 
-/// Several flags may be in one word (`-fv`). A value may follow in the same word or in the next.
+/// Parses a helper's arguments. Flags may be combined (`-fv`), and a value may follow in the same
+/// argument or in the next.
 fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Request, String> {
     let mut request = Request::default();
     let mut args = args.into_iter();
@@ -100,8 +101,8 @@ fn parse(helper: Helper, args: impl IntoIterator<Item = OsString>) -> Result<Req
     Ok(request)
 }
 
-/// Translates the arguments of the mount helper to those of `boltfs`. `None`: there is nothing to
-/// do.
+/// Translates the arguments of the mount helper to those of `boltfs`. Returns `None` for a fake
+/// mount (`-f`).
 ///
 /// # Errors
 /// The command line is wrong.
@@ -138,7 +139,7 @@ pub fn mount_args(
     Ok(Some(words))
 }
 
-/// Returns what the unmount helper is asked to unmount, and how.
+/// Returns the mount point and the unmount options from the unmount helper's arguments.
 ///
 /// # Errors
 /// The command line is wrong.

@@ -1,5 +1,5 @@
-//! What the command line has to do with mounts. [`without_mounts`](super::without_mounts) takes its
-//! place in a program that cannot mount.
+//! The entry points that need FUSE. [`without_mounts`](super::without_mounts) replaces this module
+//! in a build that cannot mount.
 
 use std::ffi::{OsStr, OsString};
 
@@ -17,8 +17,8 @@ use crate::mount::ready;
 
 pub use super::mount::mount;
 
-/// Runs what no person types: a process that a mount needs, or a helper of mount(8), by whose
-/// `name` the program was called. Returns its exit status; `None` if it is neither.
+/// Runs an internal subprocess of a mount, or the mount(8) or umount(8) helper if the program was
+/// invoked under that `name`. Returns the exit status, or `None` for an ordinary invocation.
 pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
     match args.split_first() {
         Some((first, args)) if first == background::SERVING => {
@@ -34,7 +34,7 @@ pub fn run_special(name: &OsStr, args: &[OsString]) -> Option<u8> {
     }
 }
 
-/// Does what mount(8) or umount(8) want of their helper. Returns its exit status.
+/// Runs as the helper of mount(8) or umount(8). Returns the exit status.
 fn run_helper(helper: Helper, args: Vec<OsString>) -> u8 {
     let misused = |message: String| {
         say(&message);

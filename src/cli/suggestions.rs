@@ -1,5 +1,5 @@
-//! Command lines that clap would misunderstand: options before a command, commands of other
-//! programs, a mount point before its database.
+//! "Did you mean" handling for command lines that clap would misread: options before a command,
+//! commands of other programs, typos, a mount point before its database.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -9,7 +9,7 @@ use os_display::Quotable;
 
 use super::aliases;
 
-/// What a command line means.
+/// The interpretation of a command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Meaning {
     /// Run with these arguments. They may be in another order than they were typed.
@@ -18,10 +18,11 @@ pub enum Meaning {
     Mistake(String),
 }
 
-/// Stands for the database in an example if none was given.
+/// The placeholder for the database in a suggestion, if none was given.
 const DB: &str = "DB";
 
-/// Words that people type for our commands. `…` stands for the rest of the line.
+/// Words that users may type for a boltfs command, each with the suggestion. `…` stands for the
+/// rest of the line.
 const COMMANDS: &[(&str, &str)] = &[
     ("save", "boltfs umount …"),
     ("stop", "boltfs umount …"),
@@ -51,8 +52,8 @@ const COMMANDS: &[(&str, &str)] = &[
     ("man", "boltfs generate man"),
 ];
 
-/// Commands of other programs (bbolt among them): the words, what they are for, and the line that
-/// does it. `{db}`, `{path}` and `{key}` stand for what was given.
+/// Commands of other programs, including bbolt: the words, their purpose, and the boltfs
+/// equivalent. `{db}`, `{path}` and `{key}` are replaced by the user's arguments.
 const OTHERS: &[(&[&str], &str, &str)] = &[
     (
         &["list", "dir", "keys", "buckets"],
@@ -82,7 +83,7 @@ const OTHERS: &[(&[&str], &str, &str)] = &[
     ),
     (
         &["mkdir"],
-        "make a bucket, mount it",
+        "create a bucket, mount it",
         "boltfs {db} mnt && mkdir mnt/{path} && boltfs umount mnt",
     ),
     (
@@ -107,7 +108,7 @@ const OTHERS: &[(&[&str], &str, &str)] = &[
     ),
 ];
 
-/// Finds out what `args` mean. `boltfs` is the definition of the command line.
+/// Interprets `args`. `boltfs` is the definition of the command line.
 pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
     if let Some(args) = aliases::generate(args) {
         return Meaning::Run(args);
@@ -146,7 +147,7 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
     }
 }
 
-/// A database without a mount point, or the other way round.
+/// Detects a database without a mount point, or a mount point without a database.
 fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
     const WITHOUT: [&str; 6] = ["--", "--shell", "-h", "--help", "-V", "--version"];
     let &[only] = line.operands.as_slice() else {
@@ -163,7 +164,7 @@ fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
     let shown = only.maybe_quote();
     if path.is_file() {
         return Some(Meaning::Mistake(format!(
-            "where is {shown} to be mounted? mkdir mnt && boltfs {} mnt. Or open a shell in it: \
+            "the mount point is missing: mkdir mnt && boltfs {} mnt. Or open a shell in it: \
              boltfs {shown} --shell; or list it: boltfs ls {shown}",
             typed(args)
         )));
@@ -172,10 +173,10 @@ fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
     Some(Meaning::Mistake(match () {
         () if !path.is_dir() => return None,
         () if path.join(".boltfs").exists() => {
-            format!("{shown} has a database already; see its state: boltfs status {shown}")
+            format!("{shown} already holds a database; see its state: boltfs status {shown}")
         }
         () if of_etcd.is_file() => format!(
-            "{shown} is a directory of etcd; its database is in there: boltfs {} MOUNTPOINT",
+            "{shown} is an etcd data directory; add a mount point: boltfs {} MOUNTPOINT",
             of_etcd.maybe_quote()
         ),
         () => format!(
@@ -185,7 +186,7 @@ fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
     }))
 }
 
-/// `boltfs cat DB/KEY`: a slash where a space belongs.
+/// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
 fn joined(command: &OsStr, rest: &[OsString]) -> Option<Meaning> {
     const COMMANDS: [&str; 5] = ["ls", "cat", "put", "mv", "rm"];
     if !COMMANDS.iter().any(|word| command == *word) {
@@ -201,7 +202,7 @@ fn joined(command: &OsStr, rest: &[OsString]) -> Option<Meaning> {
         [database, inside].map(|part| part.as_os_str().to_owned()),
     );
     Some(Meaning::Mistake(format!(
-        "{} is a file; what is in it comes after a space: boltfs {} {}",
+        "{} is a file; put a space before the path inside it: boltfs {} {}",
         database.maybe_quote(),
         command.maybe_quote(),
         typed(&right)
@@ -284,8 +285,8 @@ fn moved_behind(
     }
 }
 
-/// Returns true if `command` has this option. Also true for an operand: it is the value of the
-/// option before.
+/// Returns true if `command` has this option. Also returns true for an operand, which is the value
+/// of the preceding option.
 fn is_known(arg: &OsStr, command: &Command, boltfs: &Command) -> bool {
     let everywhere = |arg: Option<&Arg>| arg.is_some_and(Arg::is_global_set);
     let Some(option) = arg.to_str().filter(|arg| arg.starts_with('-')) else {
@@ -303,7 +304,7 @@ fn no_command() -> Meaning {
     Meaning::Mistake("no command after --: is a variable empty?".to_owned())
 }
 
-/// Answers a word, in the place of the database, that is neither a file nor a command.
+/// Handles a first operand that is neither a file nor a command.
 fn unknown_word(
     word: &str,
     before: &[OsString],
@@ -324,7 +325,7 @@ fn unknown_word(
     }
     let neither = format!("{word} is neither a file nor a command");
     let other = match word {
-        // What a database has is committed.
+        // A database file has no pending edits, so the user wants to undo a commit.
         "undo" | "revert" if rest.iter().any(|arg| Path::new(arg).is_file()) => "rollback",
         word => word,
     };
@@ -344,10 +345,10 @@ fn unknown_word(
     )))
 }
 
-/// A line of [`OTHERS`] with the database, buckets and key that were given.
+/// Fills a line of [`OTHERS`] with the database, buckets and key that were given.
 fn filled(line: &str, rest: &[OsString]) -> String {
     let mut operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
-    // grep(1) has the word first.
+    // grep(1) takes the pattern before the file.
     let is_file = |arg: &&OsString| Path::new(arg).is_file();
     let at = operands.iter().position(is_file).unwrap_or(0);
     let database = (at < operands.len()).then(|| operands.remove(at));
@@ -365,7 +366,7 @@ fn filled(line: &str, rest: &[OsString]) -> String {
     line.trim_end().to_owned()
 }
 
-/// A mount point, or a command, in the wrong place.
+/// Detects a mount point before the database, or a command after it.
 fn swapped(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> {
     let &[one, two, ..] = line.operands.as_slice() else {
         return None;
@@ -401,12 +402,12 @@ fn is_option(arg: &OsStr) -> bool {
     arg.as_encoded_bytes().starts_with(b"-")
 }
 
-/// Whether it could be meant for a command: a file has a `.` or a `/` more often than not.
+/// Returns true if `word` could be meant as a command: file names usually contain `.` or `/`.
 fn is_plain(word: &str) -> bool {
     !word.contains(['/', '.'])
 }
 
-/// Arguments as they would be typed.
+/// Joins arguments into a shell-quoted command line.
 fn typed(args: &[OsString]) -> String {
     let words: Vec<_> = args
         .iter()
@@ -415,32 +416,32 @@ fn typed(args: &[OsString]) -> String {
     words.join(" ")
 }
 
-/// The command that `word` is one slip away from; of a long word, two.
+/// Returns the command within one typo of `word`, or within two for a long word.
 fn closest<'a>(word: &str, boltfs: &'a Command) -> Option<&'a str> {
     let most = if word.len() < 5 { 1 } else { 2 };
     let commands = boltfs.get_subcommands().map(Command::get_name);
-    let slips = |command: &&str| slips(word.as_bytes(), command.as_bytes());
-    // Letters in a wrong order are likelier than one too many: "stauts" is status, not stats.
+    let distance = |command: &&str| edit_distance(word.as_bytes(), command.as_bytes());
+    // Swapped letters are more likely than an extra one: "stauts" is status, not stats.
     let letters = |word: &str| {
         let mut letters = word.as_bytes().to_vec();
         letters.sort_unstable();
         letters
     };
     let has_others = |command: &str| letters(command) != letters(word);
-    // And one left out is likelier than a wrong one: "staus" is status as well.
+    // A missing letter is more likely than a wrong one: "staus" is status as well.
     let is_wrong = |command: &str| {
         let mut letters = command.bytes();
         !word
             .bytes()
             .all(|typed| letters.any(|letter| letter == typed))
     };
-    let closest =
-        commands.min_by_key(|command| (has_others(command), slips(command), is_wrong(command)))?;
-    (slips(&closest) <= most).then_some(closest)
+    let closest = commands
+        .min_by_key(|command| (has_others(command), distance(command), is_wrong(command)))?;
+    (distance(&closest) <= most).then_some(closest)
 }
 
-/// How many bytes must be put in, left out, or be others (Levenshtein).
-fn slips(a: &[u8], b: &[u8]) -> usize {
+/// Returns the Levenshtein distance between `a` and `b`.
+fn edit_distance(a: &[u8], b: &[u8]) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.iter().enumerate() {
         let mut next = vec![i + 1];

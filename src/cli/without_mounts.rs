@@ -1,5 +1,5 @@
-//! The mount in a program that cannot mount: one for another system than Linux, or one that was
-//! built without FUSE.
+//! The replacement for the mount entry points in a build without FUSE or for a system other than
+//! Linux.
 
 use std::ffi::{OsStr, OsString};
 
@@ -7,7 +7,7 @@ use crate::cli::args::Cli;
 use crate::cli::command_fallback::{NotMounted, Process, request, run};
 use crate::commands::without_mounts::cannot_mount;
 
-/// Nothing is typed for a mount here.
+/// Returns `None`: this build has no mount subprocesses or helpers.
 pub fn run_special(_name: &OsStr, _args: &[OsString]) -> Option<u8> {
     None
 }

@@ -18,7 +18,7 @@ _boltfs_unquote() {
     printf %s "$word"
 }
 
-# Files where a database is meant, and paths inside of it after its name.
+# Completes files for the database operand, and paths inside the database after it.
 _boltfs_paths() {
     local word operands=() current=${COMP_WORDS[COMP_CWORD]} tree=
     _boltfs "$@" || true

@@ -1,5 +1,5 @@
 
-# Paths inside of a database, after its name. The first argument is the tree that they are in.
+# Completes paths inside a database. The first argument is the tree to search.
 function __boltfs_paths
     set -l typed (commandline -opc)
     set -l operands (string match -v -- '-*' $typed[3..-1])

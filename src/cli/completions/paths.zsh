@@ -1,4 +1,4 @@
-# Paths inside of a database, after its name.
+# Completes paths inside a database.
 _boltfs_paths() {
     local -a typed operands paths
     local tree database

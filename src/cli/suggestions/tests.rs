@@ -28,7 +28,7 @@ fn slips_are_counted() {
         ("", "abc", 3),
         ("unmount", "umount", 1),
     ] {
-        assert_eq!(slips(a.as_bytes(), b.as_bytes()), wanted, "{a} {b}");
+        assert_eq!(edit_distance(a.as_bytes(), b.as_bytes()), wanted, "{a} {b}");
     }
 }
 
@@ -125,7 +125,7 @@ fn a_word_of_other_programs_is_answered_with_the_line() {
         ("delete x.db b k", "To remove a key: boltfs rm x.db b/k"),
         (
             "mkdir x.db b",
-            "To make a bucket, mount it: boltfs x.db mnt && mkdir mnt/b && boltfs umount mnt",
+            "To create a bucket, mount it: boltfs x.db mnt && mkdir mnt/b && boltfs umount mnt",
         ),
         (
             "edit x.db b/k",
@@ -142,7 +142,7 @@ fn a_word_of_other_programs_is_answered_with_the_line() {
 fn a_path_that_goes_on_behind_the_database_is_told() {
     assert_eq!(
         told("cat --raw Cargo.toml/members/7"),
-        "Cargo.toml is a file; what is in it comes after a space: boltfs cat --raw Cargo.toml \
+        "Cargo.toml is a file; put a space before the path inside it: boltfs cat --raw Cargo.toml \
          members/7"
     );
     for fine in [

@@ -69,8 +69,9 @@ fn the_man_page_has_its_sections_and_examples() {
     assert!(places.is_sorted(), "{text}");
     for line in [
         "boltfs db mnt/",
-        "grep -L '\"name\"' mnt/members/*",
-        "rm mnt/members/920c1b791dddb17e",
+        "grep -r example.org mnt/",
+        "rm mnt/users/bob",
+        "boltfs etcd restore snapshot.db /var/lib/etcd",
         "boltfs umount mnt",
     ] {
         assert!(
@@ -88,6 +89,7 @@ fn the_man_page_has_its_sections_and_examples() {
     ] {
         assert!(text.contains(words), "no {words} in {text}");
     }
+    assert_eq!(text.matches("/var/lib/rancher/k3s").count(), 1, "{text}");
     // Examples can be pasted: no typographic hyphens or quotation marks.
     assert!(
         text.contains("boltfs db -- sh -c 'rm \"$BOLTFS_MOUNT\"/members"),
