@@ -49,3 +49,23 @@ fn the_example_of_each_command_succeeds() {
     }
     assert!(tried > 20, "{groups}");
 }
+
+#[test]
+fn the_opening_example_reads_and_edits_an_ordinary_database() {
+    let case = Case::new();
+    let fill = r#"rm db; boltfs --create db mnt; mkdir mnt/users
+        printf '{"mail":"alice@example.org"}' > mnt/users/alice
+        printf '{}' > mnt/users/bob; boltfs umount mnt"#;
+    case.sh(fill).expect_success();
+    let help = case.boltfs(&["--help"]).expect_success().text();
+    let (intro, _) = help.split_once("\nLook:\n").expect("commands in groups");
+    let example = intro.lines().filter_map(|line| line.strip_prefix("    "));
+    let example = example.collect::<Vec<_>>().join("\n");
+    let mail = r#"  "mail": "alice@example.org""#;
+    assert_eq!(
+        case.sh(&example).expect_success().text(),
+        format!("{{\n{mail}\n}}\nmnt/users/alice:{mail}\n")
+    );
+    assert!(case.value("users", "alice").is_some());
+    assert_eq!(case.value("users", "bob"), None);
+}

@@ -444,14 +444,12 @@ fn each_row_of_names_and_values_does_what_it_says() {
     assert_eq!(case.value("new", "KEY").as_deref(), Some("VALUE"));
 }
 
-/// As `--help` and the man page tell it.
+/// The command that docs/etcd.md uses to find the member that never started.
 #[test]
 fn the_dead_member_is_the_one_without_a_name() {
     let case = sample();
-    let help = case.boltfs(&["--help"]).expect_success().text();
-    let lines: Vec<_> = help.lines().map(str::trim).collect();
     let grep = "grep -L '\"name\"' mnt/members/*";
-    assert!(lines.contains(&grep), "{help}");
+    assert!(include_str!("../../docs/etcd.md").contains(grep));
     let dead = case.sh(&format!("boltfs db mnt; {grep}")).expect_success();
     assert_eq!(dead.text(), "mnt/members/dd212e7b59732e04\n");
 }

@@ -91,7 +91,7 @@ fn nothing_can_be_edited_there() {
         "--backup=out",
     ] {
         let refused = case.boltfs(&["-o", "salvage", option, "db", "mnt"]);
-        assert_failed(&refused, 2, "edit what `boltfs salvage DB OUT` makes");
+        assert_failed(&refused, 2, "`boltfs salvage DB OUT` and edit OUT");
     }
     let both = case.boltfs(&["-o", "salvage", "-r", "--snapshot", "db", "mnt"]);
     assert_failed(&both, 2, "give one of them");

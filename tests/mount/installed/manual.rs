@@ -71,7 +71,7 @@ fn the_man_page_has_its_sections_and_examples() {
         "boltfs db mnt/",
         "grep -r example.org mnt/",
         "rm mnt/users/bob",
-        "boltfs etcd restore snapshot.db /var/lib/etcd",
+        "boltfs etcd restore snapshot.db /var/lib/etcd --name node-1",
         "boltfs umount mnt",
     ] {
         assert!(
