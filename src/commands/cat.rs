@@ -8,6 +8,7 @@ use std::path::Path;
 use clap::Args;
 use os_display::Quotable;
 
+use super::exit::{FAILURE, SUCCESS};
 use super::source_args::SourceArgs;
 use crate::decoded::key_line;
 use crate::host::failure::{Failure, Result};
@@ -63,20 +64,17 @@ impl CatArgs {
             is_terminal: io::stdout().is_terminal(),
             out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
             written: Ok(()),
+            has_failed: false,
         };
-        let mut status = 0;
         for path in &self.paths {
             let mut path = path.clone();
             if self.decoded {
                 path = Path::new(DECODED).join(path).into();
             }
-            if let Err(failure) = cat.all(&path) {
-                cat.say(&failure);
-                status = 1;
-            }
+            cat.all(&path);
         }
         printed(cat.written.and_then(|()| cat.out.flush()))?;
-        Ok(status)
+        Ok(if cat.has_failed { FAILURE } else { SUCCESS })
     }
 }
 
@@ -89,28 +87,39 @@ struct Cat<'a> {
     out: BufWriter<io::StdoutLock<'a>>,
     /// The first error of a write. Nothing more is printed after it.
     written: io::Result<()>,
+    /// At least one path or value could not be printed.
+    has_failed: bool,
 }
 
 impl Cat<'_> {
-    /// Prints the values of the keys that `path` matches, up to the first that fails.
-    fn all(&mut self, path: &OsStr) -> Result<()> {
-        let (mut batch, mut bytes, mut printed) = (Vec::new(), 0, Ok(()));
+    /// Prints the values of the keys that `path` matches. Like cat(1), reports each failure and
+    /// continues.
+    fn all(&mut self, path: &OsStr) {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
         let found = find_each(self.store, path, &mut |entry| {
             bytes += entry.attr.size;
             batch.push(entry);
             if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
-                printed = self.values(&batch, bytes);
+                self.values(&batch, bytes);
                 batch.clear();
                 bytes = 0;
             }
-            printed.is_ok() && self.written.is_ok()
+            self.written.is_ok()
         });
-        printed.and_then(|()| self.values(&batch, bytes)).and(found)
+        self.values(&batch, bytes);
+        self.report(found);
+    }
+
+    fn report(&mut self, result: Result<()>) {
+        if let Err(failure) = result {
+            self.say(&failure);
+            self.has_failed = true;
+        }
     }
 
     /// Prints the values of `entries`, which have `bytes` in all. Short values that need no message
     /// are read together.
-    fn values(&mut self, entries: &[PathEntry], bytes: u64) -> Result<()> {
+    fn values(&mut self, entries: &[PathEntry], bytes: u64) {
         let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
         let is_plain = !self.is_terminal && !self.decoded && bytes <= PIECE as u64;
         let mut values = Vec::with_capacity(if is_plain { bytes as usize } else { 0 });
@@ -121,12 +130,13 @@ impl Cat<'_> {
             each.all(|value| closed(self.vfs, value).is_none())
         };
         if ends.flatten().filter(is_open).is_none() {
-            return entries.iter().try_for_each(|entry| self.value(entry));
-        }
-        if self.written.is_ok() {
+            for entry in entries {
+                let printed = self.value(entry);
+                self.report(printed);
+            }
+        } else if self.written.is_ok() {
             self.written = self.out.write_all(&values);
         }
-        Ok(())
     }
 
     /// Prints a message after the values that precede it.

@@ -6,13 +6,16 @@ use clap::Args;
 use os_display::Quotable;
 
 use crate::commands::exit::SUCCESS;
-use crate::commands::source_args::{EditArgs, SourceArgs};
+use crate::commands::source_args::{EditArgs, SourceArgs, force_long_help};
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::ops::direct::path::find_one;
 use crate::ops::direct::sequence;
 use crate::store::commit::destination::Destination;
+
+/// The refusal that only this command has, for the help of `--force`.
+const REUSE: &str = "- the application would assign IDs twice\n";
 
 /// Print or set the sequence of a bucket
 ///
@@ -22,7 +25,7 @@ use crate::store::commit::destination::Destination;
 /// changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs sequence db cluster 14")]
-#[command(mut_arg("force", |force| force.help("Set it even if IDs would be assigned twice")))]
+#[command(mut_arg("force", |force| force.long_help(force_long_help(REUSE))))]
 pub struct SequenceArgs {
     #[command(flatten)]
     source: SourceArgs,

@@ -38,6 +38,21 @@ impl SourceArgs {
     }
 }
 
+const FORCE_HELP: &str = "Commit even if boltfs would refuse (--help lists the cases)";
+
+/// Returns the long help of `--force`. `own` lists the cases that only one command has.
+pub fn force_long_help(own: &str) -> String {
+    format!(
+        "Commit even if boltfs would refuse\n\n\
+         This overrides all of these refusals at once:\n\
+         {own}\
+         - etcd or kube-apiserver could not read the result\n\
+         - a newer commit whose meta page is damaged would be destroyed\n\
+         - an etcd data directory would lose the keys of its v2 store\n\
+         - the new cluster of an etcd data directory would not store edits of members"
+    )
+}
+
 // Where an edit goes.
 #[derive(Debug, Args)]
 pub struct EditArgs {
@@ -53,8 +68,7 @@ pub struct EditArgs {
     #[arg(short = 'n', long, conflicts_with_all = ["backup", "output"])]
     dry_run: bool,
 
-    /// Store even what the program that the database belongs to could not read
-    #[arg(long)]
+    #[arg(long, help = FORCE_HELP, long_help = force_long_help(""))]
     pub force: bool,
 }
 

@@ -53,7 +53,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`refuse_overwriting`].
-    pub(super) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
+    pub(crate) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
         let overwrites = self.destination == Destination::Database { backup: None }
             && self.commit_target.is_none();
         match overwrites && self.vfs.committed_txid().is_none() {

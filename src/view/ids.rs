@@ -5,7 +5,7 @@
 //! from a sample of its keys.
 
 use super::binary_number::ByteOrder;
-use super::remark::Remark;
+use super::remark::{IntendedKey, Remark};
 use super::text::is_text;
 
 /// An ID further above the sequence than this is not reached soon. It is more likely a timestamp, a
@@ -68,12 +68,21 @@ pub fn binary_keys(name: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Returns the warning about the new `key` of a bucket with this `sequence`, which already has the
-/// keys in `sample`.
-pub fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
-    unlike_ids(key, sample).or_else(|| above_sequence(key, sample, sequence))
+/// keys in `sample`. `locate` looks up the big-endian key of an ID in that bucket.
+pub fn check_new_key(
+    key: &[u8],
+    sample: &[Vec<u8>],
+    sequence: u64,
+    locate: impl FnOnce(u64) -> IntendedKey,
+) -> Option<Remark> {
+    unlike_ids(key, sample, locate).or_else(|| above_sequence(key, sample, sequence))
 }
 
-fn unlike_ids(key: &[u8], sample: &[Vec<u8>]) -> Option<Remark> {
+fn unlike_ids(
+    key: &[u8],
+    sample: &[Vec<u8>],
+    locate: impl FnOnce(u64) -> IntendedKey,
+) -> Option<Remark> {
     /// Fewer keys can have the same length by chance.
     const CONVINCING: usize = 3;
     let width = sample.first()?.len();
@@ -88,7 +97,7 @@ fn unlike_ids(key: &[u8], sample: &[Vec<u8>]) -> Option<Remark> {
     };
     is_unlike.then(|| Remark::UnlikeIds {
         width,
-        number: number.filter(|_| sample.iter().any(is_usual)),
+        intended: number.filter(|_| sample.iter().any(is_usual)).map(locate),
     })
 }
 
@@ -108,6 +117,15 @@ fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remar
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn locate(id: u64) -> IntendedKey {
+        let (path, exists) = (String::new(), false);
+        IntendedKey { id, path, exists }
+    }
+
+    fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
+        super::check_new_key(key, sample, sequence, locate)
+    }
 
     fn big(id: u64) -> Vec<u8> {
         id.to_be_bytes().to_vec()
@@ -143,7 +161,12 @@ mod tests {
     #[test]
     fn a_key_of_another_form_is_found() {
         let ids = [big(1), big(2), big(3)];
-        let unlike = |number| Some(Remark::UnlikeIds { width: 8, number });
+        let unlike = |id: Option<u64>| {
+            Some(Remark::UnlikeIds {
+                width: 8,
+                intended: id.map(locate),
+            })
+        };
         assert_eq!(check_new_key(b"21", &ids[..1], 0), unlike(Some(21)));
         assert_eq!(check_new_key(b"\x15", &ids, 0), unlike(None));
         assert_eq!(check_new_key(b"name", &ids, 0), unlike(None));

@@ -5,9 +5,11 @@
 
 use std::borrow::Cow;
 
+use os_display::Quotable;
+
 use super::binary_number::{self, Layout};
 use super::text::{Note, is_text};
-use super::{broken, encoding, escapes, json, name, number};
+use super::{broken, encoding, escapes, json, number};
 
 /// One remark.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +42,8 @@ pub enum Remark {
     EndsInNewline,
     /// Content that looks like a copy out of the mount is stored as compact JSON.
     StoredCompact,
+    /// A new key with `{}` or `[]` and a newline is stored without the newline.
+    EmptyJsonTrimmed,
     /// A new key of etcd is stored without the lease that it had, or that its original has.
     LeaseLeftOff,
     /// The same, since the lease does not exist any more.
@@ -63,8 +67,8 @@ pub enum Remark {
     UnlikeIds {
         /// Length of those IDs, in bytes.
         width: usize,
-        /// The number that the key spells, if `boltfs name --int` gives it the form of the IDs.
-        number: Option<u64>,
+        /// The binary key of the number that the new key spells, if the IDs are big-endian uint64.
+        intended: Option<IntendedKey>,
     },
     /// A binary number was replaced by text, or by a value of another length.
     NoLongerNumber {
@@ -77,6 +81,17 @@ pub enum Remark {
     Refused(String),
     /// That program could read it, and do what nobody has meant; why.
     Doubtful(String),
+}
+
+/// The binary key that a user probably meant by typing an ID in decimal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IntendedKey {
+    /// The ID.
+    pub id: u64,
+    /// The path of the key from the root, as `boltfs mv` takes it.
+    pub path: String,
+    /// The key may exist already, so a rename could overwrite a record.
+    pub exists: bool,
 }
 
 impl Remark {
@@ -108,7 +123,7 @@ impl Remark {
             Remark::EncodingKept => "stored as plain UTF-8",
             Remark::LineEndsKept => "line ends as before",
             Remark::OtherEncoding => "not plain UTF-8",
-            Remark::NewlineLeftOff => "final newline left off",
+            Remark::NewlineLeftOff | Remark::EmptyJsonTrimmed => "final newline left off",
             Remark::EndsInNewline => "ends in a newline",
             Remark::StoredCompact => "stored as compact JSON",
             Remark::LeaseLeftOff => "without its lease",
@@ -163,6 +178,7 @@ impl Remark {
                 "ends in a newline; if you did not mean it, write the value with printf"
             }
             Remark::StoredCompact => "indented JSON under a new key is stored compact",
+            Remark::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
             Remark::LeaseLeftOff => {
                 "is stored without the lease that it had, so it does not expire; `cp -a` keeps it"
             }
@@ -181,7 +197,9 @@ impl Remark {
             Remark::Rounded(number) => return rounded(number).into(),
             Remark::SequenceLost(was) => return sequence_lost(*was).into(),
             Remark::AboveSequence { id, sequence } => return above_sequence(*id, *sequence).into(),
-            Remark::UnlikeIds { width, number } => return unlike_ids(*width, *number).into(),
+            Remark::UnlikeIds { width, intended } => {
+                return unlike_ids(*width, intended.as_ref()).into();
+            }
             Remark::NoLongerNumber { layout, typed } => {
                 return no_longer_number(*layout, typed.as_deref()).into();
             }
@@ -222,14 +240,16 @@ fn above_sequence(id: u64, sequence: u64) -> String {
     )
 }
 
-fn unlike_ids(width: usize, number: Option<u64>) -> String {
-    let next = match number {
-        Some(number) => {
-            let name = name::encode(&number.to_be_bytes(), false);
-            let name = String::from_utf8_lossy(&name);
-            format!("rename it to {name} (boltfs name --int {number})")
-        }
-        None => "name it like those".to_owned(),
+fn unlike_ids(width: usize, intended: Option<&IntendedKey>) -> String {
+    let next = match intended {
+        Some(IntendedKey { id, path, exists }) => match (exists, path.maybe_quote()) {
+            (true, path) => format!(
+                "ID {id} exists already as {path}, and a rename would overwrite that record: \
+                 delete this key, or give it an unused ID"
+            ),
+            (false, path) => format!("rename it to {path} (boltfs name --int {id})"),
+        },
+        None => "give it a key of the same form".to_owned(),
     };
     format!(
         "the other keys in this bucket are binary numbers of {width} bytes, and the application \
@@ -260,6 +280,9 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     match note {
         Note::NoLongerJson => remarks.push(no_json(new)),
         Note::NewlineLeftOff => remarks.push(Remark::NewlineLeftOff),
+        Note::JsonCompacted if matches!(new, b"{}" | b"[]") => {
+            remarks.push(Remark::EmptyJsonTrimmed)
+        }
         Note::JsonCompacted => remarks.push(Remark::StoredCompact),
         Note::EncodingKept => remarks.push(Remark::EncodingKept),
         Note::LineEndsKept => remarks.push(Remark::LineEndsKept),

@@ -40,6 +40,10 @@ pub fn commit(store: &Store, force: bool) -> Result<Report> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
+    // The user may have given --force for another reason.
+    if force && let Err(refusal) = store.refuse_overwriting_lost_commit() {
+        log::warn!("--force overrides this refusal: {}", refusal.what());
+    }
     let waiting = SlowNotice::new();
     let target = store.target().to_owned();
     let reads_all = damage::first_commit_reads_all(store);

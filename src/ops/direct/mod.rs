@@ -27,6 +27,7 @@ use crate::store::database;
 use crate::store::open_store::Store;
 use crate::store::recovery;
 use crate::vfs;
+use crate::view::name::MAX_NAME;
 use crate::view::visible::line;
 
 /// A database, and how to open it.
@@ -136,6 +137,7 @@ pub fn refused(store: &Store, path: &str, e: &vfs::Error) -> Failure {
         vfs::Error::Damaged(_) | vfs::Error::Incomplete | vfs::Error::Lost => {
             format!("See what is damaged: boltfs check {database}")
         }
+        vfs::Error::NameTooLong => format!("A new name can have at most {MAX_NAME} bytes."),
         _ => format!("See what there is: boltfs ls {database}"),
     };
     Failure::new(format!("{}: {e}", line(path)), next)

@@ -187,7 +187,8 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> b
     if names.is_empty() {
         buckets.pop().map(&mut *each);
     }
-    let mut go_on = true;
+    // Damage in one bucket must not hide the matches in the next ones.
+    let (mut go_on, mut result) = (true, Ok(()));
     for (depth, name) in names.iter().enumerate() {
         for above in std::mem::take(&mut buckets) {
             let stepped = step(&vfs, &above, name, &mut |entry| {
@@ -198,13 +199,13 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> b
                 }
                 go_on
             });
-            stepped.map_err(|e| refused(store, &above.shown(), &e))?;
+            result = result.and(stepped.map_err(|e| refused(store, &above.shown(), &e)));
             if !go_on {
-                return Ok(());
+                return result;
             }
         }
     }
-    Ok(())
+    result
 }
 
 /// Finds the one entry that `given` names.
@@ -275,20 +276,27 @@ pub fn each_inside(
 fn missing(store: &Store, given: &OsStr) -> Failure {
     let path = given.to_string_lossy();
     let database = store.path().maybe_quote();
+    // Without quotes, final dots would be taken for the end of the sentence.
+    let shown = path.maybe_quote().force(path.ends_with('.'));
+    let what = format!("{database} has no {shown}");
     let below = path.trim_start_matches('/');
     if let Some(tree) = tree_name(store).filter(|tree| !below.starts_with(tree))
         && let in_tree = format!("{tree}/{below}")
         && matches(store, in_tree.as_ref()).is_ok_and(|found| !found.is_empty())
     {
         return Failure::new(
-            format!("{database} has no {}", path.maybe_quote()),
+            what,
             format!("It is one of etcd's keys: {}", in_tree.maybe_quote()),
         );
     }
-    Failure::new(
-        format!("{database} has no {}", path.maybe_quote()),
-        stored_as(store, given).unwrap_or_else(|| see_all(store)),
-    )
+    let next = match stored_as(store, given) {
+        Some(next) => next,
+        None if names(given).contains(&&b".."[..]) => {
+            "Paths in a database cannot contain \"..\": give the path from the root.".to_owned()
+        }
+        None => see_all(store),
+    };
+    Failure::new(what, next)
 }
 
 /// Says why `path` cannot be created, with the valid spelling if that is the reason.

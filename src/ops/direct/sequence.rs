@@ -5,6 +5,7 @@ use os_display::Quotable;
 use super::path::{PathEntry, each_inside};
 use super::refused;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::store::open_store::Store;
 use crate::vfs::{Error, SetXattr};
@@ -36,8 +37,12 @@ pub fn get(store: &Store, bucket: &PathEntry) -> Result<u64> {
 /// As [`get`]. Without `force`, also if the application would assign an ID twice.
 pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Result<()> {
     let current = get(store, bucket)?;
-    if !force {
-        refuse_reuse(store, bucket, current, number)?;
+    if !force && let Err(reuse) = refuse_reuse(store, bucket, current, number) {
+        // --force overrides both refusals, so the user must see both before adding it.
+        store
+            .refuse_overwriting_lost_commit()
+            .inspect_err(|_| say(&reuse))?;
+        return Err(reuse);
     }
     let (name, digits) = (SEQUENCE.as_bytes(), number.to_string());
     let vfs = store.vfs();

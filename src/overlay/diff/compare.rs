@@ -16,7 +16,8 @@ use crate::overlay::staged::{Entry, Staged};
 use crate::programs;
 use crate::view::ids::check_new_key;
 use crate::view::leftover::is_leftover;
-use crate::view::remark::Remark;
+use crate::view::name;
+use crate::view::remark::{IntendedKey, Remark};
 use crate::view::text::Stored;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -174,12 +175,21 @@ impl<'a> DirPair<'a> {
     }
 
     /// Returns the warning about a new key, or a new `bucket`, that conflicts with the IDs here.
-    fn check_new_key(&self, key: &[u8], bucket: bool) -> Option<Remark> {
+    fn check_new_key(&self, path: &[Vec<u8>], bucket: bool) -> Option<Remark> {
+        let (key, parents) = path.split_last()?;
         let (sample, sequence) = self.ids.get_or_init(|| {
             let sequence = sequence(self.new.tree, self.dir).unwrap_or(0);
             (KeySample::of(self.old.tree, self.dir), sequence)
         });
-        check_new_key(key, sample.keys(bucket), *sequence)
+        check_new_key(key, sample.keys(bucket), *sequence, |id| {
+            let key = id.to_be_bytes();
+            let keys = [parents, &[key.to_vec()]].concat();
+            IntendedKey {
+                id,
+                path: name::path(keys.iter().map(Vec::as_slice)),
+                exists: !matches!(self.new.tree.find(self.dir, &key), Ok(None)),
+            }
+        })
     }
 
     /// Whether this entry of both trees is a file that nobody has written to since. Its stored
@@ -252,7 +262,7 @@ impl<'b> KeyPair<'_, 'b> {
         let key = self.path.last().map_or(&[][..], |key| key);
         let remark = match is_new && is_free {
             true if is_leftover(key, view.names) => Some(Remark::Leftover),
-            true => self.dirs.check_new_key(key, bucket),
+            true => self.dirs.check_new_key(self.path, bucket),
             false => None,
         };
         Pending {

@@ -1,0 +1,98 @@
+//! Errors and warnings of the commands without a mount are true, and their advice is safe.
+
+use std::fs;
+
+use boltfs::bolt::meta::Metas;
+use boltfs::bolt::page::HEADER;
+
+use crate::common::case::{Case, assert_failed};
+
+/// Adds the bucket `users`, with the IDs 1 to 3 and the sequence 20.
+fn with_users() -> Case {
+    let case = Case::new();
+    case.sh(
+        "for id in 1 2 3; do printf old | boltfs put -p db users/$(boltfs name --int $id); done
+         boltfs sequence db users 20",
+    )
+    .expect_success();
+    case
+}
+
+// Proves U1.
+#[test]
+fn cat_reports_a_bucket_and_prints_the_later_keys() {
+    let case = Case::new();
+    case.sh("for key in x1/a x1/m/k x1/z x2/y; do printf $key, | boltfs put -p db $key; done")
+        .expect_success();
+    let output = case.sh("boltfs cat db 'x?/*' 2>errors || echo $?; grep -c 'x1/m/ is a' errors");
+    assert_eq!(output.expect_success().text(), "x1/a,x1/z,x2/y,1\n1\n");
+}
+
+// Proves V16.
+#[test]
+fn the_advice_for_a_decimal_id_never_overwrites_a_record() {
+    let case = with_users();
+    case.sh("printf new | boltfs put db users/14 2>said
+         boltfs mv db users/14 $(grep -o 'rename it to [^ ]*' said | cut -d ' ' -f 4)
+         [ $(boltfs cat db users/0x000000000000000e) = new ]")
+        .expect_success();
+    let said = case.sh("printf new | boltfs put db users/2").to_string();
+    assert!(
+        said.contains("exists already as users/0x0000000000000002"),
+        "{said}"
+    );
+    assert!(!said.contains("rename it to"), "{said}");
+}
+
+// Proves U10.
+#[test]
+fn sequence_shows_every_refusal_that_force_overrides() {
+    let case = with_users();
+    case.sh("printf last | boltfs put -p db notes/last")
+        .expect_success();
+    let mut bytes = fs::read(case.db()).unwrap();
+    let metas = Metas::find(&bytes).unwrap();
+    let newer = usize::from(metas.current().unwrap()) * metas.page_size as usize;
+    bytes[newer + HEADER + 56] ^= 1;
+    fs::write(case.db(), bytes).unwrap();
+    let refused = case.boltfs(&["sequence", "db", "users", "3"]);
+    assert_failed(&refused, 1, "Give 20");
+    assert_failed(&refused, 1, "would destroy");
+    let forced = case.boltfs(&["sequence", "db", "users", "3", "--force"]);
+    assert!(
+        forced
+            .expect_success()
+            .to_string()
+            .contains("would destroy")
+    );
+    for command in ["put", "mv", "rm", "apply", "sequence"] {
+        let help = case.boltfs(&[command, "--help"]).expect_success().text();
+        for refusal in [
+            "kube-apiserver could",
+            "meta page",
+            "v2 store",
+            "edits of members",
+        ] {
+            assert!(help.contains(refusal), "{command}: {refusal}");
+        }
+    }
+}
+
+#[test]
+fn messages_about_names_and_empty_json_are_true() {
+    let case = with_users();
+    let long = format!("users/{}", "n".repeat(300));
+    assert_failed(
+        &case.boltfs(&["put", "db", &long, "/dev/null"]),
+        1,
+        "255 bytes",
+    );
+    let dots = case.boltfs(&["rm", "-n", "-r", "db", "users/.."]);
+    assert_failed(&dots, 1, "has no 'users/..'");
+    assert_failed(&dots, 1, "cannot contain");
+    let said = case
+        .sh("echo {} | boltfs put -p db notes/empty")
+        .to_string();
+    assert!(said.contains("without its final newline"), "{said}");
+    assert_eq!(case.value("notes", "empty").as_deref(), Some("{}"));
+}
