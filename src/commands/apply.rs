@@ -9,22 +9,22 @@ use super::source_args::EditArgs;
 use crate::host::failure::Result;
 use crate::ops::worktree::apply::{ApplyRequest, run_apply};
 
-/// Commit what was edited in an exported directory
+/// Commit the edits in an exported directory
 ///
-/// In one transaction. It is refused if the database was changed since the export. Exit status:
-/// 0 done, or nothing to do; 1 nothing was changed.
+/// Uses one transaction. Refuses if the database was changed since the export, unless --merge is
+/// given. Exit status: 0 done, or nothing to do; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs apply files")]
 pub struct ApplyArgs {
-    /// A directory that boltfs export has made
+    /// A directory created by boltfs export
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
 
-    /// Commit also if the database was changed since, but not in the same places
+    /// Merge with changes to the database since the export, unless both changed the same key
     #[arg(long)]
     merge: bool,
 
-    /// Where the database is now, if it was moved or renamed since
+    /// The database's new path, if it was moved or renamed since the export
     #[arg(long, value_name = "DB")]
     database: Option<PathBuf>,
 
@@ -39,11 +39,10 @@ pub struct ApplyArgs {
 }
 
 impl ApplyArgs {
-    /// Commits what was changed in the directory since its export, and says so. Returns the exit
-    /// status.
+    /// Commits the changes and prints the report. Returns the exit status.
     ///
     /// # Errors
-    /// Those of [`run_apply`].
+    /// As [`run_apply`].
     pub fn run(self) -> Result<u8> {
         let request = ApplyRequest {
             destination: self.edit.destination(),

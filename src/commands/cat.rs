@@ -23,18 +23,19 @@ use crate::vfs::{self, Vfs};
 use crate::view::name::{self, Decoded};
 use crate::view::text::is_text;
 
-/// Bytes that `cat` collects before it writes: the capacity of a pipe.
+/// Size of the output buffer in bytes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
 
-/// Most keys that `cat` reads together.
+/// Maximum number of keys that are read in one batch.
 const BATCH: usize = 256;
 
-/// Where a mount has the values that are decoded.
+/// The directory of a mount that has the decoded values.
 const DECODED: &str = ".boltfs/decoded";
 
 /// Print the values of keys
 ///
-/// Without a mount, and as a mount shows them. Exit status: 0 done; 1 a key is not there.
+/// Needs no mount, and prints values as a mount shows them. Exit status: 0 done; 1 a path does not
+/// exist, is a bucket or cannot be read (the other values are still printed).
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
 pub struct CatArgs {
@@ -45,16 +46,16 @@ pub struct CatArgs {
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 
-    /// Say what binary keys and values can be: a time, a number, protobuf, MessagePack, gzip, …
+    /// Decode binary keys and values (a best guess): time, number, protobuf, MessagePack, gzip, …
     #[arg(long, conflicts_with = "raw")]
     decoded: bool,
 }
 
 impl CatArgs {
-    /// Prints values, one after the other. Returns the exit status: 1 if one is not there.
+    /// Prints the values in order. Returns the exit status: 1 if any could not be printed.
     ///
     /// # Errors
-    /// The database cannot be opened, or not all can be printed.
+    /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         let store = self.source.source().open_to_look()?;
         let mut cat = Cat {
@@ -85,7 +86,7 @@ struct Cat<'a> {
     decoded: bool,
     is_terminal: bool,
     out: BufWriter<io::StdoutLock<'a>>,
-    /// The first error of a write. Nothing more is printed after it.
+    /// The first write error. Nothing more is printed after it.
     written: io::Result<()>,
     /// At least one path or value could not be printed.
     has_failed: bool,
@@ -117,19 +118,19 @@ impl Cat<'_> {
         }
     }
 
-    /// Prints the values of `entries`, which have `bytes` in all. Short values that need no message
-    /// are read together.
+    /// Prints the values of `entries`, whose total size is `bytes`. Short values that need no
+    /// message are read in one batch.
     fn values(&mut self, entries: &[PathEntry], bytes: u64) {
         let inos: Vec<_> = entries.iter().map(|entry| entry.attr.ino).collect();
         let is_plain = !self.is_terminal && !self.decoded && bytes <= PIECE as u64;
         let mut values = Vec::with_capacity(if is_plain { bytes as usize } else { 0 });
         let ends = is_plain.then(|| self.vfs.read_many(&inos, &mut values));
-        let is_open = |ends: &Vec<usize>| {
+        let is_plaintext = |ends: &Vec<usize>| {
             let starts = [0].into_iter().chain(ends.iter().copied());
             let mut each = starts.zip(ends).map(|(start, &end)| &values[start..end]);
-            each.all(|value| closed(self.vfs, value).is_none())
+            each.all(|value| undecryptable(self.vfs, value).is_none())
         };
-        if ends.flatten().filter(is_open).is_none() {
+        if ends.flatten().filter(is_plaintext).is_none() {
             for entry in entries {
                 let printed = self.value(entry);
                 self.report(printed);
@@ -166,9 +167,10 @@ impl Cat<'_> {
         }
         let path = entry.path.maybe_quote();
         let vfs = self.vfs;
-        if let Ok(Some(closed)) = vfs.read(entry.attr.ino, 0, PIECE, |piece| closed(vfs, piece)) {
-            let next = closed.advice.clone().unwrap_or_default();
-            let failure = Failure::new(format!("{path} is {closed}"), next);
+        if let Ok(Some(why)) = vfs.read(entry.attr.ino, 0, PIECE, |piece| undecryptable(vfs, piece))
+        {
+            let next = why.advice.clone().unwrap_or_default();
+            let failure = Failure::new(format!("{path} is {why}"), next);
             if self.is_terminal {
                 return Err(failure);
             }
@@ -176,9 +178,9 @@ impl Cat<'_> {
         }
         if self.is_terminal && !is_all_text(self.vfs, entry).map_err(unreadable)? {
             return Err(Failure::new(
-                format!("{path} is no text"),
+                format!("{path} is binary"),
                 format!(
-                    "See what it can be: boltfs cat --decoded {database} {path}; or its bytes: \
+                    "Decode it: boltfs cat --decoded {database} {path}; or print its bytes: \
                      boltfs cat {database} {path} | xxd"
                 ),
             ));
@@ -191,8 +193,8 @@ impl Cat<'_> {
     }
 }
 
-/// Returns what a binary key can be, unless the decoded value says so: text and JSON are printed
-/// unchanged.
+/// Returns the decoded form of a binary key, unless the decoded value already ends with it. Text
+/// and JSON values never do, since they are printed unchanged.
 fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
     let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
         return None;
@@ -202,8 +204,8 @@ fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
     (!text.ends_with(line.as_bytes())).then(|| format!("{name}: {}", line.trim_end()))
 }
 
-/// Returns why a value that is `shown` so could not be decrypted, if it is encrypted.
-fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
+/// Returns why the value `shown` could not be decrypted, if it is still ciphertext.
+fn undecryptable(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
     let view = &vfs.options().view;
     view.keyring
         .as_ref()
@@ -211,7 +213,7 @@ fn closed(vfs: &Vfs, shown: &[u8]) -> Option<Undecryptable> {
         .undecryptable(shown)
 }
 
-/// Returns true if the whole value is text, so that a terminal can take it.
+/// Returns true if the whole value is text, and so safe for a terminal.
 fn is_all_text(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<bool> {
     let mut offset = 0;
     loop {
@@ -230,7 +232,7 @@ fn is_all_text(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<bool> {
     }
 }
 
-/// `piece` without a character that goes on in the next one.
+/// Returns `piece` without a final UTF-8 character that continues in the next piece.
 fn whole_characters(piece: &[u8]) -> &[u8] {
     match str::from_utf8(piece) {
         Err(e) if e.error_len().is_none() => piece.get(..e.valid_up_to()).unwrap_or(piece),

@@ -15,33 +15,32 @@ use crate::view::plural;
 
 /// Write all buckets and keys as plain files
 ///
-/// Without a mount, and as a mount would show them. Edit the files, and commit with `boltfs
-/// apply`. Exit status: 0 done; 1 there is no new directory.
+/// Needs no mount. The files are those that a mount would show. Edit them, then commit with `boltfs
+/// apply`. Exit status: 0 done; 1 the directory was not created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs export db files")]
 pub struct ExportArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// The new directory (never over another one)
+    /// The new directory (must not exist)
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
 
-    /// Only these buckets, as a mount names them
+    /// Export only these buckets, as a mount names them
     #[arg(value_name = "BUCKET")]
     buckets: Vec<OsString>,
 
-    /// Export etcd's keys alone, as a mount with --etcd shows them
+    /// Export only etcd's keys, as a mount with --etcd shows them
     #[arg(long, conflicts_with = "buckets")]
     etcd: bool,
 }
 
 impl ExportArgs {
-    /// Writes these buckets, or everything if there are none, below the new directory, and says
-    /// so.
+    /// Exports the database and prints a summary. Returns the exit status.
     ///
     /// # Errors
-    /// There is no such directory.
+    /// As [`export_to`].
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
         source.view.keys_alone = self.etcd;

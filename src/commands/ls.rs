@@ -23,8 +23,8 @@ use crate::view::visible::line;
 
 /// List buckets and keys
 ///
-/// Without a mount. Each line is a path that other commands take. Exit status: 0 done; 1 a path
-/// is not there, or not all can be listed.
+/// Needs no mount. Each line is a path that other commands accept. Exit status: 0 done; 1 a path
+/// does not exist, or the listing is incomplete.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs ls -l db members")]
 #[command(disable_help_flag = true)]
@@ -36,7 +36,7 @@ pub struct LsArgs {
     #[arg(value_name = "PATH")]
     paths: Vec<OsString>,
 
-    /// List buckets themselves, not what is in them
+    /// List buckets themselves, not their contents
     #[arg(short, long = "directory", conflicts_with = "recursive")]
     directory: bool,
 
@@ -48,7 +48,7 @@ pub struct LsArgs {
     #[arg(short = 'h', long)]
     human_readable: bool,
 
-    // Nothing is hidden, and each name has a line. But fingers type it.
+    // Accepted out of habit: nothing is hidden, and each name has its own line anyway.
     #[arg(short = 'a', short_alias = '1', hide = true)]
     all: bool,
 
@@ -56,24 +56,24 @@ pub struct LsArgs {
     #[arg(long, action = ArgAction::HelpLong)]
     help: Option<bool>,
 
-    /// List the buckets inside, too
+    /// List nested buckets recursively
     #[arg(short = 'R', long)]
     recursive: bool,
 
-    /// Print a line of JSON for each entry, with its value as it is stored
+    /// Print one line of JSON for each entry, with its stored value
     #[arg(long, conflicts_with = "long")]
     json: bool,
 }
 
 impl LsArgs {
-    /// Prints the path of each entry, so that each line can be given to another command. Returns
-    /// the exit status: 1 if something is not there, or cannot be listed in full.
+    /// Prints the path of each entry. Returns the exit status: 1 if a path does not exist or cannot
+    /// be listed in full.
     ///
     /// # Errors
-    /// The database cannot be opened, or not all can be printed.
+    /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
-        // JSON always has values as they are stored.
+        // JSON output always has the stored bytes.
         source.view.raw |= self.json;
         let store = source.open_to_look()?;
         let vfs = store.vfs();
@@ -115,12 +115,12 @@ struct List<'a> {
     vfs: &'a Vfs,
     out: BufWriter<io::StdoutLock<'a>>,
     colours: bool,
-    /// Whether all could be printed so far. Nothing more is printed after an error.
+    /// The first write error. Nothing more is printed after it.
     written: io::Result<()>,
 }
 
 impl List<'_> {
-    /// Prints a key, or what is in a bucket.
+    /// Prints a key, or the contents of a bucket.
     fn all_of(&mut self, store: &Store, entry: PathEntry, note: &mut dyn FnMut(Failure)) {
         if !entry.is_bucket() || self.request.directory {
             self.entry(&entry);
@@ -138,7 +138,7 @@ impl List<'_> {
                 }
                 self.written.is_ok()
             });
-            // The first one is the next.
+            // `buckets` is a stack: visit the first nested bucket next.
             if let Some(inside) = buckets.get_mut(first..) {
                 inside.reverse();
             }
@@ -150,9 +150,9 @@ impl List<'_> {
 
     fn entry(&mut self, entry: &PathEntry) {
         let path = entry.shown();
-        // Another command needs the path as it is.
+        // Escape for a terminal only: another command needs the exact path.
         let shown = match self.out.get_ref().is_terminal() {
-            // As ls(1) shows directories.
+            // The colour that ls(1) gives directories.
             true if self.colours && entry.is_bucket() => {
                 Cow::Owned(format!("\x1b[1;34m{}\x1b[m", line(&path)))
             }
@@ -180,7 +180,7 @@ impl List<'_> {
     }
 }
 
-/// A key with its value, as text or, if it is none, in base64.
+/// Returns an entry as JSON. A value that is not UTF-8 is encoded in base64.
 fn as_json(entry: &PathEntry, value: Option<&[u8]>) -> Value {
     match value.map(|value| (str::from_utf8(value), value)) {
         None => json!({ "path": entry.path, "bucket": true }),

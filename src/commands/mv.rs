@@ -10,8 +10,8 @@ use crate::ops::direct::edit::rename;
 
 /// Rename or move a key or bucket
 ///
-/// Without a mount, in one transaction. What has the new name is replaced. Exit status: 0 done;
-/// 1 nothing was changed.
+/// Needs no mount, and uses one transaction. An existing key TO is overwritten. Exit status: 0
+/// done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs mv db cluster/note cluster/old-note")]
 pub struct MvArgs {
@@ -22,7 +22,7 @@ pub struct MvArgs {
     #[arg(value_name = "FROM")]
     from: OsString,
 
-    /// Its new path, or the bucket that it is to be in
+    /// The new path, or an existing bucket to move it into
     #[arg(value_name = "TO")]
     to: OsString,
 
@@ -31,10 +31,10 @@ pub struct MvArgs {
 }
 
 impl MvArgs {
-    /// Renames or moves a key or bucket, and says so. Returns the exit status.
+    /// Moves the key or bucket and prints the report. Returns the exit status.
     ///
     /// # Errors
-    /// Nothing was changed.
+    /// The database cannot be opened, or the move is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         self.edit
             .run(&self.source, |store| rename(store, &self.from, &self.to))

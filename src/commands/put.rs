@@ -18,7 +18,7 @@ use crate::view::visible::line;
 
 /// Store a value
 ///
-/// Without a mount, and as a mount would store it, in one transaction. Exit status: 0 done; 1
+/// Needs no mount. Stores the value as a mount would, in one transaction. Exit status: 0 done; 1
 /// nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs put db cluster/note note.txt")]
@@ -30,11 +30,11 @@ pub struct PutArgs {
     #[arg(value_name = "PATH")]
     path: OsString,
 
-    /// Where the value is (default: standard input)
+    /// File with the value (default: standard input)
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 
-    /// Make the buckets that are missing
+    /// Create missing buckets
     #[arg(short, long)]
     parents: bool,
 
@@ -43,12 +43,12 @@ pub struct PutArgs {
 }
 
 impl PutArgs {
-    /// Stores a value, and says so. Returns the exit status.
+    /// Stores the value and prints the report. Returns the exit status.
     ///
     /// # Errors
-    /// Nothing was changed.
+    /// The value cannot be read or stored. Nothing was changed.
     pub fn run(self) -> Result<u8> {
-        // Read first: it may come from a command that has the database open until its end.
+        // Read before locking: the value may come from a command that holds the database's lock.
         let value = read_value(self.file.as_deref())?;
         self.edit.run(&self.source, |store| {
             put(store, &self.path, value, self.parents)
@@ -58,13 +58,13 @@ impl PutArgs {
 
 fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
     let mut value = Vec::new();
-    // One byte more shows that it is too long.
+    // One extra byte reveals a value that is too long.
     let most = MAX_VALUE.saturating_add(1);
     let read = match file.filter(|file| *file != Path::new("-")) {
         Some(file) => File::open(file).and_then(read_all).map(|read| value = read),
         None => {
             if is_closed(&io::stdin()) {
-                let next = "Give the value there, or a file; an empty one is /dev/null.";
+                let next = "Pass the value on standard input or in a file (/dev/null if empty).";
                 return Err(Failure::new("the standard input is closed", next));
             }
             let input = io::stdin().lock();
@@ -85,8 +85,8 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
     Ok(value)
 }
 
-/// Whether this was closed when the program was started: it was then opened for reading and
-/// writing, which a shell does not do with `< /dev/null`.
+/// Returns true if standard input was closed at startup. Rust's runtime then opens `/dev/null` for
+/// reading and writing, which a shell does not do for `< /dev/null`.
 fn is_closed(input: &io::Stdin) -> bool {
     let null = rustix::fs::stat("/dev/null").map(|null| null.st_rdev);
     let is_null = rustix::fs::fstat(input).is_ok_and(|there| Ok(there.st_rdev) == null);

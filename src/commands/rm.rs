@@ -10,8 +10,8 @@ use crate::ops::direct::edit::remove;
 
 /// Delete keys
 ///
-/// Without a mount, in one transaction: all of them, or none if one is not there. Exit status:
-/// 0 done; 1 nothing was changed.
+/// Needs no mount, and uses one transaction: if one path does not exist, nothing is deleted. Exit
+/// status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs rm db members/dd212e7b59732e04")]
 pub struct RmArgs {
@@ -22,11 +22,11 @@ pub struct RmArgs {
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 
-    /// Delete buckets too, with all that is in them
+    /// Also delete buckets and their contents
     #[arg(short, long)]
     recursive: bool,
 
-    /// Do not mind a PATH where nothing is
+    /// Ignore paths that do not exist
     #[arg(short = 'f')]
     missing: bool,
 
@@ -35,10 +35,10 @@ pub struct RmArgs {
 }
 
 impl RmArgs {
-    /// Deletes keys and buckets, and says so. Returns the exit status.
+    /// Deletes the keys and buckets and prints the report. Returns the exit status.
     ///
     /// # Errors
-    /// Nothing was changed.
+    /// The database cannot be opened, or a deletion is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         self.edit.run(&self.source, |store| {
             remove(store, &self.paths, self.recursive, self.missing)

@@ -46,7 +46,7 @@ impl SequenceArgs {
     /// Prints the sequence, or sets it in one transaction. Returns the exit status.
     ///
     /// # Errors
-    /// Nothing was changed.
+    /// The bucket does not exist, or the new sequence is refused. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let Some(number) = self.number else {
             let store = self.source.source().open_to_look()?;

@@ -16,7 +16,7 @@ use crate::store::open_store::Store;
 
 #[derive(Debug, Args)]
 pub struct SourceArgs {
-    /// The database file
+    /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     pub database: PathBuf,
 
@@ -28,7 +28,7 @@ pub struct SourceArgs {
 }
 
 impl SourceArgs {
-    /// The database, and how to open it.
+    /// Returns the database and the options to open it with.
     pub fn source(&self) -> Source {
         Source {
             database: self.database.clone(),
@@ -53,18 +53,18 @@ pub fn force_long_help(own: &str) -> String {
     )
 }
 
-// Where an edit goes.
+// The options of a commit.
 #[derive(Debug, Args)]
 pub struct EditArgs {
-    /// Keep a copy from before the commit (never over a file)
+    /// Copy the database to FILE before the commit (must not exist)
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
 
-    /// Commit into a copy, not into DB (never over a file)
+    /// Commit to the copy FILE instead of DB (must not exist)
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    /// Only tell what would be changed; make no file
+    /// Only print what would be changed; write nothing
     #[arg(short = 'n', long, conflicts_with_all = ["backup", "output"])]
     dry_run: bool,
 
@@ -73,7 +73,7 @@ pub struct EditArgs {
 }
 
 impl EditArgs {
-    /// Where the commit goes.
+    /// Returns the destination of the commit.
     pub fn destination(&self) -> Destination {
         destination(self.output.clone(), self.backup.clone(), self.dry_run)
     }

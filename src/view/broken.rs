@@ -1,14 +1,14 @@
-//! Finds out why a text is not JSON.
+//! Explains the syntax error in invalid JSON.
 
 use std::str;
 
 use serde_core::de::IgnoredAny;
 use serde_json::error::Category;
 
-/// Quotes that word processors write, and that JSON does not know.
+/// Typographic quotes, which word processors insert and JSON does not allow.
 const PRINTED_QUOTES: [char; 8] = ['“', '”', '„', '‟', '‘', '’', '«', '»'];
 
-/// Where `text` stops to be JSON, and why. `None` if it is JSON.
+/// Returns the line and the cause of the first syntax error; `None` for valid JSON.
 pub fn why(text: &[u8]) -> Option<String> {
     if let Err(e) = str::from_utf8(text) {
         let before = text.get(..e.valid_up_to()).unwrap_or(text);
@@ -20,7 +20,7 @@ pub fn why(text: &[u8]) -> Option<String> {
     let said = said
         .rsplit_once(" at line ")
         .map_or(&*said, |(cause, _)| cause);
-    let (before, rest) = text.split_at(place(text, &e).min(text.len()));
+    let (before, rest) = text.split_at(error_offset(text, &e).min(text.len()));
     let next = str::from_utf8(rest)
         .ok()
         .and_then(|rest| rest.chars().next());
@@ -37,8 +37,8 @@ pub fn why(text: &[u8]) -> Option<String> {
     Some(format!("line {}: {cause}", e.line()))
 }
 
-/// Where the parser has stopped.
-fn place(text: &[u8], e: &serde_json::Error) -> usize {
+/// Returns the byte offset of the error.
+fn error_offset(text: &[u8], e: &serde_json::Error) -> usize {
     let lines = text.split_inclusive(|&byte| byte == b'\n');
     let before = lines.take(e.line().saturating_sub(1)).map(<[u8]>::len);
     before.sum::<usize>() + e.column().saturating_sub(1)

@@ -1,11 +1,11 @@
-//! Text as editors of other systems save it: as UTF-16, with a byte order mark, with a carriage
-//! return at the end of each line. Notepad and PowerShell do that.
+//! Detects and converts text as Notepad and PowerShell save it: UTF-16, byte order marks and CRLF
+//! line endings.
 
 /// The byte order mark in UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// A text that starts with a byte order mark, as UTF-8 without it. `None` if `content` starts with
-/// none, or is no text.
+/// Converts text that starts with a byte order mark to UTF-8 without one. Returns `None` if
+/// `content` has no such mark, or is binary.
 pub fn plain(content: &[u8]) -> Option<Vec<u8>> {
     let text = match content {
         [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes)?,
@@ -24,8 +24,8 @@ fn utf16(units: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
     text.ok().map(String::into_bytes)
 }
 
-/// `content` with line feeds alone, if all its lines end in carriage return and line feed, and
-/// those of the text `previous` do not.
+/// Converts `content` to LF line endings, if all its lines end in CRLF and the text `previous` uses
+/// LF.
 pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
     let count = |wanted: u8| content.iter().filter(|&&byte| byte == wanted).count();
     if previous.contains(&b'\r')
@@ -44,7 +44,7 @@ pub fn with_line_feeds(content: &[u8], previous: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-/// Whether these bytes are text: UTF-8 without control characters but tabs and the ends of lines.
+/// Returns true for UTF-8 without control characters other than tab, LF and CR.
 pub fn is_text(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok_and(|text| {
         !text
@@ -53,12 +53,13 @@ pub fn is_text(bytes: &[u8]) -> bool {
     })
 }
 
-/// Whether `content` is text that starts with a byte order mark.
+/// Returns true if `content` is text that starts with a byte order mark.
 pub fn is_marked(content: &[u8]) -> bool {
     plain(content).is_some_and(|text| !text.is_empty())
 }
 
-/// Whether `content` can be text of an old code page, such as Latin-1. Binary values may look so.
+/// Returns true if `content` may be text in a legacy code page, such as Latin-1. Binary values can
+/// match too.
 pub fn is_of_code_page(content: &[u8]) -> bool {
     let is_letter = |byte: &u8| !byte.is_ascii_control() || matches!(byte, b'\t' | b'\n' | b'\r');
     std::str::from_utf8(content).is_err() && content.iter().all(is_letter)

@@ -11,7 +11,7 @@ enum Unit {
     Inside(u16),
 }
 
-/// Whether the JSON texts `a` and `b` differ, and only in how characters of strings are written.
+/// Returns true if the JSON texts `a` and `b` differ, but only in the escapes in their strings.
 ///
 /// The result has no meaning for texts that are not JSON.
 pub fn alone_differ(a: &[u8], b: &[u8]) -> bool {

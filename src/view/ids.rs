@@ -53,7 +53,7 @@ pub fn ahead_of(sequence: u64, key: &[u8]) -> Option<u64> {
     encodings.find_map(|encoding| encoding.ahead_of(sequence, key))
 }
 
-/// Returns the binary keys that a person can mean by typing `name`, the likeliest first.
+/// Returns the binary keys that a user may mean by typing `name`, the likeliest first.
 pub fn binary_keys(name: &[u8]) -> Vec<Vec<u8>> {
     let Some(id) = Encoding::Decimal.read(name) else {
         return Vec::new();

@@ -1,20 +1,20 @@
-//! What a mount says about itself from its beginning to its end.
+//! The properties of a mount that never change, as shown in `.boltfs/info`.
 
-/// Where the edits of a mount go.
+/// The destination of the edits of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// Edits are refused.
     ReadOnly,
-    /// Into the database itself.
+    /// Edits are committed to the database itself.
     ReadWrite,
-    /// Into another file.
+    /// Edits are committed to another file.
     Output,
-    /// Nowhere.
+    /// Edits are accepted, but never committed.
     DryRun,
 }
 
 impl Mode {
-    /// The word for it in `.boltfs/info`.
+    /// Returns the name of the mode in `.boltfs/info`.
     pub fn word(self) -> &'static str {
         match self {
             Mode::ReadOnly => "read-only",
@@ -25,26 +25,26 @@ impl Mode {
     }
 }
 
-/// What stays the same for the life of a mount. Paths are as messages show them.
+/// The fixed properties of a mount. Paths are formatted for messages.
 #[derive(Debug, Clone)]
 pub struct MountInfo {
     /// The database.
     pub database: String,
-    /// The directory that it is mounted on.
+    /// The mount point.
     pub mountpoint: String,
     /// Where edits go.
     pub mode: Mode,
     /// The file that commits go to, if it is not the database.
     pub output: Option<String>,
-    /// The copy of the database that the first commit makes.
+    /// The backup file that the first commit creates.
     pub backup: Option<String>,
-    /// When it was mounted, in UTC, as RFC 3339 has it.
+    /// The time of the mount, in UTC and RFC 3339 format.
     pub started: String,
-    /// The user that serves it.
+    /// The user ID of the mount daemon.
     pub user: u32,
 }
 
-/// A mount that nobody has described yet: messages call its database `DB`.
+/// A placeholder: messages call its database `DB`.
 impl Default for MountInfo {
     fn default() -> MountInfo {
         MountInfo {

@@ -1,36 +1,35 @@
-//! JSON values as indented text, by moving white space only.
+//! Indents JSON values and restores them, by changing white space only.
 //!
-//! A JSON object or array is *shown* if its white space is that of a known [style](Style): then it
-//! can be taken out for showing and put back for storing. What is shown is what `jq .` prints, two
-//! spaces a level and a final newline, but numbers, escapes, the order of members and members that
-//! occur twice stay exactly as they are, since their bytes are copied. For every `v`
+//! A JSON object or array is *shown* indented if its white space follows a known [style](Style), so
+//! that the stored bytes can be restored. The layout is that of `jq .`: two spaces per level and a
+//! final newline. But tokens are copied verbatim, so numbers, escapes, member order and duplicate
+//! members are preserved. For every `v`
 //!
 //! ```text
 //! render(v) gives text and style  =>  collapse(text, style) == v
 //! ```
 //!
-//! What counts as JSON is RFC 8259, strictly: no byte order mark, no comment, no trailing comma,
-//! valid UTF-8, no raw control character in a string. (It allows an escape of half a surrogate
-//! pair, `"\ud800"`, and so do we.)
+//! The syntax is strictly RFC 8259: no byte order mark, no comment, no trailing comma, valid UTF-8,
+//! no raw control character in a string. As in the RFC, an escaped lone surrogate (`"\ud800"`) is
+//! allowed.
 //!
-//! One walk does everything. It goes over the tokens, needs one bit of memory for each level, and
-//! calls a `Sink` at each `Slot` between two tokens. One sink adds up the length of the white space
-//! there, another one writes it.
+//! All functions use one tokenizer. It needs one bit of memory for each level, and calls a `Sink`
+//! at each `Slot` between two tokens. One sink measures the white space there, another writes it.
 
 mod walk;
 
 pub use walk::MAX_DEPTH;
 use walk::{Sink, Slot, Walked, skip_white, walk};
 
-/// A value longer than this, in bytes, is shown as it is stored: nobody reads it, and every `stat`
-/// would have to walk over it.
+/// A value longer than this, in bytes, is shown as stored: it is too long to read by eye, and every
+/// `stat` would have to parse it.
 pub const MAX_VALUE: usize = 32 << 20;
 
 /// A value whose text would be longer than this, in bytes, is shown as it is stored. Indentation
 /// can turn one byte into a thousand, and 32 MiB of a hostile value must not become 32 GiB of text.
 pub const MAX_SHOWN: u64 = 128 << 20;
 
-/// What follows the commas and colons of a stored value.
+/// The white space after the commas and colons of a stored value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Separators {
     /// Nothing, as Go writes it (`{"a":[1,2]}`).
@@ -44,24 +43,23 @@ pub enum Separators {
 pub struct Style {
     /// After each comma and colon. A value that has neither is [`Separators::Compact`].
     pub separators: Separators,
-    /// Whether a line feed ends the value. There is no other white space.
+    /// A line feed ends the value. There is no other white space.
     pub newline: bool,
 }
 
-/// What is known about a value that is shown indented.
+/// The properties of a value that is shown indented.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shown {
-    /// How it is stored.
+    /// The style of the stored value.
     pub style: Style,
     /// The length of the shown text in bytes, at most [`MAX_SHOWN`].
     pub len: u64,
 }
 
-/// Whether `value` is shown indented, and how long that text is; `None` if it is shown as it is
-/// stored.
+/// Returns the style and the indented length of `value`; `None` if it is shown as stored.
 ///
-/// Allocates nothing, and stops at the first byte that decides it. For a value that is not JSON
-/// that is mostly the first one.
+/// Allocates nothing, and stops as soon as the answer is `None`: for most non-JSON values at the
+/// first byte.
 pub fn inspect(value: &[u8]) -> Option<Shown> {
     let mut measure = Measure { len: value.len() };
     let style = walk_stored(value, &mut measure)?;
@@ -69,13 +67,12 @@ pub fn inspect(value: &[u8]) -> Option<Shown> {
     (len <= MAX_SHOWN).then_some(Shown { style, len })
 }
 
-/// Appends the shown text of `value` to `out`; `None`, with `out` as it was, if it is shown as it
-/// is stored.
+/// Appends the indented text of `value` to `out`. Returns `None`, and leaves `out` unchanged, if
+/// the value is shown as stored.
 pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
     let start = out.len();
     if let Some(b'{' | b'[') = value.first() {
-        // An estimate that is mostly enough. Growing in steps would cost as much as everything
-        // else.
+        // This estimate is usually enough. Growing in steps would double the running time.
         out.reserve(value.len().min(MAX_VALUE) * 2);
     }
     let mut rewrite = Rewrite {
@@ -99,10 +96,9 @@ pub fn render(value: &[u8], out: &mut Vec<u8>) -> Option<Shown> {
     shown
 }
 
-/// The value of `style` that has the tokens of `text`, a JSON object or array with white space of
-/// any kind.
+/// Reformats `text`, a JSON object or array with any white space, in `style`.
 ///
-/// `None` if `text` is anything else, or nested deeper than [`MAX_DEPTH`].
+/// Returns `None` if `text` is anything else, or nested deeper than [`MAX_DEPTH`].
 pub fn collapse(text: &[u8], style: Style) -> Option<Vec<u8>> {
     match style.separators {
         Separators::Compact => rewrite_loose(text, style.newline, |_| b""),
@@ -113,13 +109,13 @@ pub fn collapse(text: &[u8], style: Style) -> Option<Vec<u8>> {
     }
 }
 
-/// Whether `text` is a JSON object or array, with white space of any kind.
+/// Returns true if `text` is a JSON object or array, with any white space.
 pub fn is_json(text: &[u8]) -> bool {
     walk::<true, _>(text, &mut Nothing)
         .is_some_and(|walked| skip_white(text, walked.end) == text.len())
 }
 
-/// Verifies that a text is JSON, and does nothing else.
+/// A sink that does nothing, for validation.
 struct Nothing;
 
 impl Sink for Nothing {
@@ -135,7 +131,7 @@ static BREAK: [u8; 1 + 2 * MAX_DEPTH] = {
     bytes
 };
 
-/// What a slot holds in a shown text.
+/// Returns the white space of a slot in indented text.
 fn indented(slot: Slot) -> &'static [u8] {
     match slot {
         Slot::Edge(depth) | Slot::Comma(depth) => &BREAK[..1 + 2 * depth.min(MAX_DEPTH)],
@@ -144,7 +140,7 @@ fn indented(slot: Slot) -> &'static [u8] {
     }
 }
 
-/// Adds up the length of the shown text.
+/// A sink that computes the length of the indented text.
 struct Measure {
     /// The length of the text, with the slots so far as they are shown.
     len: usize,
@@ -164,15 +160,15 @@ impl Sink for Measure {
     }
 }
 
-/// Copies the text with other white space.
+/// A sink that copies the text with new white space.
 struct Rewrite<'t, 'o, W> {
     text: &'t [u8],
     out: &'o mut Vec<u8>,
-    /// How much of the text has been copied, or left out.
+    /// Number of input bytes that have been copied or skipped.
     copied: usize,
     /// `out` must not grow longer than this.
     limit: usize,
-    /// What to put into a slot.
+    /// Returns the new white space of a slot.
     white: W,
 }
 
@@ -219,7 +215,7 @@ fn rewrite_loose(
     Some(out)
 }
 
-/// Walks a value as it is stored; its style, if it has one.
+/// Walks a stored value. Returns its style, if it has a known one.
 fn walk_stored(value: &[u8], sink: &mut impl Sink) -> Option<Style> {
     if value.len() > MAX_VALUE {
         return None;

@@ -1,19 +1,18 @@
-//! Recognises files that editors and tools make beside the one they work on.
+//! Recognises the backup, swap and temporary files that editors and tools leave behind.
 //!
 //! In a directory they are litter. In a database they are stray keys, and a program that expects
 //! only its own keys in a bucket may crash. etcd does so with `4913` or `8e9e05c52164694d.bak` in
 //! its bucket `members`.
 //!
-//! Editors make these names from the names they see. So a binary key, which is shown in hex, is
-//! never such a file, even if its last byte is that of `~`.
+//! Editors derive these names from the file names they see. So a binary key, which is shown in hex,
+//! is never such a file, even if its last byte is `~`.
 
 use super::name::Style;
 
-/// Ends of the names under which tools, and people, keep what they are about to change.
+/// Suffixes of backup and temporary files.
 const BACKUPS: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
 
-/// Whether a key, which is shown by the style `names`, looks like such a file, which should have
-/// been removed.
+/// Returns true if `key`, named in the style `names`, looks like a leftover file.
 pub fn is_leftover(key: &[u8], names: Style) -> bool {
     if names.is_derived(key) {
         return true;
@@ -22,11 +21,11 @@ pub fn is_leftover(key: &[u8], names: Style) -> bool {
         return false;
     }
     let backup = |end: &&[u8]| key.len() > end.len() && key.ends_with(end);
-    // vim's probe for a directory that it may write to
+    // vim's test of whether a directory is writable
     key == b"4913"
         || BACKUPS.iter().any(backup)
         || is_swap_file(key)
-        // emacs: the lock of NAME, and its unsaved content
+        // emacs: lock file and auto-save file
         || (key.starts_with(b".#") && key.len() > 2)
         || (key.len() > 2 && key.starts_with(b"#") && key.ends_with(b"#"))
         // NFS: unlinked while it was open
@@ -38,7 +37,7 @@ pub fn is_leftover(key: &[u8], names: Style) -> bool {
         || is_partial_transfer(key)
 }
 
-/// vim, and nano: `.NAME.swp`, `.NAME.swo` and so on.
+/// Matches the swap files of vim and nano: `.NAME.swp`, `.NAME.swo` and so on.
 fn is_swap_file(key: &[u8]) -> bool {
     let Some((name, [b'.', b's', b'w', b'a'..=b'p'])) = key.split_last_chunk() else {
         return false;
@@ -51,7 +50,8 @@ fn has_random_end(key: &[u8], start: &[u8], len: usize) -> bool {
     end.is_some_and(|end| end.len() == len && end.iter().all(u8::is_ascii_alphanumeric))
 }
 
-/// rsync: `.NAME.` and six random letters and digits. Six lower-case letters are taken for a word.
+/// Matches rsync's temporary files: `.NAME.` and six random letters and digits. Six lower-case
+/// letters count as a word instead.
 fn is_partial_transfer(key: &[u8]) -> bool {
     let Some((name, end)) = key.split_last_chunk::<7>() else {
         return false;

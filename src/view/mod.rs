@@ -1,16 +1,17 @@
-//! How a database looks to a person, and back. All functions are pure: they read bytes and keep no
-//! state. The bytes may be hostile, so nothing here recurses or panics, and no result is longer
-//! than a bounded multiple of the input.
+//! Converts keys and values to file names and file content, and back. All functions are pure. The
+//! bytes may be hostile, so nothing here recurses or panics, and no result is longer than a bounded
+//! multiple of the input.
 //!
 //! - [`name`]: a key as a file name, and back.
 //! - [`json`]: a JSON value as indented text, and back.
-//! - [`text`]: which value saved content stands for, in whatever [encoding](encoding) it comes.
-//! - [`remark`]: what a person should be told about a change. It looks for [files that tools left
-//!   behind](leftover), [rounded numbers](number), [rewritten escapes](escapes) and [broken
-//!   JSON](broken), and checks [binary numbers](binary_number) and [IDs](ids).
+//! - [`text`]: the value to store for saved content, in any [encoding](encoding).
+//! - [`remark`]: warnings about an edit: [leftover files](leftover), [rounded numbers](number),
+//!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
+//!   [IDs](ids).
 //! - [`visible`]: text that is safe for a terminal.
-//! - [`side_file`]: the name of a file beside the database.
-//! - [`info`]: what a mount says about itself.
+//! - [`side_file`]: names of files next to the database.
+//! - [`info`]: the fixed properties of a mount.
+//! - [`plural`]: counts and lists in messages.
 
 pub mod binary_number;
 pub mod broken;

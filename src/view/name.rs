@@ -1,4 +1,4 @@
-//! Keys and file names.
+//! Encodes keys as file names, and decodes them.
 //!
 //! A bbolt key is any string of 1 to 32,768 bytes; a file name is 1 to 255 bytes without `/` and
 //! NUL, and neither `.` nor `..`. The two are tied so that **each key has one name, and each name
@@ -26,8 +26,8 @@
 //! U+202E, U+FEFF, …) are shown as they are: no terminal takes them for a command, they are part of
 //! ordinary right-to-left and emoji text, and every file system allows them.
 //!
-//! Which keys count as text can be chosen, see [`Style`]. The rest stays. The functions here are
-//! those of the default, for commands without a choice.
+//! [`Style`] selects which keys count as text; the other rules are fixed. The free functions use
+//! the default style.
 //!
 //! FNV-1a is not a cryptographic hash, so a hostile database can have two long keys with the same
 //! start and the same hash. They share a name, which finds one of them.
@@ -42,7 +42,7 @@ pub const MAX_NAME: usize = 255;
 /// Longest path, in bytes, that a system call takes.
 pub const MAX_PATH: usize = 4095;
 
-/// What follows the cut in the name of a long key: `%~` and 16 hex digits.
+/// Length of the suffix of a shortened name: `%~` and 16 hex digits.
 const HASH_LEN: usize = 18;
 
 /// The shown part of a long key's name is at most this long.
@@ -64,22 +64,22 @@ const CONTROL_DIR: &[u8] = b".boltfs";
 /// Ends the key of a derived name.
 const DERIVED_MARK: &[u8] = b"\0boltfs";
 
-/// Which keys are shown as text.
+/// Selects the keys that are shown as text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Style {
-    /// Those that are mostly text.
+    /// Keys that are mostly text.
     #[default]
     Mostly,
-    /// Only those that are text as a whole; any other one is shown in hex.
+    /// Only keys that are entirely text; all others are shown in hex.
     Hex,
-    /// All of them.
+    /// All keys.
     Text,
 }
 
-/// What a name says about the key it stands for.
+/// A decoded file name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decoded {
-    /// The key itself, all of it; never empty.
+    /// The complete key; never empty.
     Key(Vec<u8>),
     /// The name of a key that is too long to be shown whole. The key, if there is one, starts with
     /// `prefix`, is longer than it, and has the hash `hash`. A look-up must verify that [`encode`]
@@ -97,8 +97,7 @@ pub enum Decoded {
 pub enum NameError {
     /// Longer than [`MAX_NAME`] bytes (ENAMETOOLONG).
     TooLong,
-    /// Not the one name of any key (EINVAL where it would be created, ENOENT where it is looked
-    /// up).
+    /// Not the canonical name of any key (EINVAL on creation, ENOENT on lookup).
     NotCanonical,
 }
 
@@ -117,7 +116,8 @@ impl fmt::Display for NameError {
 impl std::error::Error for NameError {}
 
 impl Style {
-    /// The name of `key`; `at_root` if the key is in the root bucket. See the module for the rules.
+    /// Returns the name of `key`; `at_root` if the key is in the root bucket. See the module for
+    /// the rules.
     ///
     /// Never empty, `.` or `..`, never longer than [`MAX_NAME`], and without `/`, NUL and control
     /// characters, whatever the key. The empty key, which bbolt does not allow, gets the name `0x`,
@@ -128,17 +128,17 @@ impl Style {
         name
     }
 
-    /// Whether the name of `key`, in a directory other than the root, is longer than [`MAX_NAME`]
-    /// and therefore shown cut, with a hash at its end.
+    /// Returns true if the name of `key`, in a directory other than the root, would exceed
+    /// [`MAX_NAME`] and is therefore shortened, with a hash at its end.
     pub fn is_cut(self, key: &[u8]) -> bool {
         // An escape takes at most three bytes for one.
         key.len() > MAX_NAME / 3 && split_hash(&self.encode(key, false)).is_some()
     }
 
-    /// The path of a bucket or key for a message: the names of its keys from the root down. A name
-    /// has no control characters, so the path can go to a terminal. If the path is longer than any
-    /// that a program can open ([`MAX_PATH`] bytes), only its end is shown, after `…/`: the path of
-    /// a bucket that is nested thousands of times would fill memory and screens.
+    /// Returns the path of a bucket or key for a message: the names of its keys from the root down.
+    /// Names have no control characters, so the path is safe for a terminal. Of a path longer than
+    /// [`MAX_PATH`] bytes only the end is shown, after `…/`: the path of a bucket that is nested
+    /// thousands of times would fill memory and screens.
     pub fn path<'a>(
         self,
         keys: impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone,
@@ -183,10 +183,10 @@ impl Style {
         }
     }
 
-    /// The key that `name` stands for; `at_root` if it is a name in the root directory.
+    /// Returns the key that `name` stands for; `at_root` if it is a name in the root directory.
     ///
-    /// Finding a key this way proves that the name is the one that [`encode`](Self::encode) gives
-    /// that key. (Of a [hashed](Decoded::Hashed) name only its form is proved.)
+    /// Success guarantees that [`encode`](Self::encode) gives the key exactly this name. For a
+    /// [hashed](Decoded::Hashed) name only the form is verified.
     ///
     /// # Errors
     /// [`NameError`] when no key has this name.
@@ -200,7 +200,7 @@ impl Style {
         decode_odd(name, at_root, self)
     }
 
-    /// Whether the name of `key` shows it in hex.
+    /// Returns true if the name of `key` is in hex.
     pub fn is_hex(self, key: &[u8]) -> bool {
         !is_shown_as_text(key, self)
     }
@@ -308,7 +308,7 @@ fn decode_escaped(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, N
     }
 }
 
-/// The fast path of both directions: printable ASCII that needs no escape at all.
+/// Returns true for printable ASCII that needs no escape: the fast path of both directions.
 fn is_its_own_name(key: &[u8], at_root: bool) -> bool {
     // There is no branch for each byte, so that the compiler can use vector instructions.
     let plain = key.iter().fold(true, |plain, &b| {
@@ -317,7 +317,7 @@ fn is_its_own_name(key: &[u8], at_root: bool) -> bool {
     plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, at_root) == 0
 }
 
-/// How many leading bytes of a text key are escaped only because of where they are.
+/// Counts the leading bytes of a text key that are escaped only because of their position.
 fn escaped_head(key: &[u8], at_root: bool) -> usize {
     match key {
         CONTROL_DIR if at_root => 1,
@@ -364,14 +364,14 @@ fn push_hash(out: &mut Vec<u8>, key: &[u8]) {
     hex::encode_into(out, &fnv1a(key).to_be_bytes());
 }
 
-/// The shown part and the hash of a name of the form of a long key's.
+/// Splits a shortened name into its shown part and its hash.
 fn split_hash(name: &[u8]) -> Option<(&[u8], u64)> {
     let (shown, tail) = name.split_at_checked(name.len().checked_sub(HASH_LEN)?)?;
     let hash = hex::decode(tail.strip_prefix(b"%~")?)?;
     Some((shown, u64::from_be_bytes(hash.try_into().ok()?)))
 }
 
-/// The bytes that the shown part of a long key's name stands for, if a long key can be shown so.
+/// Decodes the shown part of a shortened name. Returns `None` if no long key is shown this way.
 fn decode_prefix(shown: &[u8], at_root: bool, style: Style) -> Option<Vec<u8>> {
     if let Some(digits) = shown.strip_prefix(HEX_PREFIX) {
         // Any bytes are right: the part that makes the key binary may come after the cut.

@@ -1,23 +1,23 @@
 //! Finds numbers in JSON that a tool has rounded.
 //!
-//! Many tools read every number as a double: jq before 1.7, and all that is written in JavaScript.
-//! They change a 64-bit id, as etcd's members have, without the user's knowledge.
+//! Many tools read every number as a double: jq before 1.7, and anything written in JavaScript.
+//! They silently change 64-bit IDs, such as etcd's member IDs.
 
 use std::collections::{HashMap, HashSet};
 use std::str;
 
-/// A whole number of fewer digits fits a double.
+/// An integer with fewer digits fits a double.
 const MIN_DIGITS: usize = 16;
 /// This many digits distinguish any double from the next.
 const DOUBLE_DIGITS: usize = 17;
-/// Longer numbers are no ids.
+/// Longer numbers are not IDs.
 const MAX_DIGITS: usize = 40;
 
-/// The first number of the JSON text `old` that `new` has only as a double would round it.
+/// Returns the first number of the JSON text `old` that `new` contains only rounded to a double.
 ///
-/// For text that is not JSON the result may be wrong. It is used for a remark only.
+/// For text that is not JSON the result may be wrong. It is used only for a warning.
 pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
-    // In the order of the text, and by the double that each becomes.
+    // The numbers that a double cannot hold, in text order and then indexed by that double.
     let exposed: Vec<(&str, f64)> = numbers(old).filter_map(exposed).collect();
     if exposed.is_empty() {
         return None;
@@ -44,7 +44,7 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
     exposed.iter().find(lost).map(|&(number, _)| number)
 }
 
-/// The double that a whole number becomes, if that is another number.
+/// Returns an integer with its nearest double, if the two differ.
 fn exposed(token: &str) -> Option<(&str, f64)> {
     let digits = token.strip_prefix('-').unwrap_or(token);
     let whole = digits.bytes().all(|b| b.is_ascii_digit());
@@ -55,7 +55,7 @@ fn exposed(token: &str) -> Option<(&str, f64)> {
     (format!("{double:.0}") != token).then_some((token, double))
 }
 
-/// How many digits of a number count.
+/// Counts the significant digits of a number.
 fn digits(token: &str) -> usize {
     let mantissa = token.split(['e', 'E']).next().unwrap_or(token);
     let digits: Vec<u8> = mantissa.bytes().filter(u8::is_ascii_digit).collect();
@@ -70,7 +70,7 @@ fn digits(token: &str) -> usize {
     last - first
 }
 
-/// The numbers of a JSON text, as they are written.
+/// Returns the number tokens of a JSON text.
 fn numbers(text: &[u8]) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -94,7 +94,7 @@ fn numbers(text: &[u8]) -> impl Iterator<Item = &str> {
     })
 }
 
-/// What follows the string that `text` starts with.
+/// Returns the rest of `text` after the string literal that it starts with.
 fn after_string(text: &[u8]) -> &[u8] {
     let mut escaped = false;
     let end = text.iter().skip(1).position(|&b| {

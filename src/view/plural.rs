@@ -1,4 +1,4 @@
-//! Numbers of things, and their names, in messages.
+//! Formats counts and lists of names for messages.
 
 /// Returns `n` and the noun, in the plural unless there is exactly one: "1 key", "2 keys".
 pub fn count(n: u64, noun: &str) -> String {
@@ -12,7 +12,7 @@ pub fn subject(n: u64, noun: &str) -> String {
     format!("{} {verb}", count(n, noun))
 }
 
-/// Lists the first names, and says how many more there are: "a, b, and 3 more".
+/// Lists the first names and counts the rest: "a, b, and 3 more".
 pub fn names(names: &[String]) -> String {
     const MAX_SHOWN: usize = 20;
     let first = names.get(..MAX_SHOWN).unwrap_or(names).join(", ");

@@ -1,4 +1,4 @@
-//! Remarks on a change: what may not be meant, or was not stored as it was written.
+//! Warnings about an edit that may be unintended, or that is not stored exactly as written.
 //!
 //! Each has two forms: a few words for `.boltfs/pending`, and a sentence for the report of a
 //! commit that also says what to do.
@@ -11,50 +11,49 @@ use super::binary_number::{self, Layout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
 
-/// One remark.
+/// A warning about one edit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Remark {
     /// A new key or bucket has a name that editors and tools give to files they leave behind.
     Leftover,
-    /// The value before was JSON, this one is not.
+    /// The old value was JSON, and the new one is not.
     NoLongerJson,
-    /// The value before was JSON, and this one is meant to be: the line of the fault, and what it
-    /// is.
+    /// The old value was JSON, and the new one is JSON with this syntax error.
     BrokenJson(String),
-    /// The value before was a structure of another format, this one is not.
+    /// The old value was valid in another format, and the new one is not.
     NoLonger {
-        /// Its name.
+        /// The name of the format.
         format: &'static str,
-        /// Where: names, or the number of a byte.
+        /// The location of the error: field names, or a byte offset.
         place: String,
-        /// The length of what is there in bytes, as it is stored before it, and as it is.
+        /// The length prefix of that field and its actual length, in bytes.
         lengths: Option<[usize; 2]>,
     },
     /// The content ended in a newline, which is not stored.
     NewlineLeftOff,
-    /// The content was UTF-16, or started with a byte order mark; what is stored does not.
+    /// The content was UTF-16 or had a byte order mark, and is stored as plain UTF-8.
     EncodingKept,
-    /// The content had a carriage return at the end of each line; what is stored has not.
+    /// The content had CRLF line endings, and is stored with LF.
     LineEndsKept,
-    /// The value is text that is not plain UTF-8, as the one before was.
+    /// The new value is text that, unlike the old one, is not plain UTF-8.
     OtherEncoding,
-    /// The value ends in a newline, which the value before did not, or which is new text.
+    /// The value ends in a newline, and is new text or replaces a value without one.
     EndsInNewline,
-    /// Content that looks like a copy out of the mount is stored as compact JSON.
+    /// Content that looks like a copy from the mount is stored as compact JSON.
     StoredCompact,
     /// A new key with `{}` or `[]` and a newline is stored without the newline.
     EmptyJsonTrimmed,
-    /// A new key of etcd is stored without the lease that it had, or that its original has.
+    /// A new etcd key is stored without the lease that it, or the key it was copied from, had.
     LeaseLeftOff,
-    /// The same, since the lease does not exist any more.
+    /// A new etcd key is stored without its lease, which no longer exists.
     LeaseEnded,
-    /// The value is the same but for carriage returns and line feeds.
+    /// The values differ only in carriage returns and line feeds.
     OnlyLineEnds,
-    /// The JSON is the same but for the escapes in its strings.
+    /// The JSON values differ only in the escapes in their strings.
     OnlyEscapes,
-    /// This number of the value before came out of a tool with other digits.
+    /// A tool has rounded this number of the old value.
     Rounded(String),
-    /// A new bucket has a lower sequence number than the one before had, which is this.
+    /// A new bucket has a lower sequence than this one of the bucket that it replaces.
     SequenceLost(u64),
     /// A new key is an ID that the bucket's sequence has not reached yet.
     AboveSequence {
@@ -77,9 +76,9 @@ pub enum Remark {
         /// The new value, if it is a number in decimal.
         typed: Option<String>,
     },
-    /// The program that the database belongs to would not read it; why.
+    /// The application could not read the result, for this reason.
     Refused(String),
-    /// That program could read it, and do what nobody has meant; why.
+    /// The application could read the result, but may do something unintended, for this reason.
     Doubtful(String),
 }
 
@@ -95,12 +94,12 @@ pub struct IntendedKey {
 }
 
 impl Remark {
-    /// Whether the program that the database belongs to could not live with it.
+    /// Returns true if the edit is refused without `--force`.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Remark::Refused(_))
     }
 
-    /// Whether the value was in a format that its program reads, and is not any more.
+    /// Returns true if the edit has broken the format of a value.
     pub fn is_break(&self) -> bool {
         matches!(
             self,
@@ -111,7 +110,7 @@ impl Remark {
         )
     }
 
-    /// A few words.
+    /// Returns the short form, for `.boltfs/pending`.
     pub fn short(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             Remark::Leftover => "looks like an editor's leftover",
@@ -146,7 +145,7 @@ impl Remark {
         })
     }
 
-    /// What happened and what to do.
+    /// Returns the long form, for the report of a commit: what happened and what to do.
     pub fn advice(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             Remark::Leftover => "looks like an editor's leftover; delete it if you did not mean it",
@@ -164,15 +163,14 @@ impl Remark {
                  before"
             }
             Remark::LineEndsKept => {
-                "was saved with a carriage return at the end of each line; it is stored without, \
-                 as before"
+                "was saved with CRLF line endings; it is stored with LF, as before"
             }
             Remark::OtherEncoding => {
                 "is not plain UTF-8, which programs expect: save it as UTF-8 without a byte order \
                  mark"
             }
             Remark::NewlineLeftOff => {
-                "the newline at its end is not stored, as the value before had none"
+                "its final newline is not stored, since the previous value had none"
             }
             Remark::EndsInNewline => {
                 "ends in a newline; if you did not mean it, write the value with printf"
@@ -180,19 +178,18 @@ impl Remark {
             Remark::StoredCompact => "indented JSON under a new key is stored compact",
             Remark::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
             Remark::LeaseLeftOff => {
-                "is stored without the lease that it had, so it does not expire; `cp -a` keeps it"
+                "is stored without its lease, so it does not expire; `cp -a` keeps the lease"
             }
             Remark::LeaseEnded => {
-                "had a lease that does not exist any more: it is stored without, and does not \
-                 expire"
+                "had a lease that no longer exists: it is stored without one, and does not expire"
             }
             Remark::OnlyLineEnds => {
-                "only its line ends differ, which nano makes alike in any file; take the old value \
-                 back if you changed nothing else"
+                "only its line endings differ, which nano normalizes in any file; restore the old \
+                 value if you changed nothing else"
             }
             Remark::OnlyEscapes => {
-                "only escapes in its JSON strings differ, as jq rewrites \\u003c; take the old \
-                 value back if you changed nothing else"
+                "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
+                 value if you changed nothing else"
             }
             Remark::Rounded(number) => return rounded(number).into(),
             Remark::SequenceLost(was) => return sequence_lost(*was).into(),
@@ -215,21 +212,21 @@ fn bytes(width: usize) -> String {
 fn no_longer(format: &str, place: &str, lengths: Option<[usize; 2]>) -> String {
     let why = lengths.map_or(String::new(), |[stored, now]| {
         format!(
-            ", which has {now} bytes now, and {stored} by the length that is stored before it: \
-             keep its length, or change it with its program"
+            ", which is {now} bytes long, but its length prefix says {stored}; keep the \
+             length, or edit the value with its application"
         )
     });
-    format!("was {format} and is not any more, from {place} on{why}")
+    format!("is no longer valid {format}: the error is at {place}{why}")
 }
 
 fn rounded(number: &str) -> String {
-    format!("number {number} was rounded, as jq before 1.7 and JavaScript do; set it right")
+    format!("number {number} was rounded, as jq before 1.7 and JavaScript do; restore it")
 }
 
 fn sequence_lost(was: u64) -> String {
     format!(
-        "the bucket before had the sequence number {was}: its program may give numbers twice; set \
-         it with setfattr -n user.bbolt.sequence -v {was}"
+        "the previous bucket had the sequence number {was}: the application may assign IDs twice; \
+         set it with setfattr -n user.bbolt.sequence -v {was}"
     )
 }
 
@@ -265,14 +262,14 @@ fn no_longer_number(layout: Layout, typed: Option<&str>) -> String {
     )
 }
 
-/// The remarks on a key whose value was `old` (`None` for a new key) and will be `new`, which came
-/// from the content as `note` says.
+/// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
+/// `note` is how `new` was derived from the saved content.
 pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     if let Some(layout) = old.and_then(|old| binary_number::replaced(old, new)) {
         let typed = binary_number::typed_number(new).map(str::to_owned);
         return vec![Remark::NoLongerNumber { layout, typed }];
     }
-    // One number replaces another: bytes that look like a byte order mark or a newline are none.
+    // One number replaces another: its bytes may look like a byte order mark or a newline.
     if old.is_some_and(|old| old.len() == new.len() && Layout::guess(old).is_some()) {
         return Vec::new();
     }
@@ -313,13 +310,13 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     remarks
 }
 
-/// The remark on `new`, which is no JSON and has taken the place of some.
+/// Returns the warning about `new`, which replaces JSON and is not JSON.
 fn no_json(new: &[u8]) -> Remark {
     let why = looks_like_json(new).then(|| broken::why(new)).flatten();
     why.map_or(Remark::NoLongerJson, Remark::BrokenJson)
 }
 
-/// Whether `new` ends in a newline that `echo` or an editor may have put there.
+/// Returns true if `new` ends in a newline that `echo` or an editor may have added.
 fn has_odd_newline(old: Option<&[u8]>, new: &[u8]) -> bool {
     if !new.ends_with(b"\n") {
         return false;
@@ -327,12 +324,12 @@ fn has_odd_newline(old: Option<&[u8]>, new: &[u8]) -> bool {
     match old {
         None => is_text(new),
         Some(old) if old.ends_with(b"\n") => false,
-        // Of binary values, one in 256 ends in that byte: then a newline is one byte too many.
+        // One binary value in 256 ends in that byte by chance, so warn only if the length changed.
         Some(old) => is_text(old) || old.len() != new.len(),
     }
 }
 
-/// Whether `new` has the lines of `old`, which are two at least, with other ends.
+/// Returns true if `old` has at least two lines, and `new` differs only in their line endings.
 fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
     fn lines(value: &[u8]) -> impl Iterator<Item = &[u8]> {
         let ends = |byte: &u8| matches!(byte, b'\r' | b'\n');
@@ -342,7 +339,7 @@ fn only_line_ends_differ(old: &[u8], new: &[u8]) -> bool {
     old != new && old.iter().filter(is_end).count() > 1 && lines(old).eq(lines(new))
 }
 
-/// A cheap guess, to be confirmed by [`json::is_json`] where it matters.
+/// Guesses cheaply whether `value` is JSON. [`json::is_json`] confirms that where it matters.
 fn looks_like_json(value: &[u8]) -> bool {
     let first = value.iter().find(|byte| !byte.is_ascii_whitespace());
     matches!(first, Some(b'{' | b'['))

@@ -1,4 +1,4 @@
-//! Names of files that boltfs creates beside another file: journals, temporary files and copies.
+//! Names of files that boltfs creates next to another file: journals, temporary files and copies.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
@@ -34,7 +34,7 @@ pub fn is_shortened(stem: &[u8]) -> bool {
     matches!(end, Some([b'~', hash @ ..]) if hash.iter().all(u8::is_ascii_hexdigit))
 }
 
-/// Returns the path beside `file` whose [`name`] ends in `suffix`.
+/// Returns the path next to `file` whose [`name`] ends in `suffix`.
 pub fn path(file: &Path, suffix: &str) -> PathBuf {
     match file.file_name() {
         Some(own) => file.with_file_name(name("", own, suffix)),

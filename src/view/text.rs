@@ -1,12 +1,11 @@
-//! What is shown of a value, and what a saved content means for the value it replaces.
+//! Converts a value to file content, and saved file content to the value to store.
 //!
-//! What is shown is text wherever the value can be restored from it byte for byte: a JSON object or
-//! array [in a known style](json) is shown indented, anything else as it is stored.
+//! A JSON object or array [in a known style](json) is shown indented, since the value can be
+//! restored from that text byte for byte. Anything else is shown as stored.
 //!
-//! A saved content is taken for the next value of its key by these rules, of which the first that
-//! fits counts:
+//! Saved content becomes the new value of its key by the first of these rules that matches:
 //!
-//! | the key's value before | the content | stored | [`Note`] |
+//! | previous value | content | stored | [`Note`] |
 //! | --- | --- | --- | --- |
 //! | any | equal to it | as before | `Unchanged` |
 //! | any, with `raw` | other | the content | `AsWritten` |
@@ -22,60 +21,58 @@
 //! | text without a final newline | other text with one | without that newline | `NewlineLeftOff` |
 //! | other | other | the content | `AsWritten` |
 //!
-//! The notes `EncodingKept` and `LineEndsKept` take the place of those that say that less has been
-//! changed. Notepad and PowerShell save text so.
+//! `EncodingKept` and `LineEndsKept` handle text saved by Notepad and PowerShell. They replace the
+//! notes about smaller changes.
 //!
-//! Editors put a newline at the end of whatever they save, so a value that has none must be taken
-//! for unchanged with one more, be it text or not. Other text loses the newline for the same
-//! reason. But a newline alone is nobody's empty value.
+//! Editors append a newline to whatever they save. So a value without a final newline, text or
+//! binary, counts as unchanged if only a newline was added, and edited text loses that newline. But
+//! content that is only a newline is never taken for an empty value.
 //!
 //! *Text* is valid UTF-8 without control characters other than tab, line feed and carriage return;
-//! the empty value is text without a final newline. Two bytes of a binary value often look like
-//! text. So two bytes that replace two bytes are taken for text only if the value before is a
-//! number, as where `10` becomes `9` and a newline. A newline is the line feed together with a
-//! carriage return before it: an editor that ends lines so put both there. (If the value before
-//! ended in a carriage return itself, only the line feed is meant.)
+//! the empty value is text without a final newline. Two binary bytes often look like text. So two
+//! bytes that replace two bytes count as text only if the previous value is a number, as where `10`
+//! becomes `9` and a newline. A *newline* is LF or CRLF, unless the previous value ended in CR
+//! itself: then only the LF was added.
 
 use std::borrow::Cow;
 
 pub use super::encoding::is_text;
 use super::{encoding, json};
 
-/// What becomes of a saved content.
+/// The value to store for saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored<'a> {
-    /// The value to store: the bytes of the value before if [`Note::Unchanged`].
+    /// The bytes to store: those of the previous value if [`Note::Unchanged`].
     pub bytes: Cow<'a, [u8]>,
-    /// How it came from the content.
+    /// How the bytes were derived from the content.
     pub note: Note,
 }
 
-/// How a value to store came from a saved content.
+/// How a value was derived from saved content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Note {
-    /// It is the content.
+    /// The value is the content.
     AsWritten,
-    /// It is a value that is there already, which the content means, or which was only moved.
+    /// The value exists already: the content is equivalent to it, or it was only moved.
     Unchanged,
-    /// The content is JSON; its white space is now as it was in the value before.
+    /// The content is JSON, and was reformatted in the style of the previous value.
     JsonStyleKept,
-    /// A new key with JSON as it is shown: stored compact.
+    /// A new key with JSON as a mount shows it, which is stored compact.
     JsonCompacted,
-    /// It is the content, which is not a JSON object or array (or is nested deeper than
-    /// [`json::MAX_DEPTH`]), where the value before was one.
+    /// The value is the content. Unlike the previous value it is not a JSON object or array, or is
+    /// nested deeper than [`json::MAX_DEPTH`].
     NoLongerJson,
-    /// It is the content without the newline at its end, which the value before had not either.
+    /// The content's final newline was removed, since the previous value had none.
     NewlineLeftOff,
-    /// The content is UTF-16, or starts with a byte order mark; the value is plain UTF-8, as the
-    /// one before.
+    /// The content is UTF-16 or has a byte order mark, and was converted to plain UTF-8 like the
+    /// previous value.
     EncodingKept,
-    /// The lines of the content end in carriage returns and line feeds; those of the value do in
-    /// line feeds alone, as in the one before.
+    /// The content has CRLF line endings, and was converted to LF like the previous value.
     LineEndsKept,
 }
 
-/// The value to store for a key whose value was `previous` (`None` for a new key) and whose file
-/// now holds `content`.
+/// Returns the value to store for a key whose value was `previous` (`None` for a new key) and whose
+/// file now holds `content`.
 ///
 /// See the module for the rules. With `raw` nothing is translated.
 pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>, raw: bool) -> Stored<'a> {
@@ -119,8 +116,7 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>, raw: bool) -> S
     }
 }
 
-/// The text of `content` in the encoding and with the line ends of `previous`, if it came with
-/// others.
+/// Converts `content` to the encoding and line endings of `previous`, if they differ.
 fn in_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
     let text = encoding::plain(content)
         .filter(|_| is_text(previous) && encoding::plain(previous).is_none());
@@ -137,7 +133,7 @@ fn in_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
     }
 }
 
-/// [`stored`] of content in the encoding of the value before, and with its line ends.
+/// Like [`stored`], for content that has the encoding and line endings of `previous`.
 fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
     let as_written = |note| Stored {
         bytes: Cow::Borrowed(content),
@@ -151,7 +147,7 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
         return unchanged;
     }
     if let Some(shown) = json::inspect(previous) {
-        // This also recognizes what is shown of the value before: it collapses to that value.
+        // Unedited indented text collapses to the previous value.
         return match json::collapse(content, shown.style) {
             Some(value) if value == previous => unchanged,
             Some(value) => Stored {
@@ -173,8 +169,7 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
     }
 }
 
-/// As [`stored`], of bytes that were read for it alone, perhaps: what is stored of them is not
-/// copied.
+/// Like [`stored`], but reuses owned buffers instead of copying them.
 pub fn stored_of<'a>(
     content: Cow<'a, [u8]>,
     previous: Option<Cow<'a, [u8]>>,
@@ -200,7 +195,7 @@ pub fn stored_of<'a>(
     Stored { bytes, note }
 }
 
-/// The length in bytes of what is shown of `value`. Allocates nothing.
+/// Returns the length of [`shown`] in bytes, without allocating.
 pub fn shown_len(value: &[u8], raw: bool) -> u64 {
     match json::inspect(value) {
         Some(shown) if !raw => shown.len,
@@ -208,7 +203,7 @@ pub fn shown_len(value: &[u8], raw: bool) -> u64 {
     }
 }
 
-/// What is shown of `value`: borrowed if that is the value itself.
+/// Returns the file content for `value`; borrowed if that is the value itself.
 pub fn shown(value: &[u8], raw: bool) -> Cow<'_, [u8]> {
     let mut text = Vec::new();
     match raw {
@@ -217,9 +212,9 @@ pub fn shown(value: &[u8], raw: bool) -> Cow<'_, [u8]> {
     }
 }
 
-/// The compact JSON value that `content` is the shown text of.
+/// Returns the compact JSON value whose shown text is exactly `content`, if there is one.
 fn compacted(content: &[u8]) -> Option<Vec<u8>> {
-    // Spares other large files the walk.
+    // Avoid parsing large files that cannot match.
     if !matches!(content, [b'{' | b'[', .., b'\n']) {
         return None;
     }
@@ -231,16 +226,16 @@ fn compacted(content: &[u8]) -> Option<Vec<u8>> {
     (*shown(&value, false) == *content).then_some(value)
 }
 
-/// Whether `content` is `previous`, which ends in no newline, and one newline.
+/// Returns true if `previous` has no final newline, and `content` is `previous` plus one.
 fn is_one_newline_longer(content: &[u8], previous: &[u8]) -> bool {
     let Some(added) = content.strip_prefix(previous) else {
         return false;
     };
     match added {
         b"\n" | b"\r\n" => !previous.ends_with(b"\n"),
-        // nano takes what has carriage returns alone for a file of an old Macintosh.
+        // nano treats a file with only CR line endings as a classic Mac OS file.
         b"\r" => previous.contains(&b'\r') && !previous.ends_with(b"\r"),
-        // vim takes what starts with a byte order mark for UTF-16 or UTF-32, and ends it so.
+        // vim treats a file with a byte order mark as UTF-16 or UTF-32, and encodes the LF so.
         b"\n\0" | b"\n\0\0\0" => previous.starts_with(b"\xff\xfe"),
         b"\0\n" => previous.starts_with(b"\xfe\xff"),
         b"\0\0\0\n" => previous.starts_with(b"\0\0\xfe\xff"),
@@ -248,7 +243,7 @@ fn is_one_newline_longer(content: &[u8], previous: &[u8]) -> bool {
     }
 }
 
-/// `content` without its final newline, if that is to be left off.
+/// Returns `content` without its final newline, if the rules remove it.
 fn without_newline<'a>(content: &'a [u8], previous: &[u8]) -> Option<&'a [u8]> {
     if matches!(content, b"\n" | b"\r\n") || may_be_two_binary_bytes(content, previous) {
         return None;
@@ -263,8 +258,8 @@ fn without_newline<'a>(content: &'a [u8], previous: &[u8]) -> Option<&'a [u8]> {
     }
 }
 
-/// Whether two bytes replace two bytes that are no number: such a value may be binary and look like
-/// text by chance.
+/// Returns true if two bytes replace two bytes that are not a decimal number. Such a value may be
+/// binary and look like text by chance.
 fn may_be_two_binary_bytes(content: &[u8], previous: &[u8]) -> bool {
     content.len() == 2 && previous.len() == 2 && !previous.iter().all(u8::is_ascii_digit)
 }

@@ -4,18 +4,17 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// `text` with each character that acts, or cannot be seen, in a form that can be seen: `^[` for
-/// the escape character, as `cat -v` writes it, `<U+202E>` for one that is not ASCII. The line feed
-/// and the tab stay.
+/// Escapes control characters and invisible characters: `^[` for ESC, as `cat -v` writes it, and
+/// `<U+202E>` outside ASCII. Line feeds and tabs are kept.
 pub fn visible(text: &str) -> Cow<'_, str> {
-    if !text.contains(acts) {
+    if !text.contains(needs_escape) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 16);
     for c in text.chars() {
         match c {
             '\x7f' => shown.push_str("^?"),
-            c if !acts(c) => shown.push(c),
+            c if !needs_escape(c) => shown.push(c),
             c if c.is_ascii() => {
                 shown.push('^');
                 shown.push((c as u8 ^ 0x40) as char);
@@ -26,7 +25,7 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// Like [`visible`], in one line.
+/// Like [`visible`], but replaces line feeds and tabs by spaces.
 pub fn line(text: &str) -> Cow<'_, str> {
     match visible(text) {
         shown if shown.contains(['\n', '\t']) => Cow::Owned(shown.replace(['\n', '\t'], " ")),
@@ -34,22 +33,22 @@ pub fn line(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// A key in one line, as [`line`].
+/// Formats a key as [`line`] does.
 pub fn key(key: &[u8]) -> String {
     line(&String::from_utf8_lossy(key)).into_owned()
 }
 
-fn acts(c: char) -> bool {
+fn needs_escape(c: char) -> bool {
     match c {
         '\n' | '\t' => false,
         c if c.is_ascii() => c.is_ascii_control(),
-        c => c.is_control() || is_unseen(c),
+        c => c.is_control() || is_invisible(c),
     }
 }
 
-/// Unicode's format characters (category Cf), its line and paragraph separators, and characters
-/// that are not drawn. Two keys that differ only in one of these look the same.
-fn is_unseen(c: char) -> bool {
+/// Returns true for Unicode's format characters (category Cf), its line and paragraph separators,
+/// and characters that are not drawn. Two keys that differ only in one of these look the same.
+fn is_invisible(c: char) -> bool {
     matches!(c,
         '\u{ad}' | '\u{34f}' | '\u{600}'..='\u{605}' | '\u{61c}' | '\u{6dd}' | '\u{70f}'
         | '\u{890}'..='\u{891}' | '\u{8e2}' | '\u{115f}'..='\u{1160}' | '\u{17b4}'..='\u{17b5}'
@@ -74,8 +73,8 @@ mod tests {
         assert_eq!(line("a\nb\tc\u{2066}"), "a b c<U+2066>");
         for c in (0..=0x10_ffff).filter_map(char::from_u32) {
             let shown = visible(c.encode_utf8(&mut [0; 4])).into_owned();
-            let acts = |c: char| c.is_control() && c != '\n' && c != '\t';
-            assert!(!shown.contains(acts), "{c:?} is shown as {shown:?}");
+            let needs_escape = |c: char| c.is_control() && c != '\n' && c != '\t';
+            assert!(!shown.contains(needs_escape), "{c:?} is shown as {shown:?}");
         }
     }
 

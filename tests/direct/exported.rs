@@ -396,7 +396,7 @@ fn a_file_system_that_takes_two_names_for_one_is_told() {
     let output = case.sh("strace -qq -o trace -e inject=mkdir:error=EEXIST:when=3 \
          boltfs export db out; ls -d out*");
     assert!(
-        output.stderr.contains("takes two names for one") && output.text().is_empty(),
+        output.stderr.contains("Two names collide") && output.text().is_empty(),
         "{output:?}"
     );
 }

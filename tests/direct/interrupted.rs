@@ -30,7 +30,7 @@ fn an_interrupted_export_leaves_nothing() {
                 assert!(status == 0 && number > 1, "{what}");
                 break;
             }
-            let is_told = said.contains("out was not made: interrupted by SIG");
+            let is_told = said.contains("out was not created: interrupted by SIG");
             assert!(status != 1 || is_told, "{what}");
         }
     }
@@ -59,7 +59,7 @@ fn an_edit_that_is_taken_back_after_an_interrupted_apply_is_one() {
             );
             let output = case.sh(&lines);
             // Where the directory's disk fails, nobody knows what others have changed.
-            let is_refused = output.stderr.contains("nobody knows which of them");
+            let is_refused = output.stderr.contains("it is unknown which of them");
             assert!(
                 output.is_success() || is_refused && !step.is_kill,
                 "{step:?}: {output}"

@@ -14,11 +14,11 @@ fn versions_of_the_directory_are_not_applied() {
     let output = output.expect_success();
     let wanted = "Nothing was changed in it.\nb/binary\nb/empty\nb/json\nb/line\n";
     assert_eq!(output.text(), wanted);
-    assert!(!output.stderr.contains("left out"), "{output}");
+    assert!(!output.stderr.contains("is ignored"), "{output}");
     // Of a file that is not known, a person is told.
     let output = case.sh("touch out/.other; boltfs status out | tail -1");
     let said = output.expect_success().stderr;
-    assert_eq!(said.matches(".other is left out").count(), 1, "{said}");
+    assert_eq!(said.matches(".other is ignored").count(), 1, "{said}");
 }
 
 /// They can be called as they like.

@@ -33,7 +33,7 @@ fn a_command_works_on_plain_files() {
         "{output}"
     );
     assert!(
-        output.stderr.contains("discarded what the command did"),
+        output.stderr.contains("discarded the command's edits"),
         "{output}"
     );
     assert!(fs::read(case.db()).unwrap() == before);
@@ -53,8 +53,8 @@ fn a_command_works_on_plain_files() {
 
     // What cannot be committed is not lost.
     let output = run("no_mount boltfs db -- sh -c 'echo x > $BOLTFS_MOUNT/top'");
-    assert_failed(&output, 125, "The root holds buckets alone");
-    assert_failed(&output, 125, " commits it, rm -r ");
+    assert_failed(&output, 125, "can hold only buckets");
+    assert_failed(&output, 125, " commits them, rm -r ");
     run("cat tmp/*/db/top; rm -r tmp/*").expect_success();
     // Nor is a file that is left out.
     run("no_mount boltfs db -- sh -c 'echo x > $BOLTFS_MOUNT/.notes'; cat tmp/*/db/.notes")
@@ -71,7 +71,7 @@ fn what_cannot_be_committed_is_not_dropped_in_silence() {
         "{NO_MOUNT} no_mount boltfs -r db -- sh -c 'printf 9 > $BOLTFS_MOUNT/b/text'"
     ));
     match is_root() {
-        true => assert_failed(&output, 125, "DROPPED what the command has edited"),
+        true => assert_failed(&output, 125, "DROPPED the command's edits"),
         false => assert_failed(&output, 2, "Permission denied"),
     }
     let others = as_ordinary_user();

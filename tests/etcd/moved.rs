@@ -146,8 +146,8 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     mount.sh(&format!("cp -a .etcd@{revision}/old old"));
     let said = mount.umount();
     for remark in [
-        "gone: is stored without the lease",
-        "old: had a lease that does not exist",
+        "gone: is stored without its lease",
+        "old: had a lease that no longer exists",
     ] {
         assert!(said.contains(remark), "{remark} in {said}");
     }

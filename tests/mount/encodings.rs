@@ -34,12 +34,7 @@ fn text_keeps_its_encoding_and_line_ends() {
         "b/text: was saved as UTF-16 or with a byte order mark",
     );
     let lines = "printf 'one\\r\\ntwo\\r\\n'";
-    stored(
-        "line",
-        lines,
-        "one\ntwo\n",
-        "b/line: was saved with a carriage return",
-    );
+    stored("line", lines, "one\ntwo\n", "b/line: was saved with CRLF");
 }
 
 #[test]

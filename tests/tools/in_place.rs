@@ -7,7 +7,7 @@ const REMARKS: [(&str, &str, &str); 8] = [
     (
         "changed cluster/clusterVersion 5 5",
         "final newline left off",
-        "the newline at its end is not stored",
+        "its final newline is not stored",
     ),
     (
         "added config/copy 64",

@@ -1,4 +1,4 @@
-//! `boltfs diff DB1 DB2`: what is different between two databases.
+//! `boltfs diff DB1 DB2`: compares two databases.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,12 +24,11 @@ use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
 
-/// Prints what is in `new` and not in `old`, and the other way round; `stat`: only how much it
-/// is. Of two databases of etcd it prints keys and objects, not their records. Returns the exit
-/// status.
+/// Prints the differences between `old` and `new`; with `stat`, only a summary. Two etcd databases
+/// are compared by keys and objects, not by MVCC records. Returns the exit status.
 ///
 /// # Errors
-/// One of them cannot be opened or read.
+/// A database cannot be opened or read.
 pub fn run_diff_of(
     old: &Path,
     new: &Path,
@@ -110,7 +109,7 @@ fn counter<'p>(progress: &'p Progress, vfs: &Vfs) -> impl FnMut(u64) + use<'p> {
     }
 }
 
-/// The same state, with objects as a mount shows them.
+/// Returns a view of the same snapshot that decodes objects as a mount does.
 fn as_objects(store: &Store, view: &ViewOptions) -> Vfs {
     let vfs = store.vfs();
     let mut options = vfs.options().clone();
@@ -118,7 +117,7 @@ fn as_objects(store: &Store, view: &ViewOptions) -> Vfs {
     Vfs::new(vfs.snapshot().clone(), options)
 }
 
-/// Prints which of etcd's keys differ. Their directories are no buckets: nothing is said of them.
+/// Prints the etcd keys that differ. Their directories are not buckets, and are not reported.
 fn print_keys(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
@@ -141,7 +140,7 @@ fn print_keys(
     Ok(())
 }
 
-/// Prints how a bucket of the root differs, and what is in it.
+/// Prints the differences of a top-level bucket and its contents.
 fn print_bucket(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
@@ -157,7 +156,7 @@ fn print_bucket(
     })
 }
 
-/// Prints one difference. Returns whether more can be printed.
+/// Prints one difference. Returns false after a write error.
 fn show(
     trees: [&Vfs; 2],
     [a, b]: [Option<&PathEntry>; 2],

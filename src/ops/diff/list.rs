@@ -1,12 +1,12 @@
-//! Changes as a list: one line each, without their values.
+//! Formats changes as a list: one line each, without values.
 
 use crate::control::change::ShownChange;
 use crate::view::plural::{count, subject};
 
-/// Number of changes that are listed.
+/// Maximum number of changes that are listed.
 pub const MAX_LISTED: usize = 20;
 
-/// Lists the first of `all` pending changes, and says `where_more` the others are.
+/// Lists the first of `all` pending changes, and refers to `where_more` for the rest.
 pub fn pending(changes: &[ShownChange], all: u64, where_more: &str) -> String {
     let first = changes.get(..MAX_LISTED).unwrap_or(changes);
     let mut text = format!("{} pending:\n{}", subject(all, "change"), list(first));
@@ -17,7 +17,7 @@ pub fn pending(changes: &[ShownChange], all: u64, where_more: &str) -> String {
     text
 }
 
-/// One line for each change, in columns.
+/// Formats one line for each change, in columns.
 fn list(changes: &[ShownChange]) -> String {
     /// The column of paths is at most this wide. A longer path shifts the rest of its line.
     const MAX_WIDTH: usize = 40;

@@ -1,4 +1,4 @@
-//! `boltfs diff`: what is different between two states of a database.
+//! `boltfs diff`: prints the differences between two states of a database.
 
 pub mod databases;
 pub mod list;
@@ -19,22 +19,22 @@ use unified::Diff;
 
 /// Exit status if nothing is different.
 const SAME: u8 = 0;
-/// Exit status if something is.
+/// Exit status if there are differences.
 const DIFFERENT: u8 = 1;
 
 /// Prints changes on standard output.
 pub struct Printer {
     diff: Diff<BufWriter<StdoutLock<'static>>>,
-    /// Collects how much is different, if only that is printed.
+    /// The summary for `--stat`, which is printed instead of the diff.
     stat: Option<Stat>,
     is_different: bool,
-    /// Why no more can be printed. A reader such as `head` closes the pipe when it has enough.
+    /// The first write error. A reader such as `head` closes the pipe when it has enough.
     failed: Option<io::Error>,
 }
 
 impl Printer {
-    /// Prints values as a mount shows them, or, if `raw`, as they are stored; with `stat` only how
-    /// much is different.
+    /// Creates a printer that shows values as a mount does or, with `raw`, as stored. With `stat`
+    /// it prints only a summary.
     pub fn new(raw: bool, stat: bool) -> Printer {
         Printer {
             diff: Diff {
@@ -59,7 +59,7 @@ impl Printer {
         }
     }
 
-    /// Prints a change with its old and its new value. Returns whether more can be printed.
+    /// Prints a change with its old and its new value. Returns false after a write error.
     pub fn show(&mut self, change: &ShownChange, sides: [Option<ChangeValue<'_>>; 2]) -> bool {
         self.is_different = true;
         if let Some(stat) = &mut self.stat {
@@ -70,15 +70,15 @@ impl Printer {
         self.failed.is_none()
     }
 
-    /// Whether no more can be printed.
+    /// Returns true after a write error.
     pub fn has_failed(&self) -> bool {
         self.failed.is_some()
     }
 
-    /// Prints what is left. Returns the exit status.
+    /// Prints the summary, if any, and flushes. Returns the exit status.
     ///
     /// # Errors
-    /// Not all could be printed.
+    /// A write to standard output has failed.
     pub fn end(mut self) -> Result<u8> {
         let out = &mut self.diff.out;
         let written = match (self.failed, self.stat) {

@@ -1,4 +1,4 @@
-//! How much is different, one line for each key and bucket.
+//! `boltfs diff --stat`: a summary with one line for each changed key and bucket.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ use crate::view::plural::count;
 /// The column of paths is at most this wide, in characters.
 const MAX_WIDTH: usize = 60;
 
-/// What was counted so far.
+/// The summary of the changes so far.
 #[derive(Default)]
 pub struct Stat {
-    /// Path, and what became of it.
+    /// Path and description of each change.
     rows: Vec<(String, String)>,
     added: usize,
     removed: usize,
@@ -35,7 +35,7 @@ impl Stat {
         self.rows.push((change.path.clone(), words));
     }
 
-    /// The lines that were added and removed, if both values are text.
+    /// Counts and describes the added and removed lines, if both values are text.
     fn lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], raw: bool) -> Option<String> {
         let [old, new] = sides.each_ref().map(|side| match side {
             Some(side) => text_of(side, raw),
@@ -52,7 +52,7 @@ impl Stat {
     }
 }
 
-/// The lengths of values that are no text.
+/// Describes a change of a binary value by its lengths.
 fn lengths(sides: &[Option<ChangeValue<'_>>; 2]) -> String {
     let [old, new] = sides
         .each_ref()

@@ -1,4 +1,4 @@
-//! A unified diff of what a mount shows.
+//! Writes changes as a unified diff of the files that a mount shows.
 //!
 //! Text is compared by lines, so that `patch` can apply the output. Other values are shown in hex,
 //! as `xxd` does, or by length and hash if they are long.
@@ -31,7 +31,7 @@ enum Part {
     Plain,
 }
 
-/// Writes one change after the other.
+/// A writer of unified diffs.
 pub struct Diff<W> {
     pub out: W,
     /// Values are shown as stored.
@@ -43,7 +43,7 @@ impl<W: Write> Diff<W> {
     /// Writes a change with its old and its new value.
     ///
     /// # Errors
-    /// Those of `out`.
+    /// A write to `out` fails.
     pub fn show(
         &mut self,
         change: &ShownChange,
@@ -172,7 +172,7 @@ impl<W: Write> Diff<W> {
     }
 }
 
-/// Returns what a mount shows of a value, if that is text; `raw`: as it is stored.
+/// Returns a value as a mount shows it (with `raw`, as stored), if that is text.
 pub fn text_of(side: &ChangeValue<'_>, raw: bool) -> Option<String> {
     let ChangeValue::Whole(bytes) = side else {
         return None;

@@ -31,11 +31,10 @@ pub fn edit_and_commit(
     commit(&store, force)
 }
 
-/// Commits what was staged; with `force` even if the program that the database belongs to could
-/// not read it.
+/// Commits the staged edits. `force` overrides the refusals of [`Store::refusal`].
 ///
 /// # Errors
-/// What a dry run would do cannot be printed.
+/// The changes of a dry run cannot be listed or printed.
 pub fn commit(store: &Store, force: bool) -> Result<Report> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;

@@ -7,10 +7,10 @@ use super::value::{PIECE, each_piece};
 use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::vfs::{self, Attr, Error, Vfs};
 
-/// Takes what a place has in the one tree and in the other, and returns whether to go on.
+/// A callback that takes the old and the new entry at one path, and returns true to continue.
 pub type Each<'f> = dyn FnMut(Option<&PathEntry>, Option<&PathEntry>) -> vfs::Result<bool> + 'f;
 
-/// A bucket's sequence number in decimal; `None` for what has none.
+/// Returns the sequence of a bucket; `None` for an entry that has none.
 pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
     match vfs.getxattr(entry.attr.ino, SEQUENCE.as_bytes()) {
         Ok(digits) => Ok(String::from_utf8_lossy(&digits).parse().ok()),
@@ -19,11 +19,11 @@ pub fn sequence(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<u64>> {
     }
 }
 
-/// Calls `each` for every key and bucket that is not the same below `pair`: a bucket that one of
-/// the trees may lack. What is in a bucket that only the new tree has follows it.
+/// Calls `each` for every key and bucket that differs below `pair`, a bucket that one of the trees
+/// may lack. A bucket that only the new tree has is followed by its contents.
 ///
 /// # Errors
-/// Damage, after all that can be compared before it; and those of `each`.
+/// A tree is damaged, or `each` fails. Earlier differences have been reported by then.
 pub fn differences(
     trees: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
@@ -35,7 +35,7 @@ pub fn differences(
 /// Like [`differences`]. Calls `compared` with the size in bytes of each entry of the new tree.
 ///
 /// # Errors
-/// As there.
+/// As [`differences`].
 pub fn differences_with_progress(
     [old, new]: [&Vfs; 2],
     pair: [Option<PathEntry>; 2],
@@ -74,7 +74,7 @@ pub fn differences_with_progress(
     Ok(())
 }
 
-/// Whether a place has the same in both trees. What is in a bucket is not compared.
+/// Returns true if both entries are equal. The contents of buckets are not compared.
 pub fn is_same_entry([old, new]: [&Vfs; 2], pair: [Option<&PathEntry>; 2]) -> vfs::Result<bool> {
     match pair {
         [None, None] => Ok(true),
@@ -138,7 +138,7 @@ fn is_same_value([old, new]: [&Vfs; 2], [a, b]: [&PathEntry; 2]) -> vfs::Result<
     compared.map_or(Ok(false), |()| is_same)
 }
 
-/// Whether a place has the same in both trees, with what is in it.
+/// Returns true if both entries are equal, including the contents of buckets.
 ///
 /// # Errors
 /// As [`differences`].

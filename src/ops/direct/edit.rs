@@ -4,8 +4,8 @@ use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
 
 use super::path::{
-    PathEntry, cannot_create, find, find_one, matches, meant, names, root, see_all, stored_as,
-    tree_name,
+    PathEntry, cannot_create, find, find_one, list_advice, matches, names, resolve_etcd_key, root,
+    stored_as, tree_name,
 };
 use super::refused;
 use super::steps::{copy_all, make_bucket, remove_all, store_value};
@@ -20,7 +20,7 @@ use crate::view::visible::line;
 /// A bucket is missing or damaged, or `path` cannot be the path of a key.
 pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, parents: bool) -> Result<()> {
     let vfs = store.vfs();
-    let path = meant(store, path);
+    let path = resolve_etcd_key(store, path);
     let shown = path.to_string_lossy();
     let cannot = |e: Error| cannot_create(store, &shown, &e);
     let names = names(&path);
@@ -36,13 +36,13 @@ pub fn put(store: &Store, path: &OsStr, value: Vec<u8>, parents: bool) -> Result
     store_value(&vfs, bucket.attr.ino, name, Arc::new(value.into())).map_err(cannot)
 }
 
-/// Whether this is one of etcd's keys: its directories are no buckets, and need not be made.
+/// Returns true for a path in the key tree, whose directories are implicit and created on demand.
 fn is_in_tree(store: &Store, names: &[&[u8]]) -> bool {
     tree_name(store).is_some_and(|tree| names.first() == Some(&tree.as_bytes()))
 }
 
-/// The bucket with this path. With `parents` it is made if it is missing; `None`: the command has
-/// no such option.
+/// Returns the bucket at this path. `parents` is the option `--parents`, which creates missing
+/// buckets; `None` if the command has no such option.
 fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEntry> {
     let vfs = store.vfs();
     let mut bucket = root(store)?;
@@ -58,8 +58,8 @@ fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEnt
             Err(Error::NotFound) => {
                 let what = format!("there is no bucket {}", line(&shown));
                 let next = match parents {
-                    Some(_) => "Make it with the option --parents.".to_owned(),
-                    None => see_all(store),
+                    Some(_) => "Create it with the option --parents.".to_owned(),
+                    None => list_advice(store),
                 };
                 return Err(Failure::new(what, next));
             }
@@ -79,10 +79,10 @@ fn walk(store: &Store, names: &[&[u8]], parents: Option<bool>) -> Result<PathEnt
 pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     let vfs = store.vfs();
     let entry = find_one(store, from)?;
-    let to = meant(store, to);
+    let to = resolve_etcd_key(store, to);
     let names = names(&to);
     let cannot = |e: Error| cannot_create(store, &to.to_string_lossy(), &e);
-    // Into a bucket that is there, as mv(1) does.
+    // Move into an existing bucket, as mv(1) does.
     let (bucket, name) = match names.split_last() {
         None => (root(store)?, &entry.name[..]),
         Some((name, above)) => {
@@ -100,11 +100,11 @@ pub fn rename(store: &Store, from: &OsStr, to: &OsStr) -> Result<()> {
     if is_root || entry.is_bucket() && bucket.shown().starts_with(&entry.shown()) {
         let shown = entry.shown();
         let what = format!("{} cannot be moved into itself", line(&shown));
-        return Err(Failure::new(what, "Give another place."));
+        return Err(Failure::new(what, "Give another destination."));
     }
     let dir = bucket.attr.ino;
     match vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::Replace) {
-        // As mv(1) does between file systems.
+        // Copy and delete, as mv(1) does between file systems.
         Err(Error::OtherTree) => copy_all(&vfs, &entry, dir, name)
             .and_then(|()| remove_all(store, entry))
             .map_err(cannot),
@@ -130,16 +130,16 @@ pub fn remove(store: &Store, paths: &[OsString], recursive: bool, missing: bool)
         if entry.name.is_empty() {
             return Err(Failure::new(
                 "the root cannot be deleted",
-                "Name the buckets: '*' is all of them.",
+                "Name the buckets: '*' matches all of them.",
             ));
         }
         if entry.is_bucket() && !recursive {
             let what = format!("{shown} is a bucket");
-            let next = "Delete it, with all that is in it, with the option --recursive.";
+            let next = "To delete it with its contents, add --recursive.";
             return Err(Failure::new(what, next));
         }
         match remove_all(store, entry) {
-            // Two of the paths have named it.
+            // An earlier path has already deleted the entry.
             Ok(()) | Err(Error::NotFound | Error::Stale) => {}
             Err(e) => return Err(refused(store, &shown, &e)),
         }

@@ -1,8 +1,8 @@
-//! Work without a mount: `boltfs ls`, `cat`, `put`, `mv` and `rm` for one look or one change,
-//! `crate::ops::worktree::export` and `crate::ops::worktree::apply` for many.
+//! Reads and edits a database without a mount, for `boltfs ls`, `cat`, `put`, `mv`, `rm` and
+//! `sequence`. [`crate::ops::worktree`] builds on this.
 //!
-//! The file system works without the kernel too. So paths, values, remarks and reports are those of
-//! a mount. There is no journal: a command that fails or is killed has changed nothing.
+//! The operations call the VFS directly, so paths, values, warnings and reports are those of a
+//! mount. There is no journal: a command that fails or is killed has changed nothing.
 
 pub mod commit;
 pub mod compare;
@@ -33,22 +33,22 @@ use crate::view::visible::line;
 /// A database, and how to open it.
 #[derive(Debug, Clone)]
 pub struct Source {
-    /// The database, as given.
+    /// The path that the user gave.
     pub database: PathBuf,
-    /// How it is shown.
+    /// How keys and values are shown.
     pub view: ViewOptions,
     /// How long to wait for the database's lock.
     pub wait: Duration,
 }
 
 impl Source {
-    /// Opens the database to look only.
+    /// Opens the database read-only.
     ///
     /// # Errors
-    /// It cannot be opened, locked or read.
+    /// The database cannot be opened, locked or read.
     pub fn open_to_look(&self) -> Result<Store> {
         let store = self.open(Destination::DryRun, true, &|| None)?;
-        // Says so if there are edits that are not shown.
+        // Warns if a journal has uncommitted edits, which are not shown.
         recovery::prepare(&store, None)?;
         Ok(store)
     }
@@ -56,13 +56,14 @@ impl Source {
     /// Opens the database for edits that go to `destination`.
     ///
     /// # Errors
-    /// As above. Also if a killed mount has left edits: they would no longer fit.
+    /// As [`Source::open_to_look`]. Also if a killed mount has left uncommitted edits, which would
+    /// no longer apply after a commit.
     pub fn open_to_edit(&self, destination: &Destination) -> Result<Store> {
         self.open_state_to_edit(destination, &|| None)
     }
 
-    /// As [`Source::open_to_edit`], in the state of the transaction that `wanted` returns, if the
-    /// file has it. That is asked for when the database is locked.
+    /// Like [`Source::open_to_edit`], but at the transaction that `wanted` returns, if one of the
+    /// meta pages has it. `wanted` is called while the database is locked.
     pub fn open_state_to_edit(
         &self,
         destination: &Destination,
@@ -78,7 +79,7 @@ impl Source {
         if self.database.is_dir() && programs::database_in(&self.database).is_none() {
             return Err(Failure::new(
                 format!("{} is a directory", self.database.maybe_quote()),
-                "Give a database file. In a mount the shell's own ls, cat, cp, mv and rm work.",
+                "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
             ));
         }
         database::find(&self.database, false)
@@ -105,16 +106,16 @@ impl Source {
         };
         let access = Access::of(&view, &destination);
         let mut opened = open::open(&self.find()?, access, WalMode::Replay, &options)?;
-        opened.snapshot = at(opened.snapshot, wanted());
+        opened.snapshot = at_transaction(opened.snapshot, wanted());
         opened.into_store(view, destination, Path::new(""))
     }
 }
 
-/// Says which transaction of a file is wanted; `None` stands for the last one.
+/// A callback that selects the transaction to open; `None` selects the last one.
 pub type Wanted<'f> = dyn Fn() -> Option<u64> + 'f;
 
-/// The state of transaction `txid` in the same file, if it is the other one that this has.
-fn at(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
+/// Returns the snapshot of the other meta page if that has transaction `txid`, else `snapshot`.
+fn at_transaction(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
     let other = 1 - snapshot.slot().min(1);
     let has_it = snapshot.metas().get(other).map(|meta| meta.txid) == txid;
     if txid.is_none() || txid == Some(snapshot.meta().txid) || !has_it {
@@ -127,18 +128,18 @@ fn at(snapshot: Snapshot, txid: Option<u64>) -> Snapshot {
     Snapshot::open(snapshot.map().clone(), options).unwrap_or(snapshot)
 }
 
-/// Says why something cannot be done with `path`, and what to do.
+/// Converts a VFS error at `path` into a failure with advice.
 pub fn refused(store: &Store, path: &str, e: &vfs::Error) -> Failure {
     let database = store.path().maybe_quote();
     let next = match e {
         vfs::Error::NotPermitted => {
-            "The root holds buckets alone: put a key into a bucket, as BUCKET/KEY.".to_owned()
+            "The top level can hold only buckets: give the key as BUCKET/KEY.".to_owned()
         }
         vfs::Error::Damaged(_) | vfs::Error::Incomplete | vfs::Error::Lost => {
             format!("See what is damaged: boltfs check {database}")
         }
         vfs::Error::NameTooLong => format!("A new name can have at most {MAX_NAME} bytes."),
-        _ => format!("See what there is: boltfs ls {database}"),
+        _ => format!("List the database: boltfs ls {database}"),
     };
     Failure::new(format!("{}: {e}", line(path)), next)
 }

@@ -1,4 +1,4 @@
-//! Paths in a database, as a mount names them.
+//! Resolves paths and glob patterns in a database, with the names that a mount shows.
 
 mod spelling;
 
@@ -19,13 +19,13 @@ use crate::view::visible::line;
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
 pub struct PathEntry {
-    /// The bucket that it is in. The root is in itself.
+    /// The parent bucket. The root is its own parent.
     pub dir: Ino,
-    /// Its name there; empty for the root.
+    /// The name in the parent; empty for the root.
     pub name: Vec<u8>,
-    /// Its path.
+    /// The path from the root, without a leading or trailing slash.
     pub path: String,
-    /// What the file system says of it.
+    /// The file attributes.
     pub attr: Attr,
 }
 
@@ -39,18 +39,18 @@ impl PathEntry {
         })
     }
 
-    /// It is a bucket, or the root.
+    /// Returns true for a bucket or the root.
     pub fn is_bucket(&self) -> bool {
         self.attr.kind == Kind::Directory
     }
 
-    /// Its path as it is shown; that of a bucket ends in `/`.
+    /// Returns the path for output, with a trailing `/` for a bucket.
     pub fn shown(&self) -> String {
         let slash = if self.is_bucket() { "/" } else { "" };
         format!("{}{slash}", self.path)
     }
 
-    /// The path of what is called `name` in this bucket.
+    /// Returns the path of the child `name`.
     pub fn path_of(&self, name: &[u8]) -> String {
         let name = String::from_utf8_lossy(name);
         match self.path.as_str() {
@@ -59,7 +59,7 @@ impl PathEntry {
         }
     }
 
-    /// What is called `name` in this bucket.
+    /// Returns the entry of the child `name`.
     pub fn inside(&self, name: &[u8], attr: Attr) -> PathEntry {
         PathEntry {
             dir: self.attr.ino,
@@ -70,15 +70,15 @@ impl PathEntry {
     }
 }
 
-/// The root of the database.
+/// Returns the root of the database.
 ///
 /// # Errors
-/// Damage.
+/// The root bucket is damaged.
 pub fn root(store: &Store) -> Result<PathEntry> {
     PathEntry::root(&store.vfs()).map_err(|e| refused(store, "/", &e))
 }
 
-/// The names that a path consists of.
+/// Splits a path into its components, without empty ones and `.`.
 pub fn names(path: &OsStr) -> Vec<&[u8]> {
     let names = path.as_encoded_bytes().split(|&byte| byte == b'/');
     names
@@ -91,8 +91,8 @@ pub fn tree_name(store: &Store) -> Option<&'static str> {
     programs::of(store.vfs().snapshot()).map(|program| program.names().tree)
 }
 
-/// The path that `given` means: one of etcd's keys, `/registry/…`, is in the tree of keys.
-pub fn meant<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
+/// Returns `given`, prefixed with the key tree if it is an etcd key such as `/registry/…`.
+pub fn resolve_etcd_key<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
     let vfs = store.vfs();
     let is_there = |name: &[u8]| vfs.lookup(Ino::ROOT, name).is_ok();
     let has_slash = given.as_encoded_bytes().starts_with(b"/");
@@ -106,10 +106,10 @@ pub fn meant<'a>(store: &Store, given: &'a OsStr) -> Cow<'a, OsStr> {
     }
 }
 
-/// The entry with this path; `None` if there is none. No pattern is matched.
+/// Returns the entry at `path`, if it exists. Patterns are not expanded.
 ///
 /// # Errors
-/// Damage on the way.
+/// A bucket on the path is damaged.
 pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
     let mut entry = PathEntry::root(vfs)?;
     for name in names(path) {
@@ -125,19 +125,20 @@ pub fn lookup(vfs: &Vfs, path: &OsStr) -> vfs::Result<Option<PathEntry>> {
     Ok(Some(entry))
 }
 
-/// As [`lookup`], with an error for a person.
+/// Like [`lookup`], with an error message for the user.
 ///
 /// # Errors
-/// Damage on the way.
+/// A bucket on the path is damaged.
 pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
     let found = lookup(&store.vfs(), path);
     found.map_err(|e| refused(store, &path.to_string_lossy(), &e))
 }
 
-/// Finds what `given` means. `*`, `?` and `[…]` match names, unless an entry is called so.
+/// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
+/// exactly that name.
 ///
 /// # Errors
-/// There is nothing, or a bucket on the way is damaged.
+/// Nothing matches, or a bucket on the path is damaged.
 pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     let found = matches(store, given)?;
     if found.is_empty() {
@@ -146,10 +147,10 @@ pub fn find(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     Ok(found)
 }
 
-/// As [`find`], where there may be nothing.
+/// Like [`find`], but the result may be empty.
 ///
 /// # Errors
-/// A bucket on the way is damaged.
+/// A bucket on the path is damaged.
 pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     let mut found = Vec::new();
     each_match(store, given, &mut |entry| {
@@ -159,8 +160,8 @@ pub fn matches(store: &Store, given: &OsStr) -> Result<Vec<PathEntry>> {
     Ok(found)
 }
 
-/// Calls `each` with the entries that `given` means, until it returns `false`. Unlike [`find`],
-/// this does not keep the matches of the last name in memory.
+/// Calls `each` with the entries that `given` matches, until it returns `false`. Unlike [`find`],
+/// this does not keep the matches of the last component in memory.
 ///
 /// # Errors
 /// As [`find`].
@@ -181,7 +182,7 @@ pub fn find_each(
 }
 
 fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> bool) -> Result<()> {
-    let (vfs, path) = (store.vfs(), meant(store, given));
+    let (vfs, path) = (store.vfs(), resolve_etcd_key(store, given));
     let names = names(&path);
     let mut buckets = vec![root(store)?];
     if names.is_empty() {
@@ -227,7 +228,7 @@ pub fn find_one(store: &Store, given: &OsStr) -> Result<PathEntry> {
     }
 }
 
-/// Calls `each` with the entries of `above` that `name` means, until it returns `false`.
+/// Calls `each` with the entries of `above` that `name` matches, until it returns `false`.
 fn step(
     vfs: &Vfs,
     above: &PathEntry,
@@ -257,10 +258,10 @@ fn pattern(name: &[u8]) -> Option<Pattern> {
     is_pattern.then(|| Pattern::new(name).ok()).flatten()
 }
 
-/// Calls `each` with what is in a bucket, until it returns `false`.
+/// Calls `each` with the entries of a bucket, until it returns `false`.
 ///
 /// # Errors
-/// As [`Vfs::readdir`]: after all that can be read.
+/// As [`Vfs::readdir`]: damage is reported after all readable entries.
 pub fn each_inside(
     vfs: &Vfs,
     bucket: &PathEntry,
@@ -272,7 +273,7 @@ pub fn each_inside(
     })
 }
 
-/// Says that there is no such path.
+/// Returns the failure for a path that does not exist.
 fn missing(store: &Store, given: &OsStr) -> Failure {
     let path = given.to_string_lossy();
     let database = store.path().maybe_quote();
@@ -294,12 +295,12 @@ fn missing(store: &Store, given: &OsStr) -> Failure {
         None if names(given).contains(&&b".."[..]) => {
             "Paths in a database cannot contain \"..\": give the path from the root.".to_owned()
         }
-        None => see_all(store),
+        None => list_advice(store),
     };
     Failure::new(what, next)
 }
 
-/// Says why `path` cannot be created, with the valid spelling if that is the reason.
+/// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
 pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
     match (e, spelling::escaped(path)) {
         (Error::Invalid, Some(escaped)) => Failure::new(
@@ -313,7 +314,7 @@ pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
     }
 }
 
-/// Says under which name the key exists that `given` spells differently, if there is one.
+/// Returns advice with the encoded name, if `given` is another spelling of an existing key.
 pub fn stored_as(store: &Store, given: &OsStr) -> Option<String> {
     let given = given.as_encoded_bytes();
     let given = given.strip_prefix(b".boltfs/decoded/").unwrap_or(given);
@@ -321,10 +322,10 @@ pub fn stored_as(store: &Store, given: &OsStr) -> Option<String> {
     (path.as_bytes() != given).then(|| format!("Use its encoded name: {}", path.maybe_quote()))
 }
 
-/// What to do where a path leads nowhere.
-pub fn see_all(store: &Store) -> String {
+/// Returns the advice for a path that does not exist.
+pub fn list_advice(store: &Store) -> String {
     format!(
-        "See what there is: boltfs ls {}",
+        "List the database: boltfs ls {}",
         store.path().maybe_quote()
     )
 }

@@ -1,5 +1,5 @@
-//! Changes to a database, one after the other, by path. What was changed in an exported directory
-//! is made a second time in the database itself, as the same steps.
+//! Edits of a database as replayable steps, addressed by path. `boltfs apply` stages the steps in
+//! the base copy of an exported directory first, and then replays them on the database.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -25,42 +25,42 @@ use crate::overlay::{Content, Ino};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Error, RenameMode, SetAttr, SetXattr, Vfs};
 
-/// A change. Paths are those of a mount, from its root down.
+/// One edit. Paths are relative to the root of a mount.
 #[derive(Debug, Clone)]
 pub enum Step {
-    /// Make a bucket, if it is not there.
+    /// Create a bucket, unless it exists.
     Make(PathBuf),
-    /// Store the value that this key has where the step was first made.
+    /// Store the value that this key has in the store where the step was first staged.
     Store(PathBuf),
-    /// Delete a key, or a bucket with all that is in it, if it is there.
+    /// Delete a key, or a bucket with its contents, if it exists.
     Remove(PathBuf),
-    /// Give a bucket this sequence number.
+    /// Set the sequence of a bucket.
     Number {
-        /// Where it is.
+        /// The bucket.
         path: PathBuf,
-        /// The number.
+        /// The new sequence.
         number: u64,
     },
     /// Move a bucket.
     Move {
-        /// Where it is.
+        /// The old path.
         from: PathBuf,
-        /// Where it is to be.
+        /// The new path.
         to: PathBuf,
     },
 }
 
 impl Step {
-    /// Stages the change in `store`. `first` is where the step was first made. Values come from
-    /// there: a file may have been saved again since it was read.
+    /// Stages the edit in `store`. Values come from `first`, where the step was first staged,
+    /// because a file may have been saved again since it was read.
     ///
     /// # Errors
-    /// The database cannot hold it.
+    /// The VFS refuses the edit.
     pub fn perform(&self, store: &Store, first: &Store) -> Result<()> {
         let vfs = store.vfs();
         match self {
             Step::Make(path) => {
-                let (dir, name) = place(store, path)?;
+                let (dir, name) = parent_and_name(store, path)?;
                 match make_bucket(&vfs, dir, name) {
                     Ok(_) | Err(Error::Exists) => Ok(()),
                     Err(e) => Err(cannot(store, path, &e)),
@@ -87,7 +87,7 @@ impl Step {
             Step::Move { from, to } => {
                 let entry = find_exact(store, from.as_os_str())?;
                 let entry = entry.ok_or_else(|| cannot(store, from, &Error::NotFound))?;
-                let (dir, name) = place(store, to)?;
+                let (dir, name) = parent_and_name(store, to)?;
                 vfs.rename(entry.dir, &entry.name, dir, name, RenameMode::NoReplace)
                     .map_err(|e| cannot(store, to, &e))
             }
@@ -98,14 +98,14 @@ impl Step {
 /// Reads a file of an exported directory, and stages its content in `store`.
 ///
 /// # Errors
-/// The database cannot hold it, or the file cannot be read.
+/// The file cannot be read, or the VFS refuses the edit.
 pub fn store_file(store: &Store, path: PathBuf, file: &Path) -> Result<Step> {
     store_at(store, &path, Arc::new(read(file)?.into()))?;
     Ok(Step::Store(path))
 }
 
 fn store_at(store: &Store, path: &Path, value: Arc<Content>) -> Result<()> {
-    let (dir, name) = place(store, path)?;
+    let (dir, name) = parent_and_name(store, path)?;
     store_value(&store.vfs(), dir, name, value).map_err(|e| cannot(store, path, &e))
 }
 
@@ -113,8 +113,8 @@ fn cannot(store: &Store, path: &Path, e: &Error) -> Failure {
     refused(store, &path.to_string_lossy(), e)
 }
 
-/// The bucket that a path ends in, and the name there.
-fn place<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
+/// Returns the parent bucket and the last component of `path`.
+fn parent_and_name<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
     let above = path.parent().map_or(OsStr::new(""), Path::as_os_str);
     let bucket: Option<PathEntry> = find_exact(store, above)?;
     let name = names(path.as_os_str()).pop();
@@ -124,7 +124,7 @@ fn place<'p>(store: &Store, path: &'p Path) -> Result<(Ino, &'p [u8])> {
     }
 }
 
-/// Makes a bucket as a mount would.
+/// Creates a bucket as a mount would.
 ///
 /// # Errors
 /// As [`Vfs::mkdir`].
@@ -133,11 +133,11 @@ pub fn make_bucket(vfs: &Vfs, dir: Ino, name: &[u8]) -> vfs::Result<vfs::Attr> {
     vfs.mkdir(dir, name, options.dir_mode.into(), options.uid, options.gid)
 }
 
-/// Stores a value as a mount would, in a new key or in one that is there. It is in memory once,
-/// wherever else it is staged.
+/// Stores a value as a mount would, in a new or an existing key. The bytes are shared with every
+/// other store that has staged them.
 ///
 /// # Errors
-/// As the operations of a mount.
+/// As [`Vfs::create`] and [`Vfs::fill`].
 pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs::Result<()> {
     let ino = match vfs.lookup(dir, name) {
         Ok(attr) => {
@@ -157,7 +157,7 @@ pub fn store_value(vfs: &Vfs, dir: Ino, name: &[u8], value: Arc<Content>) -> vfs
     vfs.fill(ino, value)
 }
 
-/// Makes a copy of `entry`, with what is in it, that is called `name` in `dir`.
+/// Copies `entry` recursively to `name` in `dir`.
 pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Result<()> {
     let mut left = vec![(entry.clone(), dir, name.to_vec())];
     while let Some((entry, dir, name)) = left.pop() {
@@ -177,7 +177,7 @@ pub fn copy_all(vfs: &Vfs, entry: &PathEntry, dir: Ino, name: &[u8]) -> vfs::Res
 
 /// Removes a key, or a bucket with all its content.
 pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
-    /// Entries that are listed at once.
+    /// Maximum number of entries in one listing.
     const AT_ONCE: usize = 10_000;
     let vfs = &*store.vfs();
     let mut left = vec![entry];
@@ -206,16 +206,16 @@ pub fn remove_all(store: &Store, entry: PathEntry) -> vfs::Result<()> {
     Ok(())
 }
 
-/// Opens a file of an exported directory, whose path has no links. None is followed, for root may
-/// apply a directory where another user can put one in the place of a bucket.
+/// Opens a file of an exported directory by its canonical path. Symbolic links are not followed:
+/// root may apply a directory in which another user can replace a subdirectory by a link.
 ///
 /// # Errors
-/// It cannot be read.
+/// The file cannot be opened, or its path contains a link.
 pub fn open(path: &Path) -> Result<File> {
     let flags = OFlags::NOFOLLOW | OFlags::CLOEXEC;
     #[cfg(target_os = "linux")]
     let opened = match openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
-        // Linux before 5.6, or a container that does not let it through.
+        // Linux before 5.6, or a seccomp filter that blocks openat2.
         Err(Errno::NOSYS | Errno::PERM) => rustix::fs::open(path, flags, Mode::empty()),
         opened => opened,
     };
@@ -230,10 +230,10 @@ fn read(path: &Path) -> Result<Vec<u8>> {
     read_all(open(path)?).map_err(|e| unreadable(path, &e))
 }
 
-/// Reads a value, and one byte more if it is too long. Takes no more memory than it needs.
+/// Reads a value, up to one byte more than the limit, into a buffer of the exact size.
 ///
 /// # Errors
-/// It cannot be read, or there is no memory for it.
+/// The read or the allocation fails.
 pub fn read_all(file: File) -> io::Result<Vec<u8>> {
     let len = file.metadata()?.len().min(MAX_VALUE);
     let mut value = Vec::new();
@@ -243,7 +243,7 @@ pub fn read_all(file: File) -> io::Result<Vec<u8>> {
     Ok(value)
 }
 
-/// Says that something in an exported directory cannot be read.
+/// Returns the failure for an unreadable path in an exported directory.
 pub fn unreadable(path: &Path, e: &io::Error) -> Failure {
     Failure::new(
         format!("cannot read {}: {e}", path.maybe_quote()),

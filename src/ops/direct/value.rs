@@ -5,10 +5,10 @@ use std::io;
 use super::path::PathEntry;
 use crate::vfs::{self, Vfs};
 
-/// Bytes that are read at once.
+/// Size of one read, in bytes.
 pub const PIECE: usize = 1 << 20;
 
-/// The value of a key; `None` for a bucket.
+/// Returns the value of a key; `None` for a bucket.
 pub fn content(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Option<Vec<u8>>> {
     if entry.is_bucket() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! `boltfs apply`: commits what was changed in an exported directory.
+//! Commits the changes in an exported directory to its database.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,16 +19,16 @@ use crate::store::database;
 use crate::store::open_store::Store;
 use crate::view::plural;
 
-/// How `boltfs apply` commits.
+/// The options of `boltfs apply`.
 #[derive(Debug, Clone)]
 pub struct ApplyRequest {
-    /// Where to.
+    /// The destination of the commit.
     pub destination: Destination,
-    /// Even what the program that the database belongs to could not read.
+    /// Override the refusals of [`Store::refusal`].
     pub force: bool,
-    /// Also if the database was changed since the export, but not in the same places.
+    /// Merge with changes to the database since the export, unless they conflict.
     pub merge: bool,
-    /// Where the database is; `None`: where it was.
+    /// The database's new path; `None`: the path recorded at the export.
     pub database: Option<PathBuf>,
     /// How long to wait for the database's lock.
     pub wait: Duration,
@@ -36,12 +36,12 @@ pub struct ApplyRequest {
     pub wal: WalOptions,
 }
 
-/// Commits what was changed in an exported `directory` since, in one transaction, and says so.
+/// Commits the changes in an exported `directory` in one transaction, and prints the report.
 /// Returns the exit status.
 ///
 /// # Errors
-/// Nothing was changed: the directory was not exported, has something that no database can hold, or
-/// the database was changed meanwhile.
+/// The directory was not exported or contains something that a database cannot hold, or the
+/// database was changed meanwhile. Nothing was committed.
 pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     let writes = request.destination.writes_database();
     let mut exported = Worktree::open_to_apply(directory, writes, request.wait)?;
@@ -58,25 +58,25 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         true => Compared::default(),
         false => compare(&exported, &store, request.merge)?,
     };
-    // One that was killed after its commit has left nothing to do.
+    // An apply that was killed after its commit has left nothing to do.
     if !database.has_all {
         for step in &staged.steps {
             step.perform(&store, &exported.base)?;
         }
     }
-    let noted = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
-    let noted = noted.transpose()?;
+    let intent = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
+    let intent = intent.transpose()?;
     let report = commit(&store, request.force)?;
-    match noted {
-        Some(noted) if report.failed => noted.not_committed(),
-        Some(noted) => noted.committed(&store, database.is_changed),
+    match intent {
+        Some(intent) if report.failed => intent.not_committed(),
+        Some(intent) => intent.committed(&store, database.is_changed),
         None => {}
     }
     say(&report.message);
     Ok(report.exit_status())
 }
 
-/// Where the database of an exported directory is.
+/// Returns the path of the database of an exported directory.
 fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf> {
     if let Some(database) = &request.database {
         return database::find(database, false);
@@ -88,11 +88,11 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
     {
         return Err(Failure::new(
             format!(
-                "{directory} was exported from {}, which is not there any more",
+                "{directory} was exported from {}, which no longer exists",
                 known.maybe_quote()
             ),
             format!(
-                "Nothing was changed. If it was renamed, say where it is: boltfs apply --database \
+                "Nothing was changed. If it was renamed, give its path: boltfs apply --database \
                  DB {directory}"
             ),
         ));
@@ -100,19 +100,20 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
     Ok(known.to_owned())
 }
 
-/// What the database has that it did not have at the export.
+/// How the database has changed since the export.
 #[derive(Debug, Clone, Copy, Default)]
 struct Compared {
-    /// Changes of its own, of what was exported.
+    /// The exported buckets were changed in the database.
     is_changed: bool,
-    /// All that was changed in the directory.
+    /// The database already has all changes of the directory.
     has_all: bool,
 }
 
 /// Compares the database with the directory.
 ///
 /// # Errors
-/// The changes in the directory cannot be made beside them, or `merge` is not wanted.
+/// The database was changed and `merge` is false, the changes conflict, or the outcome of the last
+/// apply is unknown.
 fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> {
     let compared = Merge::new(exported, store)?;
     let changed = compared.changed_in_database()?;
@@ -137,7 +138,7 @@ fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> 
                 plural::names(&changed)
             ),
             format!(
-                "Nothing was committed. To commit your changes beside these: boltfs apply --merge \
+                "Nothing was committed. To merge your changes with these: boltfs apply --merge \
                  {directory}. Or export it again: boltfs export {database} NEW"
             ),
         ));
@@ -148,29 +149,29 @@ fn compare(exported: &Worktree, store: &Store, merge: bool) -> Result<Compared> 
     }
 }
 
-/// Refuses a directory that does not know what its last apply committed. The database differs from
-/// it at the `doubtful` paths.
+/// Returns the failure for a directory whose last apply has an unknown outcome. The database
+/// differs from the directory at the `doubtful` paths.
 fn unknown_outcome(exported: &Worktree, store: &Store, doubtful: &[String]) -> Failure {
     let (directory, database) = (exported.directory.maybe_quote(), store.path().maybe_quote());
     let (origin, paths) = (&exported.origin, plural::names(doubtful));
     let unrecorded = format!("there was no room in {directory} to record its last boltfs apply");
     let what = match (origin.is_behind, origin.buckets.is_empty()) {
         (false, _) => format!(
-            "the last boltfs apply of {directory} was interrupted, and others have changed \
-             {database} after it: nobody knows which of them has changed {paths}"
+            "the last boltfs apply of {directory} was interrupted, and another program has changed \
+             {database} since: it is unknown which of them has changed {paths}"
         ),
         (true, true) => format!(
-            "{unrecorded}. That apply or another program has changed {database}: nobody knows \
+            "{unrecorded}. That apply or another program has changed {database}: it is unknown \
              which of them has changed {paths}"
         ),
-        // A bucket that was never exported cannot be told from one that the apply has created.
+        // A bucket that was never exported looks the same as one that the apply has created.
         (true, false) => format!(
             "{unrecorded}. It holds only a part of {database}, so boltfs cannot tell which of its \
              edits are already committed"
         ),
     };
     let next = format!(
-        "Nothing was changed. Make a new export, and your changes there: boltfs export {database} \
+        "Nothing was changed. Export again, and repeat your edits there: boltfs export {database} \
          NEW; diff -r {directory} NEW"
     );
     Failure::new(what, next)

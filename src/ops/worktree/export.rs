@@ -1,4 +1,4 @@
-//! `boltfs export`: a directory tree as a mount would show it, of plain files.
+//! Exports a database as a tree of plain files, as a mount would show it.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
@@ -31,15 +31,16 @@ use crate::vfs::{self, Vfs};
 use crate::view::side_file;
 use crate::view::visible::line;
 
-/// Ending of the name that a directory has until it is complete.
+/// Suffix of the directory's name until the export is complete.
 const PARTIAL: &str = ".boltfs-partial";
 
-/// Writes these `buckets`, or everything if there are none, below `directory`. If `source` is shown
-/// read-only, its owner cannot write to the files. Returns the numbers of buckets and keys, and
-/// what has the signals from now on.
+/// Exports `buckets`, or the whole database if there are none, to `directory`. The files are
+/// read-only if `source` is. Returns the numbers of buckets and keys, and the signal handler that
+/// stays installed.
 ///
 /// # Errors
-/// There is no such directory.
+/// `directory` exists or cannot be written, the database cannot be read in full, or a signal
+/// interrupts the export.
 pub fn export_to(
     source: &Source,
     directory: &Path,
@@ -57,10 +58,10 @@ pub fn export_to(
     let store = source.open_to_look()?;
     let wanted = wanted(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
-    // Before this, a signal ends us as it would anybody.
+    // Up to here there is nothing to clean up, so signals keep their default action.
     let interrupt = Interrupt::listen().map_err(|e| cannot(directory, &e))?;
     let _locked = directory_to_fill(&partial).map_err(|e| cannot(directory, &e))?;
-    let how = How {
+    let how = ExportOptions {
         source,
         interrupt: &interrupt,
     };
@@ -78,7 +79,7 @@ pub fn export_to(
                 fs::remove_dir_all(&partial).map_or("Remove what is left", |()| "Nothing is left");
             Err(match interrupt.check() {
                 Err(e) => Failure::new(
-                    format!("{} was not made: {e}", directory.maybe_quote()),
+                    format!("{} was not created: {e}", directory.maybe_quote()),
                     format!("{left} of {}.", partial.maybe_quote()),
                 ),
                 Ok(()) => failure,
@@ -87,13 +88,13 @@ pub fn export_to(
     }
 }
 
-/// How to export.
-struct How<'a> {
+/// The options of one export.
+struct ExportOptions<'a> {
     source: &'a Source,
     interrupt: &'a Interrupt,
 }
 
-/// The paths of these buckets, each with its keys from the root down.
+/// Resolves `buckets`. Returns the path of each, and its keys from the root down.
 fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8>>)>> {
     let vfs = store.vfs();
     let mut wanted = Vec::new();
@@ -103,7 +104,7 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8
             let path = entry.path;
             if !shown.ends_with('/') || path.is_empty() {
                 return Err(Failure::new(
-                    format!("{} is no bucket", line(&shown)),
+                    format!("{} is not a bucket", line(&shown)),
                     "Name buckets; without any, everything is exported.",
                 ));
             }
@@ -126,27 +127,26 @@ fn wanted(store: &Store, buckets: &[OsString]) -> Result<Vec<(String, Vec<Vec<u8
 /// Writes everything to `partial`. Returns the numbers of buckets and keys.
 fn export(
     store: &Store,
-    how: &How<'_>,
+    how: &ExportOptions<'_>,
     wanted: &[(String, Vec<Vec<u8>>)],
     partial: &Path,
 ) -> Result<[u64; 2]> {
     let made = DirBuilder::new()
         .mode(0o700)
         .create(partial.join(DIRECTORY));
-    let place = made.and_then(|()| MetadataDir::of(partial));
-    let place = place.map_err(|e| cannot(partial, &e))?;
+    let metadata_dir = made.and_then(|()| MetadataDir::of(partial));
+    let metadata_dir = metadata_dir.map_err(|e| cannot(partial, &e))?;
     let keys: Vec<_> = match wanted {
         [] => vec![Vec::new()],
         wanted => wanted.iter().map(|(_, keys)| keys.clone()).collect(),
     };
-    let elements = write_base(store, &place, BASE, &keys, how.interrupt)?;
-    // What is written as files is the copy, so that both are the same whoever writes to the
-    // database now.
+    let elements = write_base(store, &metadata_dir, BASE, &keys, how.interrupt)?;
+    // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = Source {
-        database: place.path().join(BASE),
+        database: metadata_dir.path().join(BASE),
         ..how.source.clone()
     };
-    // The copy includes the writes of a WAL already.
+    // The base copy already includes the writes of the WAL.
     base.view.wal = Default::default();
     let base = base.open_to_look()?;
     let progress = Progress::shown(store.path());
@@ -161,25 +161,25 @@ fn export(
     };
     export.all(partial)?;
     let txid = base.vfs().snapshot().meta().txid;
-    let written = export.stamps.write(&place, txid);
-    written.map_err(|e| cannot(place.path(), &e))?;
+    let written = export.stamps.write(&metadata_dir, txid);
+    written.map_err(|e| cannot(metadata_dir.path(), &e))?;
     let buckets: Vec<_> = wanted.iter().map(|(path, _)| path.clone()).collect();
     let counts = export.counts;
-    Origin::of(store, how.source, &buckets, txid).write(&place)?;
+    Origin::of(store, how.source, &buckets, txid).write(&metadata_dir)?;
     Ok(counts)
 }
 
-/// Writes a database with these buckets of `store` to a new file. Returns how many keys and buckets
-/// it has.
+/// Writes the `wanted` buckets of `store` to a new database. Returns the number of keys and buckets
+/// in it.
 fn write_base(
     store: &Store,
-    place: &MetadataDir,
+    metadata_dir: &MetadataDir,
     name: &str,
     wanted: &[Vec<Vec<u8>>],
     interrupt: &Interrupt,
 ) -> Result<u64> {
-    let path = place.path().join(name);
-    let file = place.create(name).map_err(|e| cannot(&path, &e))?;
+    let path = metadata_dir.path().join(name);
+    let file = metadata_dir.create(name).map_err(|e| cannot(&path, &e))?;
     let file = DbFile::from_file(file, &path);
     let disk = ProgressDisk::new(&file, 0, |_, _| interrupt.check());
     let mut elements = 0;
@@ -191,27 +191,28 @@ fn write_base(
         Err(e) => {
             let database = store.path().maybe_quote();
             Err(Failure::new(
-                format!("{database} is damaged, and an export would not have all of it: {e}"),
-                format!("Save what can be read, and export that: boltfs salvage {database} NEW"),
+                format!("{database} is damaged, so an export would be incomplete: {e}"),
+                format!("Salvage it, and export the result: boltfs salvage {database} NEW"),
             ))
         }
     }
 }
 
-/// Puts a new copy of the whole database in the place of the old one.
+/// Replaces the base copy by a new copy of the whole database.
 ///
 /// # Errors
-/// It cannot be written; the old one is still there.
-pub fn renew_base(store: &Store, place: &MetadataDir) -> Result<()> {
+/// The new copy cannot be written. The old one is then unchanged.
+pub fn renew_base(store: &Store, metadata_dir: &MetadataDir) -> Result<()> {
     const NEW: &str = "base.new";
     let all = [Vec::new()];
-    place.remove(NEW);
-    let written = write_base(store, place, NEW, &all, &Interrupt::default()).and_then(|_| {
-        let renamed = place.rename(NEW, BASE);
-        renamed.map_err(|e| cannot(&place.path().join(BASE), &e))
-    });
+    metadata_dir.remove(NEW);
+    let written =
+        write_base(store, metadata_dir, NEW, &all, &Interrupt::default()).and_then(|_| {
+            let renamed = metadata_dir.rename(NEW, BASE);
+            renamed.map_err(|e| cannot(&metadata_dir.path().join(BASE), &e))
+        });
     if written.is_err() {
-        place.remove(NEW);
+        metadata_dir.remove(NEW);
     }
     written
 }
@@ -219,14 +220,14 @@ pub fn renew_base(store: &Store, place: &MetadataDir) -> Result<()> {
 fn cannot(path: &Path, e: &io::Error) -> Failure {
     let next = match e.kind() {
         io::ErrorKind::AlreadyExists => {
-            "That file system takes two names for one, perhaps as it ignores upper and lower case: \
-             give a directory on another one."
+            "Two names collide on that file system, which may be case-insensitive: export to \
+             another file system."
         }
         io::ErrorKind::InvalidInput | io::ErrorKind::InvalidFilename => {
-            "That file system does not take all names: give a directory on another one."
+            "That file system does not allow this name: export to another file system."
         }
         io::ErrorKind::ResourceBusy => "Wait for that export, or give another name.",
-        _ => "Give a directory on a disk with enough room, where you can write.",
+        _ => "Give a writable directory on a disk with enough space.",
     };
     Failure::new(format!("cannot write {}: {e}", path.maybe_quote()), next)
 }
@@ -235,11 +236,11 @@ struct Export<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
     stamps: StatCache,
-    /// Buckets and keys that are written.
+    /// Numbers of buckets and keys written so far.
     counts: [u64; 2],
-    /// Called for each of both.
+    /// Progress callback, called for each bucket and key.
     written: &'a dyn Fn(),
-    how: &'a How<'a>,
+    how: &'a ExportOptions<'a>,
 }
 
 impl Export<'_> {
@@ -268,7 +269,7 @@ impl Export<'_> {
         Ok(())
     }
 
-    /// Makes the directory of a bucket. That of the root is there.
+    /// Creates and opens the directory of a bucket. The root's directory exists already.
     fn directory(&mut self, bucket: &PathEntry, path: &Path) -> Result<File> {
         let mode = u32::from(bucket.attr.attrs.mode) & 0o777 | 0o700;
         let make = || -> io::Result<File> {

@@ -1,4 +1,4 @@
-//! A directory that `boltfs export` has made, with what it was made from.
+//! Opens an exported directory with its origin and its base copy.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,101 +19,101 @@ use crate::store::commit::destination::Destination;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
-/// The directory, and the database that has what was exported.
+/// An open exported directory.
 pub struct Worktree {
     pub directory: PathBuf,
-    pub place: MetadataDir,
+    pub metadata_dir: MetadataDir,
     pub origin: Origin,
-    /// The content as it was exported. What was changed in the directory can be staged in it.
+    /// The base copy. The changes of the directory are staged in it.
     pub base: Store,
-    /// Places where the database may have what an interrupted apply has committed, or what others
-    /// have.
+    /// Paths that either an interrupted apply or another program may have changed in the database.
     pub doubtful: Vec<String>,
 }
 
 impl Worktree {
-    /// Opens `directory` to see what was changed in it.
+    /// Opens `directory` to show its changes.
     ///
     /// # Errors
-    /// `boltfs export` has not made it.
+    /// `boltfs export` has not created the directory.
     pub fn open(directory: &Path) -> Result<Worktree> {
         let exported = Worktree::of(directory, find(directory)?, false, Duration::ZERO)?;
         if exported.origin.is_behind {
             say(&format!(
-                "note: what was committed last is shown as if it were not: there was no room in {}",
-                exported.place.path().maybe_quote()
+                "note: the last applied changes are still shown as pending: there was no room \
+                 in {}",
+                exported.metadata_dir.path().maybe_quote()
             ));
         } else if exported.base.vfs().snapshot().newer().is_some() {
             say(
-                &"note: the last boltfs apply did not come to its end. If it has committed, that \
-                  is shown as if it had not",
+                &"note: the last boltfs apply was interrupted. Its changes are shown as pending, \
+                 even if they were committed",
             );
         }
         Ok(exported)
     }
 
-    /// Opens `directory` to apply it, and to commit to its copy of the database if `to_commit`.
-    /// Waits at most `wait` for another command that does the same.
+    /// Opens `directory` to apply it. With `to_commit`, the base copy is writable. Waits at most
+    /// `wait` for a concurrent apply.
     ///
     /// # Errors
-    /// As above, or another user has exported it.
+    /// As [`Worktree::open`], or another user has exported the directory.
     pub fn open_to_apply(directory: &Path, to_commit: bool, wait: Duration) -> Result<Worktree> {
-        let place = find(directory)?;
-        place.verify_owner()?;
-        Worktree::of(directory, place, to_commit, wait)
+        let metadata_dir = find(directory)?;
+        metadata_dir.verify_owner()?;
+        Worktree::of(directory, metadata_dir, to_commit, wait)
     }
 
-    /// As above, with the directory's `place`.
+    /// Like [`Worktree::open_to_apply`], with the metadata directory already open and verified.
     pub fn of(
         directory: &Path,
-        place: MetadataDir,
+        metadata_dir: MetadataDir,
         to_commit: bool,
         wait: Duration,
     ) -> Result<Worktree> {
-        let origin = read_origin(&place, directory)?;
+        let origin = read_origin(&metadata_dir, directory)?;
         let source = Source {
-            database: place.path().join(BASE),
+            database: metadata_dir.path().join(BASE),
             ..origin.source(wait)
         };
         let destination = match to_commit {
             true => Destination::Database { backup: None },
             false => Destination::DryRun,
         };
-        let wanted = || Origin::read(&place).ok()?.base;
+        let wanted = || Origin::read(&metadata_dir).ok()?.base;
         let base = source.open_state_to_edit(&destination, &wanted)?;
         // Another apply may have ended while this one waited.
-        let origin = read_origin(&place, directory)?;
-        if !place.has(BASE, base.file()) {
+        let origin = read_origin(&metadata_dir, directory)?;
+        if !metadata_dir.has(BASE, base.file()) {
             return Err(Failure::new(
                 format!(
-                    "{} is a link, or was exchanged",
+                    "{} is a symbolic link, or was replaced",
                     source.database.maybe_quote()
                 ),
-                "Nothing was changed. Somebody else may have made this directory: export again.",
+                "Nothing was changed. Another user may have created this directory: export again.",
             ));
         }
         Ok(Worktree {
             directory: directory.to_owned(),
-            place,
+            metadata_dir,
             origin,
             base,
             doubtful: Vec::new(),
         })
     }
 
-    /// Stages what was changed in the directory.
+    /// Stages the changes of the directory in the base copy.
     ///
     /// # Errors
-    /// The directory has something that no database can hold, or cannot be read.
+    /// The directory cannot be read, or contains something that a database cannot hold.
     pub fn stage(&self) -> Result<Staged> {
         let txid = self.base.vfs().snapshot().meta().txid;
-        let stamps = StatCache::read(&self.place, txid);
+        let stamps = StatCache::read(&self.metadata_dir, txid);
         let directory = self.directory.canonicalize();
         let directory = directory.map_err(|e| unreadable(&self.directory, &e))?;
         stage(&self.base, &directory, &stamps)
     }
 
-    /// The content as it was exported, where nothing is staged.
+    /// Returns the exported content, without the staged changes.
     ///
     /// # Errors
     /// etcd's keys cannot be read.
@@ -121,10 +121,10 @@ impl Worktree {
         self.shown(self.base.vfs().snapshot().clone())
     }
 
-    /// A state of the copy, as the directory shows it.
+    /// Returns a `state` of the base copy, with the view options of the export.
     ///
     /// # Errors
-    /// As above.
+    /// etcd's keys cannot be read.
     pub fn shown(&self, state: Snapshot) -> Result<Vfs> {
         let before = Vfs::new(state, self.base.vfs().options().clone());
         if self.origin.view.keys_alone {
@@ -144,8 +144,8 @@ fn find(directory: &Path) -> Result<MetadataDir> {
     MetadataDir::of(directory).map_err(|e| not_exported(directory, &e))
 }
 
-fn read_origin(place: &MetadataDir, directory: &Path) -> Result<Origin> {
-    Origin::read(place).map_err(|e| not_exported(directory, &e))
+fn read_origin(metadata_dir: &MetadataDir, directory: &Path) -> Result<Origin> {
+    Origin::read(metadata_dir).map_err(|e| not_exported(directory, &e))
 }
 
 fn not_exported(directory: &Path, e: &io::Error) -> Failure {
@@ -159,8 +159,8 @@ fn not_exported(directory: &Path, e: &io::Error) -> Failure {
             Failure::new(format!("{shown} does not exist"), "Check the path.")
         }
         _ => Failure::new(
-            format!("{shown} was not made by boltfs export"),
-            "Make it with: boltfs export DB DIRECTORY",
+            format!("{shown} was not created by boltfs export"),
+            "Create one with: boltfs export DB DIRECTORY",
         ),
     }
 }

@@ -1,11 +1,11 @@
-//! What other programs keep in an exported directory, and no database is to have.
+//! Files of version control systems and file managers, which `boltfs apply` ignores.
 
 use std::fs;
 use std::path::Path;
 
-/// Directories where programs keep the versions of the one around them: people see there what they
-/// have edited. Each with a name that is always in it.
-const VERSIONS: [(&str, &str); 5] = [
+/// Directories of version control systems, each with an entry that it always contains. Users create
+/// them to track their edits.
+const VCS_DIRS: [(&str, &str); 5] = [
     (".git", "HEAD"),
     (".hg", "requires"),
     (".jj", "repo"),
@@ -13,9 +13,9 @@ const VERSIONS: [(&str, &str); 5] = [
     (".bzr", "branch-format"),
 ];
 
-/// Files that are known to lie beside the buckets, where no key can be.
+/// Well-known files at the top level, which cannot hold keys.
 const FILES: [&str; 11] = [
-    // That of a worktree.
+    // A file in a git worktree.
     ".git",
     ".gitignore",
     ".gitattributes",
@@ -29,26 +29,26 @@ const FILES: [&str; 11] = [
     "Thumbs.db",
 ];
 
-/// Whether the directory with this `name` in `directory` holds versions.
-pub fn is_versions(directory: &Path, name: &[u8]) -> bool {
-    let kind = VERSIONS.iter().find(|(kind, _)| kind.as_bytes() == name);
+/// Returns true if `name` in `directory` belongs to a version control system.
+pub fn is_vcs_dir(directory: &Path, name: &[u8]) -> bool {
+    let kind = VCS_DIRS.iter().find(|(kind, _)| kind.as_bytes() == name);
     kind.is_some_and(|(kind, inside)| {
         let inside = directory.join(kind).join(inside);
         inside.symlink_metadata().is_ok()
     })
 }
 
-/// Whether a file beside the buckets is known to be no key.
+/// Returns true for a well-known top-level file, which is ignored without a note.
 pub fn is_known(name: &[u8]) -> bool {
     FILES.iter().any(|known| known.as_bytes() == name)
 }
 
-/// Whether a file beside the buckets is left out. One that is not hidden may be meant as a key.
-pub fn is_left_out(name: &[u8]) -> bool {
+/// Returns true if a top-level file is ignored. Other files, unless hidden, may be meant as keys.
+pub fn is_ignored(name: &[u8]) -> bool {
     name.starts_with(b".") || is_known(name)
 }
 
-/// Whether files were left out of `directory` that are not known.
+/// Returns true if the top level of `directory` has files that are not well-known.
 pub fn has_unknown(directory: &Path) -> bool {
     let found = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut files = found.filter(|found| found.file_type().is_ok_and(|kind| kind.is_file()));

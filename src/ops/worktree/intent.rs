@@ -1,12 +1,11 @@
-//! What an exported directory notes of a commit, so that the next `boltfs apply` does the right
-//! thing whenever this one ends:
+//! The commit protocol of `boltfs apply`, which lets the next apply recover from a crash at any
+//! point:
 //!
-//! 1. The copy of the database in the directory gets the changes. The state from before stays in
-//!    it, and counts.
-//! 2. The database gets them.
-//! 3. `origin` says that the new state of the copy counts.
+//! 1. The changes are committed to the base copy. Its previous transaction stays the valid one.
+//! 2. The changes are committed to the database.
+//! 3. `origin` is updated to name the new transaction of the base copy.
 //!
-//! Where the copy cannot get them, as its disk is full, that is said first.
+//! If step 1 fails, as on a full disk, `origin` records that before step 2.
 
 use os_display::Quotable;
 
@@ -17,27 +16,27 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::store::open_store::Store;
 
-/// What is noted before the commit.
+/// The record of a commit that is about to happen.
 pub struct CommitIntent<'a> {
     exported: &'a Worktree,
-    /// What `origin` says until the commit.
+    /// The content of `origin` until the commit.
     origin: Origin,
-    /// Why the copy could not get the changes.
-    lacking: Option<Failure>,
+    /// Why the commit to the base copy has failed.
+    base_error: Option<Failure>,
 }
 
 impl<'a> CommitIntent<'a> {
-    /// Notes what was staged in `exported`, with the `buckets` that it has now, before `store` gets
-    /// it.
+    /// Records the staged changes of `exported` and its current `buckets`, before the commit to
+    /// `store`.
     ///
     /// # Errors
-    /// Nothing can be noted at all.
+    /// `origin` cannot be written.
     pub fn before(
         exported: &'a Worktree,
         store: &Store,
         buckets: &Buckets,
     ) -> Result<CommitIntent<'a>> {
-        let (mut origin, place) = (exported.origin.clone(), &exported.place);
+        let (mut origin, metadata_dir) = (exported.origin.clone(), &exported.metadata_dir);
         let before = exported.base.vfs().snapshot().meta().txid;
         if origin.base != Some(before) {
             origin = match origin.is_current(store) {
@@ -45,63 +44,63 @@ impl<'a> CommitIntent<'a> {
                 false => origin.at_none(),
             };
             origin = origin.with_base(Some(before));
-            origin.write(place)?;
+            origin.write(metadata_dir)?;
         }
-        let lacking = exported.base.commit(true).err();
-        if lacking.is_some() {
-            origin.behind().write(place)?;
-        } else if let Err(e) = write_buckets(buckets, place, [before, base_now(exported)]) {
-            log::warn!("{}: {e}", place.path().maybe_quote());
+        let base_error = exported.base.commit(true).err();
+        if base_error.is_some() {
+            origin.behind().write(metadata_dir)?;
+        } else if let Err(e) = write_buckets(buckets, metadata_dir, [before, base_now(exported)]) {
+            log::warn!("{}: {e}", metadata_dir.path().maybe_quote());
         }
         Ok(CommitIntent {
             exported,
             origin,
-            lacking,
+            base_error,
         })
     }
 
-    /// Notes that nothing was committed.
+    /// Records that nothing was committed.
     pub fn not_committed(self) {
-        if self.lacking.is_some()
-            && let Err(e) = self.origin.write(&self.exported.place)
+        if self.base_error.is_some()
+            && let Err(e) = self.origin.write(&self.exported.metadata_dir)
         {
             log::warn!("{}", e.what());
         }
     }
 
-    /// Notes that `store` has the changes, and whether it `has_more`. Says so if that cannot be
-    /// noted.
+    /// Records that `store` has the changes; with `has_more`, that it also has changes of its own.
+    /// Warns if that cannot be recorded.
     pub fn committed(self, store: &Store, has_more: bool) {
-        let (origin, place) = (&self.origin, &self.exported.place);
-        let Some(why) = self.lacking else {
+        let (origin, metadata_dir) = (&self.origin, &self.exported.metadata_dir);
+        let Some(why) = self.base_error else {
             let origin = origin.with_base(Some(base_now(self.exported)));
             let origin = if has_more {
                 origin.at_none()
             } else {
                 origin.at(store)
             };
-            // Without this note the next time compares more.
-            if let Err(e) = origin.write(place) {
+            // If this write fails, the next apply only has to compare more.
+            if let Err(e) = origin.write(metadata_dir) {
                 log::warn!("{}", e.what());
             }
             return;
         };
-        // A copy of some buckets cannot be made again from the database: it does not say which ones
-        // were moved there or are new.
+        // The base copy of a partial export cannot be rebuilt: the database does not record which
+        // buckets were moved into the export or are new in it.
         let can_renew = !has_more && origin.buckets.is_empty();
-        let next = match can_renew && origin.behind().at(store).write(place).is_ok() {
+        let next = match can_renew && origin.behind().at(store).write(metadata_dir).is_ok() {
             true => "Make room on its disk before the next boltfs apply",
             false => "Export it again before you change more",
         };
         say(&format!(
-            "the changes are committed, but {} does not know that yet. {next}: {}",
-            place.path().maybe_quote(),
+            "the changes are committed, but that could not be recorded in {}. {next}: {}",
+            metadata_dir.path().maybe_quote(),
             why.what()
         ));
     }
 }
 
-/// The last transaction of the copy.
+/// Returns the last transaction of the base copy.
 fn base_now(exported: &Worktree) -> u64 {
     let last = exported.base.last_commit();
     last.unwrap_or(*exported.base.vfs().snapshot().meta()).txid

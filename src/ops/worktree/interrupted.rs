@@ -1,7 +1,8 @@
-//! What became of a `boltfs apply` that has not come to its end.
+//! Recovers from an interrupted `boltfs apply`.
 //!
-//! The copy in the exported directory then has two states: the one from before, and the one that
-//! was to be committed. Which of them counts is what the database has, where they are not the same.
+//! The base copy then has two states: the one before the apply, and the one that was to be
+//! committed. Comparing the database with both, at the paths where they differ, shows which is
+//! valid.
 
 use std::time::Duration;
 
@@ -17,12 +18,12 @@ use crate::ops::direct::refused;
 use crate::store::open_store::Store;
 use crate::vfs;
 
-/// The directory when its copy of the database has what the last apply has committed to `store`,
-/// whether that has come to its end or not. The other parameters are those of
+/// Returns `exported` with a base copy that includes whatever the last apply has committed to
+/// `store`, even if that apply was interrupted. The other parameters are those of
 /// [`Worktree::open_to_apply`].
 ///
 /// # Errors
-/// There is no room for it, or damage.
+/// The base copy or `origin` cannot be written, or a database is damaged.
 pub fn complete(
     exported: Worktree,
     store: &Store,
@@ -32,35 +33,35 @@ pub fn complete(
     let origin = &exported.origin;
     let is_current = origin.is_current(store);
     let origin = match origin.is_behind {
-        // It was not committed.
+        // The last apply did not commit.
         true if is_current && !origin.buckets.is_empty() => return Ok(exported),
         true if is_current => {
             renew(&exported, store)?;
             origin.with_base(None).at(store)
         }
-        _ => match fate(&exported, store)? {
-            Fate::NotCommitted => return Ok(exported),
-            Fate::Unknown(doubtful) => {
+        _ => match outcome(&exported, store)? {
+            Outcome::NotCommitted => return Ok(exported),
+            Outcome::Unknown(doubtful) => {
                 return Ok(Worktree {
                     doubtful,
                     ..exported
                 });
             }
-            Fate::Committed => origin.with_base(None).at_none(),
+            Outcome::Committed => origin.with_base(None).at_none(),
         },
     };
-    origin.write(&exported.place)?;
+    origin.write(&exported.metadata_dir)?;
     drop(exported.base);
-    Worktree::of(&exported.directory, exported.place, to_commit, wait)
+    Worktree::of(&exported.directory, exported.metadata_dir, to_commit, wait)
 }
 
-/// Makes the copy again from the whole of `store`.
+/// Rebuilds the base copy from the whole of `store`.
 fn renew(exported: &Worktree, store: &Store) -> Result<()> {
-    let shown = exported.place.path().maybe_quote();
-    renew_base(store, &exported.place).map_err(|failure| {
+    let shown = exported.metadata_dir.path().maybe_quote();
+    renew_base(store, &exported.metadata_dir).map_err(|failure| {
         Failure::new(
             format!(
-                "{shown} lacks what was committed last, and cannot get it: {}",
+                "{shown} lacks the last commit, and cannot be updated: {}",
                 failure.what()
             ),
             "Nothing was changed. Make room on its disk, and apply again.",
@@ -68,27 +69,27 @@ fn renew(exported: &Worktree, store: &Store) -> Result<()> {
     })
 }
 
-/// What became of it.
-enum Fate {
-    /// Nothing.
+/// The outcome of an interrupted apply.
+enum Outcome {
+    /// The database has none of the changes.
     NotCommitted,
-    /// The database has all of it.
+    /// The database has all of the changes.
     Committed,
-    /// It was committed or not, and others have changed the database after it. These are the places
-    /// where the database may have what it has from either.
+    /// Another program has changed the database since, and either of the two may have changed these
+    /// paths.
     Unknown(Vec<String>),
 }
 
-/// Compares `store` with both states.
+/// Compares `store` with both states of the base copy.
 ///
 /// # Errors
-/// Damage.
-fn fate(exported: &Worktree, store: &Store) -> Result<Fate> {
+/// The database or the base copy is damaged.
+fn outcome(exported: &Worktree, store: &Store) -> Result<Outcome> {
     let base = exported.base.vfs();
     let last = base.snapshot();
     let is_behind = exported.origin.is_behind;
     if exported.origin.is_current(store) || last.newer().is_none() && !is_behind {
-        return Ok(Fate::NotCommitted);
+        return Ok(Outcome::NotCommitted);
     }
     let now = store.vfs();
     let before = exported.before()?;
@@ -97,13 +98,13 @@ fn fate(exported: &Worktree, store: &Store) -> Result<Fate> {
     let after = exported.shown(last)?;
     let (mut has_all, mut has_none, mut doubtful) = (true, true, Vec::new());
     let mut compare = || -> vfs::Result<()> {
-        // Without the second state, each difference may be of the one or the other.
+        // Without the second state, any difference may come from the apply or another program.
         let other = if is_behind { &now } else { &after };
         let root = |vfs| lookup(vfs, "".as_ref());
         let trees = [&before, other];
         differences(trees, [root(&before)?, root(other)?], &mut |old, new| {
             let path = old.or(new).map_or("", |entry| &entry.path);
-            // A key that took the place of a bucket comes as two differences.
+            // A key that has replaced a bucket is reported as two differences.
             let find = |vfs| lookup(vfs, path.as_ref());
             let [old, new, there] = [find(&before)?, find(other)?, find(&now)?];
             let there = there.as_ref();
@@ -115,8 +116,8 @@ fn fate(exported: &Worktree, store: &Store) -> Result<Fate> {
     };
     compare().map_err(|e| refused(store, "/", &e))?;
     Ok(match (has_none, has_all) {
-        (true, _) => Fate::NotCommitted,
-        (_, true) if !is_behind => Fate::Committed,
-        _ => Fate::Unknown(doubtful),
+        (true, _) => Outcome::NotCommitted,
+        (_, true) if !is_behind => Outcome::Committed,
+        _ => Outcome::Unknown(doubtful),
     })
 }

@@ -1,4 +1,4 @@
-//! What becomes of the changes in an exported directory if the database was changed as well.
+//! Three-way merge of an exported directory with a database that was changed since the export.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -24,21 +24,21 @@ struct Change {
     from: Option<String>,
 }
 
-/// A place that was changed in the directory and in the database.
+/// A path that was changed differently in the directory and in the database.
 pub struct Conflict {
-    /// Its path there; that of a bucket ends in `/`.
+    /// The path in the database; a bucket's ends in `/`.
     path: String,
-    /// The directory has a bucket here that was there.
+    /// The new path, if the bucket was moved in the directory.
     moved_to: Option<String>,
 }
 
-/// The three states that a merge is about.
+/// The three states of a merge.
 pub struct Merge<'a> {
-    /// With what was changed in the directory staged.
+    /// Ours: the base copy, with the changes of the directory staged.
     exported: &'a Worktree,
-    /// As it was exported.
+    /// The common ancestor: the state that was exported.
     before: Vfs,
-    /// The database as it is.
+    /// Theirs: the current database.
     store: &'a Store,
 }
 
@@ -51,10 +51,11 @@ impl<'a> Merge<'a> {
         })
     }
 
-    /// What was changed in the database since the export, of what was exported: each with a word.
+    /// Lists the changes to the exported buckets in the database, each as "added PATH", "changed
+    /// PATH" or "deleted PATH".
     ///
     /// # Errors
-    /// Damage.
+    /// The database or the base copy is damaged.
     pub fn changed_in_database(&self) -> Result<Vec<String>> {
         let now = self.store.vfs();
         let mut changed = Vec::new();
@@ -87,10 +88,10 @@ impl<'a> Merge<'a> {
         Ok(changed)
     }
 
-    /// Whether the database has all that was changed in the directory.
+    /// Returns true if the database already has all changes of the directory.
     ///
     /// # Errors
-    /// Damage.
+    /// The database or the base copy is damaged.
     pub fn is_done(&self) -> Result<bool> {
         let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
         let mut is_done = true;
@@ -108,7 +109,7 @@ impl<'a> Merge<'a> {
         Ok(is_done)
     }
 
-    /// What was changed in the directory.
+    /// Lists the changes in the directory.
     fn changes(&self) -> Result<Vec<Change>> {
         let mut changes = Vec::new();
         let ours = self.exported.base.vfs();
@@ -128,11 +129,11 @@ impl<'a> Merge<'a> {
         Ok(changes)
     }
 
-    /// The places that were changed in the directory and have something else in the database than
-    /// they had at the export, and than they are to have.
+    /// Returns the paths that were changed in the directory, and where the database matches neither
+    /// the export nor the directory.
     ///
     /// # Errors
-    /// Damage.
+    /// The database or the base copy is damaged.
     pub fn conflicts(&self) -> Result<Vec<Conflict>> {
         let ours = self.exported.base.vfs();
         let changes = self.changes()?;
@@ -164,11 +165,11 @@ impl<'a> Merge<'a> {
         Ok(conflicts)
     }
 
-    /// The places that an apply which has not come to its end may have changed, or others, and
-    /// where the directory has something else than the database.
+    /// Returns the paths where the database differs from the directory, and either an interrupted
+    /// apply or another program may have changed it.
     ///
     /// # Errors
-    /// Damage.
+    /// The database or the base copy is damaged.
     pub fn doubtful(&self) -> Result<Vec<String>> {
         let (ours, now) = (self.exported.base.vfs(), self.store.vfs());
         let is_other = |path: &str| -> vfs::Result<bool> {
@@ -187,8 +188,8 @@ impl<'a> Merge<'a> {
         Ok(doubtful)
     }
 
-    /// The first bucket on the way to `path` that the database has deleted, if the directory has
-    /// not put a `new` one there.
+    /// Returns the first ancestor of `path` that was deleted in the database, unless the directory
+    /// has a `new` bucket there.
     fn gone_bucket(&self, path: &str, new: &HashSet<&str>) -> vfs::Result<Option<String>> {
         let now = self.store.vfs();
         let inner = path.trim_end_matches('/');
@@ -205,16 +206,16 @@ impl<'a> Merge<'a> {
         Ok(None)
     }
 
-    /// Whether a change can be made without a loss.
+    /// Returns true if `change` overwrites no change in the database.
     fn is_free(&self, ours: &Vfs, change: &Change) -> vfs::Result<bool> {
         let now = self.store.vfs();
         let path = change.path.as_ref();
         let there = lookup(&now, path)?;
         let before = lookup(&self.before, path)?;
         match change.kind {
-            // So deep that its path is cut short: nothing can be looked up by it.
+            // The path is so long that it was shortened, and cannot be looked up.
             _ if change.path.starts_with('…') => Ok(false),
-            // Also where the directory has something new in its place.
+            // This holds even if the directory has a new entry at the same path.
             PendingKind::Deleted if there.is_none() => Ok(true),
             PendingKind::Added if change.is_bucket => {
                 let is_replaced = || {
@@ -234,7 +235,7 @@ impl<'a> Merge<'a> {
             }
             PendingKind::Moved => {
                 let from = change.from.as_deref().unwrap_or_default();
-                // No other comparison looks into the bucket where it was.
+                // No other comparison covers the bucket at its old path.
                 let [was, is] = [
                     lookup(&self.before, from.as_ref())?,
                     lookup(&now, from.as_ref())?,
@@ -255,7 +256,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// Refuses to commit `directory`.
+/// Returns the failure for `conflicts`, with advice on the first one.
 pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Failure {
     let database = store.path().maybe_quote();
     let first = conflicts.first();
@@ -277,15 +278,15 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     let ours = directory.join(first);
     let ours = ours.maybe_quote();
     let next = match (moved_to, is_there) {
-        // Where it is now, nothing that it has can be the same.
+        // A moved bucket can never match the database, so the move must be undone.
         (Some(to), _) => format!(
-            "Move {} back to {ours}, apply, and go on in a new export: boltfs export \
+            "Move {} back to {ours}, apply, and continue in a new export: boltfs export \
              {database} NEW",
             directory.join(to).maybe_quote()
         ),
-        (None, true) => format!(
-            "Make {ours} what the database has (see {see}), apply, and change it after that"
-        ),
+        (None, true) => {
+            format!("Make {ours} match the database (see {see}), apply, and then edit it again")
+        }
         (None, false) => format!(
             "Move {ours} out of the directory, as it was deleted in the database, apply, and put \
              back what you need after that"
@@ -293,7 +294,7 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     };
     Failure::new(
         format!(
-            "{database} and {} have different changes of the same: {}",
+            "{database} and {} have conflicting changes: {}",
             directory.maybe_quote(),
             line(&plural::names(&places))
         ),

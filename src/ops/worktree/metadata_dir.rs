@@ -1,7 +1,7 @@
-//! `DIRECTORY/.boltfs`, where an exported directory keeps what is no bucket.
+//! `DIRECTORY/.boltfs`, the metadata directory of an export.
 //!
-//! It is held open, and its files are reached through it: root may apply a directory that another
-//! user can exchange for another one at any moment.
+//! Its files are accessed through a directory file descriptor, because root may apply a directory
+//! that another user can replace at any moment.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -14,11 +14,11 @@ use rustix::fs::{AtFlags, Mode, OFlags, openat, renameat, unlinkat};
 
 use crate::host::failure::{Failure, Result};
 
-/// Its name.
+/// Name of the metadata directory.
 pub const DIRECTORY: &str = ".boltfs";
-/// The copy of what was exported: a database with these buckets.
+/// Name of the base copy: a database with the exported buckets.
 pub const BASE: &str = "base";
-/// What the directory was made from.
+/// Name of the file that records the source database and its state.
 pub const ORIGIN: &str = "origin";
 
 /// The open directory.
@@ -28,10 +28,10 @@ pub struct MetadataDir {
 }
 
 impl MetadataDir {
-    /// Opens that of the exported `directory`.
+    /// Opens the metadata directory of the exported `directory`.
     ///
     /// # Errors
-    /// It has none.
+    /// The metadata directory is missing, inaccessible or a symbolic link.
     pub fn of(directory: &Path) -> io::Result<MetadataDir> {
         let path = directory.join(DIRECTORY);
         let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -39,12 +39,12 @@ impl MetadataDir {
         Ok(MetadataDir { open, path })
     }
 
-    /// Its path, for messages, and for what cannot be opened without one.
+    /// Returns the path, for messages and for code that can only open files by path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Opens a file to be read. A link is not followed.
+    /// Opens a file for reading. A symbolic link is not followed.
     fn open(&self, name: &str) -> io::Result<File> {
         let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         Ok(File::from(openat(&self.open, name, flags, Mode::empty())?))
@@ -53,27 +53,27 @@ impl MetadataDir {
     /// Reads a file.
     ///
     /// # Errors
-    /// What the operating system says, or it is a link.
+    /// The file cannot be read, or is a symbolic link.
     pub fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.open(name)?.read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
-    /// Makes a file, which must not be there.
+    /// Creates a file.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The file exists, or cannot be created.
     pub fn create(&self, name: &str) -> io::Result<File> {
         let flags = OFlags::CREATE | OFlags::EXCL | OFlags::RDWR | OFlags::CLOEXEC;
         let mode = Mode::RUSR | Mode::WUSR;
         Ok(File::from(openat(&self.open, name, flags, mode)?))
     }
 
-    /// Puts a file with these bytes in the place of another one, whole or not at all.
+    /// Atomically replaces the content of a file.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The new file cannot be written or renamed.
     pub fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let new = format!("{name}.new");
         self.remove(&new);
@@ -85,13 +85,13 @@ impl MetadataDir {
         replaced
     }
 
-    /// As [`MetadataDir::replace`], also on a full disk: the bytes are then written over the old
-    /// ones, if they need no more blocks.
+    /// Like [`MetadataDir::replace`], but on a full disk overwrites the file in place, if that
+    /// needs no new block.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The file can be neither replaced nor overwritten.
     pub fn replace_or_overwrite(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        /// No file system has smaller ones that matters here.
+        /// The smallest block size of any relevant file system.
         const BLOCK: usize = 512;
         let Err(e) = self.replace(name, bytes) else {
             return Ok(());
@@ -103,37 +103,37 @@ impl MetadataDir {
         }
         let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = File::from(openat(&self.open, name, flags, Mode::empty())?);
-        // One call, so that a signal does not come between; space at the end means nothing.
+        // One write, so that a signal cannot leave half of it. The padding is JSON white space.
         let mut bytes = bytes.to_vec();
         bytes.resize(bytes.len().max(len), b'\n');
         file.write_all_at(&bytes, 0)
     }
 
-    /// Puts a file that is complete in the place of another one.
+    /// Renames `from` over `to`.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The rename fails.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         Ok(renameat(&self.open, from, &self.open, to)?)
     }
 
-    /// Removes a file, if it is there.
+    /// Removes a file, if it exists.
     pub fn remove(&self, name: &str) {
         let _ = unlinkat(&self.open, name, AtFlags::empty());
     }
 
-    /// Whether this open file is the one with this name, and no link leads to it.
+    /// Returns true if `name` is the open `file` itself, and not a symbolic link to it.
     pub fn has(&self, name: &str, file: &File) -> bool {
         let number = |file: &File| file.metadata().map(|file| (file.dev(), file.ino()));
         let there = self.open(name).and_then(|there| number(&there));
         there.is_ok_and(|there| number(file).is_ok_and(|number| number == there))
     }
 
-    /// Makes sure that this user, or root, has exported the directory. Anybody else could have had
-    /// it name a database that is none of his business.
+    /// Verifies that this user or root has exported the directory. Another user could make `origin`
+    /// name a database that they are not allowed to write.
     ///
     /// # Errors
-    /// Another user has.
+    /// Another user owns the directory, `origin` or the base copy.
     pub fn verify_owner(&self) -> Result<()> {
         let me = nix::unistd::geteuid().as_raw();
         let files = [ORIGIN, BASE].map(|name| self.open(name));

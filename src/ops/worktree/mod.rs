@@ -1,5 +1,8 @@
 //! Exported directories: `boltfs export` writes plain files, and `boltfs apply` commits the changes
-//! made to them.
+//! to them.
+//!
+//! The *base copy*, `DIRECTORY/.boltfs/base`, is a database with the exported content. It is the
+//! reference for finding changes, and the common ancestor in a three-way merge.
 
 pub mod apply;
 pub mod export;

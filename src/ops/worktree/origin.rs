@@ -1,8 +1,8 @@
-//! What an exported directory says of its database, in `DIRECTORY/.boltfs/origin`. Beside it lies
-//! a copy of what was exported.
+//! `DIRECTORY/.boltfs/origin`: a JSON file that records which database was exported, and in which
+//! state.
 //!
-//! Format 1 has no `format`, no `base` and no `written`: there the last state of the copy counts,
-//! and the meta alone says which state of the database was exported.
+//! Format 1 has no `format`, `base` and `written`. There the last transaction of the base copy is
+//! the valid one, and the meta page alone identifies the exported state of the database.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -21,34 +21,34 @@ use crate::overlay::ViewOptions;
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
 
-/// Number of the format that is written.
+/// The format version that is written.
 const FORMAT: u64 = 2;
 
-/// The state of a database that a directory was made from, and how it is shown there.
+/// The exported state of a database, and the view options of the export.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
     database: PathBuf,
     txid: u64,
-    /// Checksum of the meta. 0: the database also has what the directory has not.
+    /// Checksum of the meta page. 0: the database has changes that the directory lacks.
     checksum: u64,
-    /// When it was written, where that could be noted.
+    /// The last write to the database file, if that could be recorded.
     written: Option<LastWrite>,
-    /// Format 1 has noted the meta alone.
+    /// Format 1 records only the meta page.
     is_first_format: bool,
-    /// Transaction of the copy that the directory was made from. The copy can have a newer one, of
-    /// a `boltfs apply` that has not come to its end.
+    /// The transaction of the base copy that matches the directory. An interrupted `boltfs apply`
+    /// can leave a newer one.
     pub base: Option<u64>,
-    /// How the directory shows it.
+    /// The view options of the export.
     pub view: ViewOptions,
-    /// Paths of the buckets that were exported; none stands for all.
+    /// Paths of the exported buckets; empty for the whole database.
     pub buckets: Vec<String>,
-    /// The copy of the database lacks what the last `boltfs apply` has committed, or was about to.
+    /// The base copy lacks the changes that the last `boltfs apply` committed, or was about to.
     pub is_behind: bool,
 }
 
 impl Origin {
-    /// The state that `store` was opened with, and its exported `buckets`. `base` is the
-    /// transaction of the copy.
+    /// Returns the origin of an export of `buckets` from `store`. `base` is the transaction of the
+    /// base copy.
     pub fn of(store: &Store, source: &Source, buckets: &[String], base: u64) -> Origin {
         let meta = *store.vfs().snapshot().meta();
         Origin {
@@ -59,7 +59,7 @@ impl Origin {
             is_first_format: false,
             base: Some(base),
             view: ViewOptions {
-                key_files: whole(&source.view.key_files),
+                key_files: absolute(&source.view.key_files),
                 ..source.view.clone()
             },
             buckets: buckets.to_vec(),
@@ -67,26 +67,27 @@ impl Origin {
         }
     }
 
-    /// Whether the database is certainly in the state that was exported.
+    /// Returns true if the database is certainly in the exported state.
     pub fn is_current(&self, store: &Store) -> bool {
         let meta = store.vfs().snapshot().meta().to_owned();
         let is_same_meta = (meta.txid, meta.checksum()) == (self.txid, self.checksum);
-        // Two histories can come to the same meta. What a log adds is not in the file.
+        // Two histories can lead to the same meta page, and the writes of a WAL are not in the
+        // file.
         let is_all = store.base().layer().is_none();
         let is_same_file = self.written.is_some() && self.written == LastWrite::of(store.file());
         is_same_meta && (is_all && is_same_file || self.is_first_format)
     }
 
-    /// The database.
+    /// Returns the path of the database.
     pub fn database(&self) -> &Path {
         &self.database
     }
 
-    /// The same directory if `store`, after its last commit, has nothing else.
+    /// Returns this origin for a directory that matches the last commit of `store`.
     pub fn at(&self, store: &Store) -> Origin {
         let meta = store.last_commit();
         let meta = meta.unwrap_or(*store.vfs().snapshot().meta());
-        // A saved snapshot of etcd was replaced.
+        // Open by path: a commit replaces an etcd snapshot by a new file.
         let file = File::open(store.path()).ok();
         Origin {
             txid: meta.txid,
@@ -97,7 +98,7 @@ impl Origin {
         }
     }
 
-    /// The same directory when no state of the database is known to have just what it has.
+    /// Returns this origin for a directory that matches no known state of the database.
     pub fn at_none(&self) -> Origin {
         Origin {
             checksum: 0,
@@ -106,7 +107,7 @@ impl Origin {
         }
     }
 
-    /// The same directory with transaction `base` of the copy; `None` stands for its last one.
+    /// Returns this origin with transaction `base` of the base copy; `None` selects its last one.
     pub fn with_base(&self, base: Option<u64>) -> Origin {
         Origin {
             base,
@@ -115,7 +116,7 @@ impl Origin {
         }
     }
 
-    /// The same directory whose copy lacks something.
+    /// Returns this origin with [`Origin::is_behind`] set.
     pub fn behind(&self) -> Origin {
         Origin {
             is_behind: true,
@@ -123,7 +124,7 @@ impl Origin {
         }
     }
 
-    /// How the database is to be opened for this directory.
+    /// Returns the database with the view options of the export.
     pub fn source(&self, wait: Duration) -> Source {
         Source {
             database: self.database.clone(),
@@ -132,34 +133,34 @@ impl Origin {
         }
     }
 
-    /// Number of the transaction that the directory shows.
+    /// Returns the ID of the exported transaction.
     pub fn txid(&self) -> u64 {
         self.txid
     }
 
-    /// Reads what a directory says.
+    /// Reads the origin of an exported directory.
     ///
     /// # Errors
-    /// It cannot be read, or `boltfs export` has not made it.
-    pub fn read(place: &MetadataDir) -> io::Result<Origin> {
-        let origin = Origin::from_json(&serde_json::from_slice(&place.read(ORIGIN)?)?);
+    /// The file cannot be read or parsed.
+    pub fn read(metadata_dir: &MetadataDir) -> io::Result<Origin> {
+        let origin = Origin::from_json(&serde_json::from_slice(&metadata_dir.read(ORIGIN)?)?);
         origin.ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
-    /// The database that it was made from now has this path.
+    /// Sets the path of a database that was moved.
     pub fn move_database(&mut self, path: PathBuf) {
         self.database = path;
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes the origin atomically.
     ///
     /// # Errors
-    /// It cannot be written.
-    pub fn write(&self, place: &MetadataDir) -> Result<()> {
+    /// The file cannot be written.
+    pub fn write(&self, metadata_dir: &MetadataDir) -> Result<()> {
         let text = format!("{:#}\n", self.to_json());
-        let written = place.replace_or_overwrite(ORIGIN, text.as_bytes());
+        let written = metadata_dir.replace_or_overwrite(ORIGIN, text.as_bytes());
         written.map_err(|e| {
-            let file = place.path().join(ORIGIN);
+            let file = metadata_dir.path().join(ORIGIN);
             Failure::new(
                 format!("cannot write {}: {e}", file.maybe_quote()),
                 "Make room on its disk, and try again.",
@@ -209,13 +210,13 @@ impl Origin {
     }
 }
 
-/// The paths of these files from the root: the directory will be applied from another one.
-fn whole(files: &[PathBuf]) -> Vec<PathBuf> {
-    let whole = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
-    files.iter().map(whole).collect()
+/// Makes paths absolute, since `boltfs apply` may run in another working directory.
+fn absolute(files: &[PathBuf]) -> Vec<PathBuf> {
+    let absolute = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
+    files.iter().map(absolute).collect()
 }
 
-/// The paths in a list; none if there is no list, as in what earlier versions wrote.
+/// Decodes a list of paths. A missing list, as earlier versions wrote it, is empty.
 fn paths(list: &Value) -> Vec<PathBuf> {
     let paths = list.as_array().into_iter().flatten();
     paths.filter_map(path_from_json).collect()

@@ -1,4 +1,4 @@
-//! `boltfs DB -- COMMAND` where nothing can be mounted: the command works on plain files.
+//! The fallback of `boltfs DB -- COMMAND` without FUSE: the command runs on a temporary export.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -25,22 +25,22 @@ use crate::store::commit::finish::names;
 use crate::store::database;
 use crate::view::visible::line;
 
-/// What a command is to work on.
+/// A command, and the database that it runs on.
 #[derive(Debug, Clone)]
 pub struct CommandRequest {
-    /// The database. If it is shown read-only, nothing is committed.
+    /// The database. If it is read-only, nothing is committed.
     pub source: Source,
     /// The command, with its arguments.
     pub command: Vec<OsString>,
-    /// How to commit if it exits with 0.
+    /// How to commit if the command exits with 0.
     pub apply: ApplyRequest,
 }
 
-/// Exports the database to a temporary directory, runs the command, and commits what it has changed
-/// if it exits with 0. Returns its exit status, and whether the commit has failed.
+/// Exports the database to a temporary directory, runs the command, and commits its changes if it
+/// exits with 0. Returns the command's exit status, and whether the commit has failed.
 ///
 /// # Errors
-/// The command was not run.
+/// The export fails, or the command cannot be started.
 pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     let path = database::find(&request.source.database, false)?;
     let view = &request.source.view;
@@ -51,13 +51,13 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
              apply",
         ));
     }
-    let place = Place::new(&path)?;
+    let export = TempExport::new(&path)?;
     say(&format!(
-        "nothing can be mounted here: the command works on plain files, as boltfs export makes \
-         them, in {}",
-        place.directory.maybe_quote()
+        "nothing can be mounted here: the command works on plain files, as boltfs export \
+         writes them, in {}",
+        export.directory.maybe_quote()
     ));
-    let (_, interrupt) = export_to(&request.source, &place.directory, &[])?;
+    let (_, interrupt) = export_to(&request.source, &export.directory, &[])?;
     let cannot = |e| {
         Failure::new(
             format!("cannot run the command: {e}"),
@@ -65,43 +65,44 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
         )
     };
     if request.source.view.read_only {
-        set_modes(&place.directory, 0o500).map_err(cannot)?;
+        set_modes(&export.directory, 0o500).map_err(cannot)?;
     }
-    let (told, ended) = mpsc::channel();
-    let running = Running::start(&request.command, &place.directory, move |status| {
-        let _ = told.send(status);
+    let (sender, ended) = mpsc::channel();
+    let running = Running::start(&request.command, &export.directory, move |status| {
+        let _ = sender.send(status);
     });
     let running = running.map_err(cannot)?;
-    // Ctrl-C ends the command, and not us.
+    // Ctrl-C ends the command, not boltfs.
     interrupt.hand_to(move |signal| running.signal(signal));
     let status = ended.recv().map_err(|e| cannot(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status, false);
     if request.source.view.read_only {
-        let has_edited = place.drops_edits();
+        let has_edited = export.drops_edits();
         return Ok((status, has_edited && status == 0));
     }
     if status == 0 {
-        let applied = run_apply(&place.directory, &request.apply);
+        let applied = run_apply(&export.directory, &request.apply);
         let has_failed = !matches!(applied, Ok(0));
         if let Err(failure) = applied {
             say(&failure);
         }
-        // The root of etcd's keys can have any.
-        let is_all = request.source.view.keys_alone || !has_unknown(&place.directory);
+        // In etcd's key tree the top level can hold any file, so none was ignored.
+        let is_all = request.source.view.keys_alone || !has_unknown(&export.directory);
         if has_failed || !is_all {
-            place.keep();
+            export.keep();
         }
         return Ok((status, has_failed));
     }
     if hung_up || io::stdin().is_terminal() {
-        // The last command of a shell may have failed, and not the work of an hour.
+        // Keep the edits: a shell exits with the status of its last command, even after an hour of
+        // good work.
         say(&format!(
             "the command ended with exit status {status}, and nothing was committed"
         ));
-        place.keep();
+        export.keep();
     } else {
         say(&format!(
-            "discarded what the command did, for it ended with exit status {status}: {} is \
+            "discarded the command's edits because it ended with exit status {status}: {} is \
              unchanged",
             path.maybe_quote()
         ));
@@ -109,25 +110,25 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     Ok((status, false))
 }
 
-/// How the names of the private directories begin.
+/// Prefix of the names of the temporary directories.
 const NAME: &str = "boltfs-files-";
 
-/// A new directory that nobody else can look into. It goes with this, unless it is to be kept.
-struct Place {
+/// A private temporary directory. It is removed on drop, unless [`TempExport::keep`] is called.
+struct TempExport {
     private: PathBuf,
     directory: PathBuf,
-    /// Held by us and by the command, however long it runs.
+    /// Held by boltfs and inherited by the command, which may outlive it.
     _lock: File,
 }
 
-impl Place {
-    fn new(database: &Path) -> Result<Place> {
+impl TempExport {
+    fn new(database: &Path) -> Result<TempExport> {
         let temporary = std::env::temp_dir();
-        look_after_killed(&temporary);
+        clean_up_stale(&temporary);
         let make = || -> nix::Result<(PathBuf, File)> {
             loop {
                 let private = nix::unistd::mkdtemp(&temporary.join(format!("{NAME}XXXXXX")))?;
-                // Another command may have taken it for one that was left.
+                // Another boltfs may have removed the directory as stale before it was locked.
                 if let Some(lock) = lock(&private).filter(|_| private.exists()) {
                     fcntl_setfd(&lock, FdFlags::empty()).map_err(|_| nix::errno::Errno::EBADF)?;
                     return Ok((private, lock));
@@ -135,58 +136,58 @@ impl Place {
             }
         };
         let (private, lock) = make().map_err(|e| {
-            let what = format!("cannot make a directory for the files: {}", e.desc());
-            Failure::new(what, "Name another place for it: TMPDIR=DIRECTORY boltfs …")
+            let what = format!("cannot create a temporary directory: {}", e.desc());
+            Failure::new(what, "Choose another location: TMPDIR=DIRECTORY boltfs …")
         })?;
-        Ok(Place {
+        Ok(TempExport {
             directory: private.join(database.file_name().unwrap_or_default()),
             private,
             _lock: lock,
         })
     }
 
-    /// Says what the command has edited though the database was to be read only. Returns whether
-    /// there is anything: root can write to all files.
+    /// Reports edits that the command made despite `--read-only`, as root can. Returns true if
+    /// there are any.
     fn drops_edits(&self) -> bool {
         match edits(&self.directory) {
             Ok(edits) if edits.is_empty() => return false,
             Ok(edits) => say(&format!(
-                "DROPPED what the command has edited, for --read-only commits nothing: {}",
+                "DROPPED the command's edits, because --read-only commits nothing: {}",
                 line(&edits)
             )),
             Err(failure) => say(&format!(
-                "DROPPED what the command has made of the files, which no database can hold: {}",
+                "DROPPED the command's edits, which a database cannot hold: {}",
                 line(failure.what())
             )),
         }
         true
     }
 
-    /// Leaves it there, and says so.
+    /// Keeps the directory, and prints its path.
     fn keep(self) {
         let (private, directory) = (self.private.maybe_quote(), self.directory.maybe_quote());
         say(&format!(
-            "what the command did is in {directory}: boltfs apply {directory} commits it, rm -r \
-             {private} drops it"
+            "the command's edits are in {directory}: boltfs apply {directory} commits them, rm -r \
+             {private} drops them"
         ));
         std::mem::forget(self);
     }
 }
 
-impl Drop for Place {
+impl Drop for TempExport {
     fn drop(&mut self) {
         remove(&self.private);
     }
 }
 
-/// What was edited in an exported directory; empty: nothing.
+/// Returns the edited paths of an exported directory for a message; empty if there are none.
 fn edits(directory: &Path) -> Result<String> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
     Ok(names(&exported.base))
 }
 
-/// Locks a directory of this user, if no process has it.
+/// Locks a directory, if this user owns it and no other process holds its lock.
 fn lock(private: &Path) -> Option<File> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(private, flags, Mode::empty()).ok()?);
@@ -195,9 +196,9 @@ fn lock(private: &Path) -> Option<File> {
     (is_mine && locked.is_ok()).then_some(file)
 }
 
-/// Removes the directories of commands that were killed with us. Where something was edited, that
-/// is said, and it stays.
-fn look_after_killed(temporary: &Path) {
+/// Removes the temporary directories of killed boltfs processes. A directory with edits is reported
+/// and kept.
+fn clean_up_stale(temporary: &Path) {
     for found in fs::read_dir(temporary).into_iter().flatten().flatten() {
         let private = found.path();
         let is_ours = found
@@ -237,7 +238,7 @@ fn remove(private: &Path) {
     }
 }
 
-/// Sets the permissions of a directory and of all that are in it.
+/// Sets the permissions of a directory and of all its subdirectories.
 fn set_modes(directory: &Path, mode: u32) -> io::Result<()> {
     let mut left = vec![directory.to_owned()];
     while let Some(directory) = left.pop() {

@@ -1,4 +1,4 @@
-//! Finds what was changed in an exported directory.
+//! Scans an exported directory for changes, and stages them in its base copy.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::ignored::{is_known, is_left_out, is_versions};
+use super::ignored::{is_ignored, is_known, is_vcs_dir};
 use super::metadata_dir::DIRECTORY;
 use super::sequence_xattr::number_of;
 use super::stat_cache::{Buckets, Identity, StatCache, identity};
@@ -24,22 +24,21 @@ use crate::overlay::Kind;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
-/// What was changed in a directory.
+/// The result of a scan.
 pub struct Staged {
-    /// The changes, in an order in which they can be made.
+    /// The changes, in an order in which they can be replayed.
     pub steps: Vec<Step>,
-    /// The buckets that are there now.
+    /// The buckets that the directory has now.
     pub buckets: Buckets,
 }
 
-/// Stages in `store`, which has the content that `directory` was made with, what was changed in it
-/// since.
+/// Stages the changes of `directory` in `store`, which is its base copy.
 ///
 /// # Errors
-/// The directory has something that no database can hold, or cannot be read.
+/// The directory cannot be read, or contains something that a database cannot hold.
 pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Staged> {
     let places = stamps.buckets.iter();
-    let mut walk = Walk {
+    let mut walk = Scanner {
         store,
         vfs: &store.vfs(),
         stamps,
@@ -61,39 +60,39 @@ pub fn stage(store: &Store, directory: &Path, stamps: &StatCache) -> Result<Stag
     ))
 }
 
-struct Walk<'a> {
+struct Scanner<'a> {
     store: &'a Store,
     vfs: &'a Vfs,
     stamps: &'a StatCache,
-    /// Where the directories of the buckets were.
+    /// The recorded path of each bucket's directory.
     places: HashMap<Identity, &'a Path>,
-    /// Buckets that were moved to another place in the directory, and the names that they have
-    /// until it is reached.
+    /// Moved buckets, with the temporary names that they have until the scan reaches their new
+    /// path.
     moved: HashMap<Identity, String>,
     staged: Staged,
 }
 
-/// A bucket, and the directory that says what it is to have.
+/// A bucket, and the directory that it is compared with.
 struct Pair {
     bucket: PathEntry,
     directory: PathBuf,
-    /// Where the bucket was before anything was moved; `None` for a new one.
+    /// The bucket's path before any move; `None` for a new bucket.
     was: Option<PathBuf>,
-    /// The directory is the one that was written for this bucket. The files of another one can be
-    /// untouched and have other values.
+    /// The directory was exported for this bucket. The files of another directory can be unmodified
+    /// and still have other values.
     is_own: bool,
 }
 
-/// What is in a directory, by name. A million names are found fast because they are mostly asked
-/// for in their order, which a table of hashes would lose.
-struct Names {
-    all: Vec<(Vec<u8>, There)>,
-    /// Where the next name is expected.
+/// The entries of a directory, sorted by name. Lookups mostly come in that order, so a cursor beats
+/// a hash table on a million names.
+struct Listing {
+    all: Vec<(Vec<u8>, DirEntry)>,
+    /// Index of the name that is expected next.
     next: usize,
 }
 
-impl Names {
-    fn get(&mut self, name: &[u8]) -> Option<&mut There> {
+impl Listing {
+    fn get(&mut self, name: &[u8]) -> Option<&mut DirEntry> {
         let is_next = self
             .all
             .get(self.next)
@@ -108,35 +107,35 @@ impl Names {
     }
 }
 
-/// What has a name in a directory.
-struct There {
-    /// The database has the same kind of thing by this name.
+/// A file or subdirectory of an exported directory.
+struct DirEntry {
+    /// The database has an entry of the same name and kind.
     is_known: bool,
     is_directory: bool,
-    /// It is a file as it was written.
+    /// The entry is a file that has not been modified since the export.
     is_untouched: bool,
-    /// Only of use for a directory.
+    /// Set for directories only.
     identity: Identity,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> Scanner<'a> {
     fn perform(&mut self, step: Step) -> Result<()> {
         step.perform(self.store, self.store)?;
         self.staged.steps.push(step);
         Ok(())
     }
 
-    /// Reads a file. This is the only time that its content counts.
+    /// Stages the content of a file. The commit uses these bytes, even if the file changes later.
     fn store_file(&mut self, path: PathBuf, file: &Path) -> Result<()> {
         let step = store_file(self.store, path, file)?;
         self.staged.steps.push(step);
         Ok(())
     }
 
-    /// Takes buckets that were moved out of their places. With them go their sequence numbers, and
-    /// keys whose names are cut.
+    /// Renames moved buckets to temporary names in the root. A move, unlike a copy, preserves
+    /// sequences and keys whose names are shortened.
     fn take_moved(&mut self, directory: &Path) -> Result<()> {
-        // A directory of etcd's keys has nothing but its keys.
+        // A directory in etcd's key tree has no state besides its keys.
         if self.vfs.options().view.keys_alone {
             return Ok(());
         }
@@ -148,7 +147,7 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         let mut moved = self.moved(directory)?;
-        // Those inside first: the others then still have their paths.
+        // Deepest first, so that the paths of the others stay valid.
         moved.sort_by_key(|(_, path)| std::cmp::Reverse(path.components().count()));
         let mut names = (0u64..).map(|number| format!("boltfs-moved-{number}"));
         for (identity, path) in moved {
@@ -170,9 +169,9 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Buckets whose directory has another name than it had, or is in another directory, and where
-    /// they were. One that went with the directory around it was not moved, and one that is at its
-    /// old path in a new directory was.
+    /// Returns the buckets whose directory has a new name or parent, with their old paths. A
+    /// directory that went along with its parent does not count as moved; one at its old path in a
+    /// new parent does.
     fn moved(&self, directory: &Path) -> Result<Vec<(Identity, &'a Path)>> {
         let mut around = HashMap::from([(Path::new(""), Identity::default())]);
         around.extend(
@@ -221,8 +220,9 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Compares what a bucket has with its directory. Adds the buckets in it to `pairs`.
-    fn known(&mut self, pair: &Pair, names: &mut Names, pairs: &mut Vec<Pair>) -> Result<()> {
+    /// Compares the existing entries of a bucket with its directory. Adds nested buckets to
+    /// `pairs`.
+    fn known(&mut self, pair: &Pair, names: &mut Listing, pairs: &mut Vec<Pair>) -> Result<()> {
         let is_root = pair.bucket.name.is_empty();
         let mut touched = self.touched(&pair.bucket, names)?;
         if is_root {
@@ -232,7 +232,7 @@ impl<'a> Walk<'a> {
         for entry in touched {
             let path = pair.directory.join(OsStr::from_bytes(&entry.name));
             let there = names.get(&entry.name).filter(|there| {
-                // A bucket that was moved to the place of this one is not this one.
+                // Another bucket may have been moved to this path.
                 let is_other = there.is_directory && self.moved.contains_key(&there.identity);
                 there.is_directory == entry.is_bucket() && !is_other
             });
@@ -252,8 +252,8 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Adds to a bucket what only its directory has.
-    fn added(&mut self, pair: &Pair, names: Names, pairs: &mut Vec<Pair>) -> Result<()> {
+    /// Stages the entries that only the directory has.
+    fn added(&mut self, pair: &Pair, names: Listing, pairs: &mut Vec<Pair>) -> Result<()> {
         let new = names.all.into_iter().filter(|(_, there)| !there.is_known);
         for (name, there) in new {
             let name = OsStr::from_bytes(&name);
@@ -302,7 +302,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Takes over the sequence number that a directory has, which copies of it have as well.
+    /// Stages the sequence from the directory's extended attribute, which `cp -a` preserves too.
     fn number(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
         let damaged = |e| refused(self.store, &bucket.shown(), &e);
         let is = sequence(self.vfs, bucket).map_err(damaged)?;
@@ -315,15 +315,20 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// What is in a directory, without what other programs keep there. `bucket`: the one that it is
-    /// compared with, if that is known.
-    fn names(&self, directory: &Path, is_first: bool, bucket: Option<&PathEntry>) -> Result<Names> {
-        let mut names = names_in(directory, is_first, self.stamps)?;
-        let holds_buckets = is_first && !self.vfs.options().view.keys_alone;
+    /// Lists a directory without the ignored entries. `bucket` is the bucket that it is compared
+    /// with, if known.
+    fn names(
+        &self,
+        directory: &Path,
+        is_top_level: bool,
+        bucket: Option<&PathEntry>,
+    ) -> Result<Listing> {
+        let mut names = names_in(directory, is_top_level, self.stamps)?;
+        let holds_buckets = is_top_level && !self.vfs.options().view.keys_alone;
         names.all.retain(|(name, there)| {
             let is_kept = match there.is_directory {
-                true => is_versions(directory, name),
-                false => holds_buckets && is_left_out(name),
+                true => is_vcs_dir(directory, name),
+                false => holds_buckets && is_ignored(name),
             };
             if !is_kept {
                 return true;
@@ -339,16 +344,16 @@ impl<'a> Walk<'a> {
             if !there.is_directory && !is_known(name) && bucket.is_some() {
                 let file = directory.join(OsStr::from_bytes(name));
                 let file = file.maybe_quote();
-                say(&format!("note: {file} is left out, as it is in no bucket"));
+                say(&format!("note: {file} is ignored, as it is in no bucket"));
             }
             false
         });
         Ok(names)
     }
 
-    /// What is in a bucket, but for keys whose files are as they were written; these are marked in
-    /// `names`. The bucket is edited afterwards, so it is all listed first.
-    fn touched(&self, bucket: &PathEntry, names: &mut Names) -> Result<Vec<PathEntry>> {
+    /// Returns the entries of a bucket, except for keys with unmodified files, which are marked in
+    /// `names`. The listing is collected first because the caller edits the bucket.
+    fn touched(&self, bucket: &PathEntry, names: &mut Listing) -> Result<Vec<PathEntry>> {
         let mut touched = Vec::new();
         let listed = self.vfs.readdir(bucket.attr.ino, 0, &mut |entry| {
             let is_dots = entry.name == b"." || entry.name == b"..";
@@ -364,7 +369,7 @@ impl<'a> Walk<'a> {
         Ok(touched)
     }
 
-    /// Whether a file has the content that the key shows.
+    /// Returns true if a file has the content that the key shows.
     fn is_same(&self, entry: &PathEntry, path: &Path) -> Result<bool> {
         let mut file = open(path)?;
         let len = file.metadata().map_err(|e| unreadable(path, &e))?.len();
@@ -380,21 +385,21 @@ impl<'a> Walk<'a> {
         });
         let compared = compared.map_err(|e| refused(self.store, &entry.shown(), &e))?;
         match compared {
-            // It has just become shorter.
+            // The file has just been truncated.
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
             other => other.map(|()| is_same).map_err(|e| unreadable(path, &e)),
         }
     }
 }
 
-/// What is in a directory; in the first one, without the directory of boltfs.
-fn names_in(directory: &Path, is_first: bool, stamps: &StatCache) -> Result<Names> {
+/// Lists a directory, without `.boltfs` at the top level.
+fn names_in(directory: &Path, is_top_level: bool, stamps: &StatCache) -> Result<Listing> {
     let cannot = |e: io::Error| unreadable(directory, &e);
     let mut all = Vec::new();
     for found in fs::read_dir(directory).map_err(cannot)? {
         let found = found.map_err(cannot)?;
         let name = found.file_name();
-        if is_first && name == DIRECTORY {
+        if is_top_level && name == DIRECTORY {
             continue;
         }
         let metadata = found.metadata().map_err(cannot)?;
@@ -403,10 +408,10 @@ fn names_in(directory: &Path, is_first: bool, stamps: &StatCache) -> Result<Name
             let path: PathBuf = found.path();
             return Err(Failure::new(
                 format!("{} is neither a file nor a directory", path.maybe_quote()),
-                "A database holds nothing else: remove it.",
+                "A database cannot hold it: remove it.",
             ));
         }
-        let there = There {
+        let there = DirEntry {
             is_known: false,
             is_directory,
             is_untouched: is_file && stamps.has(&metadata),
@@ -418,5 +423,5 @@ fn names_in(directory: &Path, is_first: bool, stamps: &StatCache) -> Result<Name
         all.push((name.into_encoded_bytes(), there));
     }
     all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-    Ok(Names { all, next: 0 })
+    Ok(Listing { all, next: 0 })
 }

@@ -1,5 +1,5 @@
-//! The sequence number of a bucket, as an attribute of its directory. A mount shows it so too:
-//! whatever copies attributes keeps it.
+//! The sequence of a bucket as an extended attribute of its exported directory, as in a mount.
+//! Tools that copy extended attributes preserve it.
 
 use std::fs::File;
 use std::io;
@@ -11,14 +11,14 @@ use rustix::io::Errno;
 
 use crate::host::failure::{Failure, Result};
 
-/// Its name.
+/// Name of the attribute.
 pub const SEQUENCE: &str = "user.bbolt.sequence";
 
-/// Gives an exported directory the number of its bucket. On a file system without attributes, only
-/// a directory that is moved keeps it.
+/// Sets the attribute. On a file system without extended attributes this does nothing; the sequence
+/// then survives a move of the directory, but not a copy.
 ///
 /// # Errors
-/// What the operating system says.
+/// `fsetxattr` fails for another reason than missing support or permission.
 pub fn set_number(directory: &File, number: u64) -> io::Result<()> {
     let digits = number.to_string();
     match fsetxattr(directory, SEQUENCE, digits.as_bytes(), XattrFlags::empty()) {
@@ -27,10 +27,10 @@ pub fn set_number(directory: &File, number: u64) -> io::Result<()> {
     }
 }
 
-/// The number that a directory has, if it has any.
+/// Returns the sequence of a directory, if it has the attribute.
 ///
 /// # Errors
-/// It is no number.
+/// The attribute cannot be read, or is not a number.
 pub fn number_of(directory: &Path) -> Result<Option<u64>> {
     // The longest number has 20 digits.
     let mut digits = [0; 32];
@@ -49,7 +49,7 @@ pub fn number_of(directory: &Path) -> Result<Option<u64>> {
         None => {
             let directory = directory.maybe_quote();
             Err(Failure::new(
-                format!("the attribute {SEQUENCE} of {directory} is no number"),
+                format!("the attribute {SEQUENCE} of {directory} is not a number"),
                 format!("Nothing was changed. Set it: setfattr -n {SEQUENCE} -v 1 {directory}"),
             ))
         }

@@ -1,6 +1,6 @@
-//! What the files of an exported directory looked like when they were written, in
-//! `DIRECTORY/.boltfs/files`. A file that still has its inode and the time of its last change was
-//! not touched, and need not be read. Whatever is not known here is compared by its content.
+//! The inode number and ctime of each exported file, in `DIRECTORY/.boltfs/files`, like git's
+//! index. A file that still has both is unmodified and is not read. Any other file is compared by
+//! content.
 
 use std::fs::Metadata;
 use std::io::{self, BufWriter, Write};
@@ -16,20 +16,20 @@ use super::metadata_dir::MetadataDir;
 const FILES: &str = "files";
 const BUCKETS: &str = "buckets";
 
-/// Inode and time of a file, in nanoseconds.
+/// Inode number and ctime of a file, in nanoseconds.
 type Stamp = (u64, i64);
 
-/// The time of the last change, which nothing but a change sets.
+/// Returns the stamp of a file. It uses ctime because, unlike mtime, no tool can set that.
 fn stamp(metadata: &Metadata) -> Stamp {
     let seconds = metadata.ctime().wrapping_mul(1_000_000_000);
     (metadata.ino(), seconds.wrapping_add(metadata.ctime_nsec()))
 }
 
-/// A directory as such, wherever it is moved to: its inode, and when it was made.
+/// Identifies a directory across renames: its inode number and birth time.
 pub type Identity = (u64, u64);
 
-/// The identity of a directory. The time is 0 where the file system does not say when it was made:
-/// another one can then get its inode later.
+/// Returns the identity of a directory. The time is 0 if the file system records no birth time; a
+/// later directory with the same inode number then looks the same.
 pub fn identity(metadata: &Metadata) -> Identity {
     let made = metadata.created().ok();
     let made = made.and_then(|made| made.duration_since(UNIX_EPOCH).ok());
@@ -44,7 +44,7 @@ pub type Buckets = Vec<(Identity, PathBuf)>;
 #[derive(Default)]
 pub struct StatCache {
     files: Vec<Stamp>,
-    /// Only known as long as nobody but `boltfs apply` has written to the copy of the database.
+    /// Valid only while nothing but `boltfs apply` has written to the base copy.
     pub buckets: Buckets,
 }
 
@@ -59,16 +59,16 @@ impl StatCache {
         self.buckets.push((identity(metadata), path.into()));
     }
 
-    /// Whether a file is as it was written. It may be the one of another key, if the directory
-    /// around it was moved.
+    /// Returns true if a file is unmodified since the export. It may belong to another key, if its
+    /// directory was moved.
     pub fn has(&self, metadata: &Metadata) -> bool {
         self.files.binary_search(&stamp(metadata)).is_ok()
     }
 
-    /// Reads what `place` says; nothing if that is damaged or not there. `txid`: the transaction of
-    /// the copy of the database.
-    pub fn read(place: &MetadataDir, txid: u64) -> StatCache {
-        let bytes = place.read(FILES).unwrap_or_default();
+    /// Reads the cache for transaction `txid` of the base copy. A missing or damaged cache is
+    /// empty.
+    pub fn read(metadata_dir: &MetadataDir, txid: u64) -> StatCache {
+        let bytes = metadata_dir.read(FILES).unwrap_or_default();
         let (pairs, _) = bytes.as_chunks::<16>();
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u64::from_le_bytes);
         let files = pairs.iter().map(|pair| {
@@ -77,7 +77,7 @@ impl StatCache {
         });
         let mut files: Vec<_> = files.collect();
         files.sort_unstable();
-        let buckets = place.read(BUCKETS).unwrap_or_default();
+        let buckets = metadata_dir.read(BUCKETS).unwrap_or_default();
         let buckets: Value = serde_json::from_slice(&buckets).unwrap_or_default();
         let bucket = |value: &Value| {
             let identity = (value[0].as_u64()?, value[1].as_u64()?);
@@ -91,14 +91,14 @@ impl StatCache {
         }
     }
 
-    /// Writes all of it to `place`. When this returns, a change of any file gets another time than
-    /// the file has. `txid` as above.
+    /// Writes the cache for transaction `txid` of the base copy. Waits until a later change of any
+    /// file is certain to get a newer ctime.
     ///
     /// # Errors
-    /// It cannot be written.
-    pub fn write(&self, place: &MetadataDir, txid: u64) -> io::Result<()> {
-        write_buckets(&self.buckets, place, [txid; 2])?;
-        let mut out = BufWriter::new(place.create(FILES)?);
+    /// The cache cannot be written.
+    pub fn write(&self, metadata_dir: &MetadataDir, txid: u64) -> io::Result<()> {
+        write_buckets(&self.buckets, metadata_dir, [txid; 2])?;
+        let mut out = BufWriter::new(metadata_dir.create(FILES)?);
         for (inode, time) in &self.files {
             out.write_all(&inode.to_le_bytes())?;
             out.write_all(&time.to_le_bytes())?;
@@ -113,12 +113,12 @@ impl StatCache {
             }
             thread::sleep(Duration::from_millis(1));
         }
-        // Here times are too coarse to tell an edit: every file will be compared by its content.
+        // Timestamps are too coarse to detect an edit, so every file must be compared by content.
         file.set_len(0)
     }
 }
 
-/// The buckets that a file has for a transaction of the copy.
+/// Returns the buckets that `file` records for transaction `txid` of the base copy.
 fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
     let mut states = [file, &file["before"]].into_iter();
     states
@@ -126,14 +126,14 @@ fn buckets_at(file: &Value, txid: u64) -> Option<&Value> {
         .map(|state| &state["buckets"])
 }
 
-/// Writes what [`StatCache::buckets`] is to be from transaction `now` of the copy on, whole or not
-/// at all. What the file has for the one `before` stays in it.
+/// Atomically records [`StatCache::buckets`] for transaction `now` of the base copy. The record for
+/// transaction `before` is kept.
 ///
 /// # Errors
-/// It cannot be written.
+/// The file cannot be written.
 pub fn write_buckets(
     buckets: &Buckets,
-    place: &MetadataDir,
+    metadata_dir: &MetadataDir,
     [before, now]: [u64; 2],
 ) -> io::Result<()> {
     let buckets = buckets.iter();
@@ -141,9 +141,9 @@ pub fn write_buckets(
     let buckets: Vec<Value> = buckets.collect();
     let mut file = json!({ "txid": now, "buckets": buckets });
     if before != now {
-        let there = place.read(BUCKETS).unwrap_or_default();
+        let there = metadata_dir.read(BUCKETS).unwrap_or_default();
         let there: Value = serde_json::from_slice(&there).unwrap_or_default();
         file["before"] = json!({ "txid": before, "buckets": buckets_at(&there, before) });
     }
-    place.replace(BUCKETS, file.to_string().as_bytes())
+    metadata_dir.replace(BUCKETS, file.to_string().as_bytes())
 }

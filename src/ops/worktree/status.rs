@@ -17,15 +17,17 @@ use crate::ops::diff::list;
 use crate::ops::direct::refused;
 use crate::overlay::Selection;
 
-/// Whether `boltfs export` has made this directory. A mount is not looked into: its process may not
-/// answer.
+/// Returns true if `boltfs export` has created `directory`. A boltfs mount is not accessed, since
+/// its mount daemon may not answer.
 pub fn is_exported(directory: &Path) -> bool {
     let found = mountinfo::table().and_then(|table| mountinfo::locate(directory, &table));
     let is_mount = matches!(found, Ok(mountinfo::PathLocation::Ours(_)));
-    !is_mount && MetadataDir::of(directory).is_ok_and(|place| Origin::read(&place).is_ok())
+    !is_mount
+        && MetadataDir::of(directory).is_ok_and(|metadata_dir| Origin::read(&metadata_dir).is_ok())
 }
 
-/// What to do with an exported `directory` that was taken for a mount; `None` if it is none.
+/// Returns advice for a user who took an exported `directory` for a mount; `None` if the directory
+/// is not an export.
 pub fn instead_of_mount(directory: &Path) -> Option<String> {
     let shown = directory.maybe_quote();
     is_exported(directory).then(|| {
@@ -33,8 +35,7 @@ pub fn instead_of_mount(directory: &Path) -> Option<String> {
     })
 }
 
-/// Prints what was changed in an exported `directory`; `as_json`: for scripts. Returns the exit
-/// status.
+/// Prints the changes in an exported `directory`, as text or as JSON. Returns the exit status.
 ///
 /// # Errors
 /// As [`run_apply`](super::apply::run_apply).
@@ -75,7 +76,7 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     Ok(0)
 }
 
-/// Prints what was changed in an exported `directory` as a unified diff. Returns the exit status.
+/// Prints the changes in an exported `directory` as a unified diff. Returns the exit status.
 ///
 /// # Errors
 /// As [`run_status`].

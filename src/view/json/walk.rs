@@ -1,11 +1,12 @@
-//! The walk over the tokens of a JSON object or array, which proves that it is one.
+//! A validating, non-recursive tokenizer for JSON objects and arrays.
 
-/// Most levels of nesting that are shown or [collapsed](super::collapse). Indentation grows with
+/// Maximum nesting depth that is indented or [collapsed](super::collapse). Indentation grows with
 /// the square of the depth, and few programs read more levels (jq 1.6 stops at 256, Python at about
 /// 1,000).
 pub const MAX_DEPTH: usize = 512;
 
-/// A place between two tokens, by what it is when shown. The number is the depth of what follows.
+/// A gap between two tokens, classified by its white space when indented. The number is the depth
+/// of the next token.
 #[derive(Clone, Copy)]
 pub(super) enum Slot {
     /// After an opening bracket, or before a closing one: a line break.
@@ -19,24 +20,24 @@ pub(super) enum Slot {
     Tight,
 }
 
-/// What a [`walk`] is for.
+/// A consumer of the slots of a [`walk`].
 pub(super) trait Sink {
     /// Takes a slot. Its white space in the text goes from `end`, where the token before it ends,
     /// to `next`, where the next token starts. `None` ends the walk.
     fn slot(&mut self, end: usize, next: usize, slot: Slot) -> Option<()>;
 }
 
-/// What a walk has found.
+/// The result of a walk.
 pub(super) struct Walked {
-    /// Where the last token ends. The walk has not read what follows.
+    /// Offset after the last token. The rest of the text has not been read.
     pub end: usize,
-    /// How many commas and colons there are.
+    /// Number of commas and colons.
     pub separators: usize,
-    /// How many of them have white space after them.
+    /// Number of commas and colons that white space follows.
     pub spaces: usize,
 }
 
-/// Goes over the tokens of an object or array, proving that it is one.
+/// Walks over the tokens of an object or array. Returns `None` if the text is not one.
 ///
 /// If `LOOSE`, white space may be anywhere. Otherwise only a single space after a comma or colon is
 /// allowed.
@@ -74,13 +75,12 @@ struct Walker<'t, 's, const LOOSE: bool, S> {
     open: Nesting,
     separators: usize,
     spaces: usize,
-    /// All bytes of strings or-ed together, in each of eight places: the top bits say whether they
-    /// are ASCII.
+    /// Bitwise OR of all string bytes, in eight lanes. A set top bit means non-ASCII.
     wide: u64,
 }
 
 impl<const LOOSE: bool, S: Sink> Walker<'_, '_, LOOSE, S> {
-    /// The whole object or array; where it ends.
+    /// Parses the whole object or array. Returns the offset of its end.
     fn document(&mut self) -> Option<usize> {
         let text = self.text;
         let mut at = self.tight(0)?;
@@ -265,7 +265,7 @@ fn number(text: &[u8], mut at: usize) -> Option<usize> {
     Some(at)
 }
 
-/// One digit or more.
+/// Passes one or more digits.
 #[inline(always)]
 fn digits(text: &[u8], at: usize) -> Option<usize> {
     let mut end = at;
@@ -288,14 +288,14 @@ pub(super) fn skip_white(text: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// The brackets that are open, a bit each.
+/// A stack of the open brackets, one bit each.
 #[derive(Default)]
 struct Nesting {
-    /// Whether the one at each depth, from 0, is an object's, for all but the innermost.
+    /// One bit for each depth but the innermost, from 0: set for an object.
     outer: [u64; MAX_DEPTH / 64],
-    /// How many are open.
+    /// Number of open brackets.
     depth: usize,
-    /// Whether the innermost is an object's.
+    /// The innermost bracket opens an object.
     object: bool,
 }
 
@@ -314,7 +314,7 @@ impl Nesting {
         Some(())
     }
 
-    /// Must follow a push of its own.
+    /// Removes the innermost bracket. Requires a matching `push`.
     #[inline(always)]
     fn pop(&mut self) {
         self.depth = self.depth.saturating_sub(1);

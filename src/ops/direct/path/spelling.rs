@@ -1,12 +1,12 @@
-//! Finds the name that a mount gives to a key which somebody typed as the application sees it: with
-//! its slashes, with a plain `%`, or as a decimal ID.
+//! Finds the encoded name of a key that a user typed as the application sees it: with its slashes,
+//! with a plain `%`, or as a decimal ID.
 
 use crate::codec::hex;
 use crate::overlay::{Ino, Kind};
 use crate::vfs::Vfs;
 use crate::view::{ids, name};
 
-/// Look-ups after which the search gives up: a database can match a path in very many ways.
+/// Maximum number of lookups in one search: a database can match a path in very many ways.
 const MAX_LOOKUPS: usize = 10_000;
 
 /// Returns the path of an existing entry that `typed` can mean.
@@ -51,7 +51,7 @@ fn spellings(typed: &[u8], at_root: bool) -> Vec<Vec<u8>> {
     names
 }
 
-/// Returns `typed` with each name that no key has replaced by the name of the key with that text.
+/// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
 /// Returns `None` if all names are valid.
 pub fn escaped(typed: &str) -> Option<String> {
     let names = typed.split('/').map(|typed| match typed.as_bytes() {
