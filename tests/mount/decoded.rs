@@ -107,17 +107,17 @@ fn a_structure_that_an_edit_breaks_is_named() {
         (
             "consul",
             "sed -i s/10.0.0.7/10.0.0.17/ logs/0x0000000000000007",
-            "was MessagePack and is not any more, from Data.DirEnt.Value on, which has 9 bytes now",
+            "valid MessagePack: the error is at Data.DirEnt.Value, which is 9 bytes long",
         ),
         (
             "bolthold",
             "sed -i s/me@example.com/you@example.com/ User/*",
-            "was gob and is not any more, from Email on, which has 15 bytes now, and 14 by",
+            "gob: the error is at Email, which is 15 bytes long, but its length prefix says 14",
         ),
         (
             "vault",
             "sed -i s/127.0.0.1:8201/127.0.0.1:821/ config/latest_config",
-            "was protobuf and is not any more, from 2.3 on, which has 13 bytes now",
+            "valid protobuf: the error is at 2.3, which is 13 bytes long",
         ),
     ] {
         let case = case(program);
