@@ -38,7 +38,8 @@ fn read(path: &Path) -> Result<EncryptionKeys> {
     let unreadable = |e: io::Error| {
         Failure::new(
             format!("cannot read the key file {shown}: {e}"),
-            "Give the cluster's key file, and run boltfs as root if necessary: --encryption-config FILE",
+            "Give the cluster's key file, and run boltfs as root if necessary: \
+             --encryption-config FILE",
         )
     };
     let file = File::open(path).map_err(unreadable)?;

@@ -19,9 +19,10 @@ use crate::view::visible::line;
 pub fn warn_of_split(source: &Path, members: usize) {
     if members > 1 {
         log::warn!(
-            "{} is from a cluster of {members} members. A commit or a restore creates a new one-member cluster, \
-             without the other members. If they still have quorum, do not do that: replace this \
-             member with `etcdctl member remove` and `etcdctl member add` instead",
+            "{} is from a cluster of {members} members. A commit or a restore creates a new \
+             one-member cluster, without the other members. If they still have quorum, do not do \
+             that: replace this member with `etcdctl member remove` and `etcdctl member add` \
+             instead",
             source.maybe_quote()
         );
     }

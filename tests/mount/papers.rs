@@ -151,7 +151,21 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     ),
     (
         "docs/etcd.md",
-        "boltfs etcd restore",
+        "boltfs etcd restore /var/lib/etcd",
+        // tests/etcd/datadir/refusals.rs runs it on an etcd without quorum.
+        Elsewhere,
+        "",
+    ),
+    (
+        "docs/etcd.md",
+        "boltfs db mnt",
+        Sample,
+        "test \"$(boltfs ls db members | wc -l)\" = 1
+         boltfs cat db 'members/*' | grep control-plane-1",
+    ),
+    (
+        "docs/etcd.md",
+        "boltfs etcd restore snapshot.db",
         // tests/etcd/wal/restored.rs has etcd start from such a directory.
         Elsewhere,
         "",

@@ -1,5 +1,5 @@
-//! The layout is the architecture: imports run downward from module to module, and no files of `src`
-//! import each other in a circle.
+//! The layout is the architecture: imports run downward from module to module, and no files of
+//! `src` import each other in a circle.
 //!
 //! The sources are parsed, and each path in them is followed to the file that defines what it
 //! names: a re-export in a `mod.rs` leads on to the file behind it. Test modules do not count.
