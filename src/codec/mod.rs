@@ -1,5 +1,8 @@
-//! Encodings that several modules share: hex, varints and the protobuf wire format.
+//! Encodings that several modules share: hex, varints, the protobuf wire format and Go's JSON
+//! escapes.
 
+#[cfg(feature = "cli")]
+pub mod go_json;
 #[cfg(feature = "cli")]
 pub mod hex;
 pub mod protobuf;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
+use crate::codec::go_json::push_escaped;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::Message;
@@ -44,14 +45,7 @@ fn first_bytes(hashed: &[u8]) -> u64 {
 /// A value in the form in which Go's `encoding/json` writes it.
 pub(in crate::etcd) fn go_json(value: &Value) -> String {
     let mut text = String::new();
-    for c in value.to_string().chars() {
-        match c {
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                text.push_str(&format!("\\u{:04x}", u32::from(c)));
-            }
-            c => text.push(c),
-        }
-    }
+    push_escaped(&mut text, &value.to_string());
     text
 }
 

@@ -1,5 +1,6 @@
 //! JSON, read with its lines and its numbers as they stand, and written as Go writes it.
 
+use crate::codec::go_json;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
@@ -222,24 +223,24 @@ pub fn escape(c: char) -> Option<&'static str> {
     })
 }
 
-/// Appends a text in quotes.
+/// Appends a quoted string.
 fn write_text(out: &mut String, text: &str) {
-    use std::fmt::Write;
-    out.push('"');
-    for c in text.chars() {
-        if let Some(escape) = escape(c) {
-            out.push_str(escape);
-            continue;
-        }
-        match c {
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
-                // Writing into a String does not fail.
-                let _ = write!(out, "\\u{:04x}", u32::from(c));
-            }
-            c => out.push(c),
-        }
+    go_json::push_escaped(out, &serde_json::Value::from(text).to_string());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_are_escaped_as_go_escapes_them() {
+        let mut out = String::new();
+        let text = "\"\\/\u{8}\u{c}\n\r\t\0\u{1f}\u{7f}<>&\u{2028}\u{2029}ü";
+        write(&mut out, &Node::text(text));
+        let (before, after) = (
+            r#""\"\\/\b\f\n\r\t\u0000\u001f"#,
+            r#"\u003c\u003e\u0026\u2028\u2029ü""#,
+        );
+        assert_eq!(out, format!("{before}\u{7f}{after}"));
     }
-    out.push('"');
 }
