@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
-use crate::k8s::resources::ResourceKey;
+use crate::k8s::object_key::ObjectKey;
 use crate::view::visible::line;
 
 /// What people look for in the common kinds: the heads of the columns, and how to fill them.
@@ -56,14 +56,13 @@ type Fill = fn(&Node) -> Vec<String>;
 pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> String {
     let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
     for kv in found {
-        let Some(place) = ResourceKey::of(kv.key) else {
+        let Some(place) = ObjectKey::split(kv.key) else {
             continue;
         };
         let object = apply_form::read(kv.value);
         let (heads, fill) = columns(object.as_ref());
         let rows = tables.entry(place.directory).or_default();
-        let (namespace, name) = place.names();
-        let namespace = namespace.filter(|_| !is_one_namespace);
+        let namespace = place.namespace.filter(|_| !is_one_namespace);
         if rows.is_empty() {
             let first = namespace.map(|_| "NAMESPACE").into_iter().chain(["NAME"]);
             let heads = heads.split("  ").filter(|head| !head.is_empty());
@@ -77,7 +76,7 @@ pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> S
         }
         let mut row: Vec<String> = namespace
             .into_iter()
-            .chain([name])
+            .chain([place.name])
             .map(str::to_owned)
             .collect();
         match &object {

@@ -1,49 +1,86 @@
-//! Where an object of Kubernetes is stored: `/registry/RESOURCE/NAMESPACE/NAME`, where some
-//! resources have a group before them.
+//! The etcd key of a Kubernetes object: `/registry/RESOURCE/NAMESPACE/NAME`. Some resources have a
+//! group directory before RESOURCE, and cluster-scoped objects have no NAMESPACE.
+
+use super::resources::{ROOTS, Resource};
 
 /// The parts of an object's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ObjectKey<'k> {
-    /// What all keys of the cluster start with: `/registry/`.
-    pub root: &'k [u8],
-    /// What all keys of the resource start with: `/registry/configmaps/`.
+    /// The prefix of all keys of the cluster: `/registry/`.
+    pub root: &'k str,
+    /// The directory of the resource, below the root: `services/specs`.
+    pub directory: &'k str,
+    /// The prefix of all keys of the resource: `/registry/services/specs/`.
     pub resource: &'k [u8],
-    /// The namespace, if the object is in one.
+    /// The namespace, unless the object is cluster-scoped.
     pub namespace: Option<&'k str>,
-    /// The name.
+    /// The name: the rest of the key.
     pub name: &'k str,
+    /// The resource, if it is built into kube-apiserver.
+    pub known: Option<&'static Resource>,
 }
 
-/// Directories that are part of the name of a resource: `services/specs`.
+/// Directories that hold several resources, although they are not API groups: `services/specs`.
 const GROUPS: [&str; 2] = ["services", "oauth"];
-/// Resources whose objects have no name in them, or another one.
+/// Resources whose objects have no `metadata.name`, or one that differs from the key.
 const NAMELESS: [&str; 2] = ["ranges", "masterleases"];
 
 impl<'k> ObjectKey<'k> {
-    /// Reads a key; `None` if it is not one of an object with a name.
-    pub fn of(key: &'k [u8]) -> Option<ObjectKey<'k>> {
-        let text = std::str::from_utf8(key).ok()?.strip_prefix('/')?;
-        let segments: Vec<&str> = text.split('/').collect();
-        let (&root, rest) = segments.split_first()?;
-        let &first = rest.first()?;
-        let is_group = first.contains('.') || GROUPS.contains(&first);
-        let (resource, object) = rest.split_at_checked(if is_group { 2 } else { 1 })?;
-        if NAMELESS.contains(&first) || object.contains(&"") {
-            return None;
-        }
-        let (namespace, name) = match *object {
-            [name] => (None, name),
-            [namespace, name] => (Some(namespace), name),
-            _ => return None,
+    /// Splits any key that lies in a resource directory. The name may be empty or contain slashes.
+    pub fn split(key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        let text = std::str::from_utf8(key).ok()?;
+        let (root, below) = text.split_at_checked(text.strip_prefix('/')?.find('/')? + 2)?;
+        let (first, rest) = below.split_once('/')?;
+        // Custom resources are stored below their API group.
+        let is_api_group = first.contains('.');
+        let (length, object) = match rest.split_once('/') {
+            Some((second, object)) if is_api_group || GROUPS.contains(&first) => {
+                (first.len() + 1 + second.len(), object)
+            }
+            None if is_api_group => return None,
+            _ => (first.len(), rest),
         };
-        let root = root.len() + 2;
-        let resource = resource.iter().map(|part| part.len() + 1).sum::<usize>() + root;
+        let directory = below.get(..length)?;
+        let (namespace, name) = match object.split_once('/') {
+            Some((namespace, name)) => (Some(namespace), name),
+            None => (None, object),
+        };
+        let mut built_in = Resource::built_in().iter();
         Some(ObjectKey {
-            root: key.get(..root)?,
-            resource: key.get(..resource)?,
+            root,
+            directory,
+            resource: key.get(..=root.len() + length)?,
             namespace,
             name,
+            known: built_in.find(|known| known.directory == directory),
         })
+    }
+
+    /// Like [`split`](Self::split), but accepts only keys that give the `metadata.name` and
+    /// `metadata.namespace` of their object.
+    pub fn of(key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        ObjectKey::split(key).filter(|key| {
+            !NAMELESS.contains(&key.directory)
+                && !GROUPS.contains(&key.directory)
+                && key.namespace != Some("")
+                && !key.name.is_empty()
+                && !key.name.contains('/')
+        })
+    }
+
+    /// Returns the plural name of the resource, and its API group if the key determines it.
+    pub fn plural_and_group(&self) -> (&'k str, Option<&'k str>) {
+        match (self.known, self.directory.split_once('/')) {
+            (Some(known), _) => (&known.name, Some(&known.group)),
+            (None, Some((group, name))) if !GROUPS.contains(&group) => (name, Some(group)),
+            (None, Some((group, _))) => (group, None),
+            (None, None) => (self.directory, None),
+        }
+    }
+
+    /// Returns true if the key has one of the prefixes that Kubernetes and OpenShift use.
+    pub fn is_kubernetes(&self) -> bool {
+        ROOTS.contains(&self.root)
     }
 }
 
@@ -52,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_tell_where_an_object_belongs() {
+    fn a_key_gives_resource_namespace_and_name() {
         let cases = [
             (
                 "/registry/configmaps/shop/app",
@@ -75,14 +112,10 @@ mod tests {
             ),
         ];
         for (key, resource, namespace, name) in cases {
-            let resource = format!("/registry/{resource}/");
-            let wanted = ObjectKey {
-                root: b"/registry/",
-                resource: resource.as_bytes(),
-                namespace,
-                name,
-            };
-            assert_eq!(ObjectKey::of(key.as_bytes()), Some(wanted));
+            let found = ObjectKey::of(key.as_bytes()).expect(key);
+            assert_eq!((found.root, found.directory), ("/registry/", resource));
+            assert_eq!(found.resource, format!("/registry/{resource}/").as_bytes());
+            assert_eq!((found.namespace, found.name), (namespace, name));
         }
         for key in [
             "/registry/ranges/serviceips",
@@ -93,5 +126,49 @@ mod tests {
         ] {
             assert_eq!(ObjectKey::of(key.as_bytes()), None, "{key}");
         }
+    }
+
+    #[test]
+    fn keys_without_an_object_name_can_still_be_split() {
+        for (key, directory, namespace, name) in [
+            ("/registry/ranges/serviceips", "ranges", None, "serviceips"),
+            ("/registry/masterleases/a", "masterleases", None, "a"),
+            ("/registry/services/web", "services", None, "web"),
+            ("/registry/pods/shop/", "pods", Some("shop"), ""),
+            ("/registry/pods//web", "pods", Some(""), "web"),
+            ("/a/b/c/d/e", "b", Some("c"), "d/e"),
+        ] {
+            let found = ObjectKey::split(key.as_bytes()).expect(key);
+            assert_eq!(
+                (found.directory, found.namespace, found.name),
+                (directory, namespace, name)
+            );
+            assert_eq!(ObjectKey::of(key.as_bytes()), None, "{key}");
+        }
+        assert_eq!(ObjectKey::split(b"/registry/ex.example.com/gadgets"), None);
+    }
+
+    #[test]
+    fn a_key_gives_the_plural_and_the_group() {
+        let of = |key: &'static str| ObjectKey::split(key.as_bytes()).expect(key);
+        assert_eq!(
+            of("/registry/minions/a").plural_and_group(),
+            ("nodes", Some(""))
+        );
+        let custom = of("/registry/ex.example.com/gadgets/a");
+        assert_eq!(
+            custom.plural_and_group(),
+            ("gadgets", Some("ex.example.com"))
+        );
+        assert_eq!(
+            of("/registry/widgets/a").plural_and_group(),
+            ("widgets", None)
+        );
+        // `clients` is a resource, not a namespace.
+        let client = of("/openshift.io/oauth/clients/console");
+        assert_eq!(
+            (client.directory, client.namespace),
+            ("oauth/clients", None)
+        );
     }
 }

@@ -14,7 +14,8 @@ use crate::host::terminal::stdout::printed;
 use crate::k8s::display::{self, Saved};
 use crate::k8s::format::json;
 use crate::k8s::node::Node;
-use crate::k8s::resources::{self, directory_of};
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::directory_of;
 use crate::k8s::validation_error::{FieldPath, ValidationError};
 use crate::k8s::{apply_form, scalar};
 
@@ -122,11 +123,11 @@ fn key_of(object: &Node) -> Option<String> {
 fn verify_name(object: &Node, key: &str) -> Result<()> {
     let metadata = object.get("metadata");
     let says = |name| metadata.and_then(|metadata| text(metadata, name));
-    let place = resources::ResourceKey::of(key.as_bytes());
-    let Some(place) = place.filter(resources::ResourceKey::is_kubernetes) else {
+    let place = ObjectKey::split(key.as_bytes());
+    let Some(place) = place.filter(ObjectKey::is_kubernetes) else {
         return Ok(());
     };
-    if (says("namespace"), says("name")) == (place.names().0, Some(place.names().1)) {
+    if (says("namespace"), says("name")) == (place.namespace, Some(place.name)) {
         return Ok(());
     }
     Err(Failure::new(

@@ -12,7 +12,7 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::k8s::resources::ResourceKey;
+use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
 
@@ -48,7 +48,7 @@ impl RedactionContext {
     /// What the copy has instead of the value of an etcd key; `None` if the value stays. Secrets,
     /// what is encrypted, and what is `wanted` are replaced.
     pub fn redact(&self, key: &[u8], value: &[u8], wanted: bool) -> Option<Redacted> {
-        let place = ResourceKey::of(key);
+        let place = ObjectKey::split(key);
         let resource = place.and_then(|place| place.known);
         let is_secret = resource.is_some_and(|known| known.kind == "Secret");
         if !is_secret && !wanted && !value.starts_with(ENCRYPTED) {
@@ -78,13 +78,13 @@ impl RedactionContext {
     }
 
     /// An object of which nothing is known but its place.
-    fn name_alone(&self, place: &ResourceKey<'_>) -> Option<Vec<u8>> {
+    fn name_alone(&self, place: &ObjectKey<'_>) -> Option<Vec<u8>> {
         let (version, kind) = match (place.known, place.directory.split_once('/')) {
             (Some(known), _) => (join(&known.group, "v1"), &*known.kind),
             (None, Some((group, plural))) => self.api.defined(group, plural)?,
             (None, None) => return None,
         };
-        let (namespace, name) = place.names();
+        let (namespace, name) = (place.namespace, place.name);
         let map = || Node::new(Value::Map(Vec::new()));
         let (mut object, mut metadata, mut notes) = (map(), map(), map());
         notes.set("redacted", Node::text("it was encrypted"));

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::resources::{ROOTS, Resource, ResourceKey};
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::{ROOTS, Resource};
 
 /// Where a server keeps what custom resources are.
 const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
@@ -83,7 +84,7 @@ impl<'a> ResourceSelector<'a> {
     /// Whether it is the key of such an object.
     pub fn means(&self, key: &[u8]) -> bool {
         let mut directories = self.directories.iter();
-        let names = ResourceKey::of(key).map(|place| place.names());
+        let names = ObjectKey::split(key).map(|place| (place.namespace, place.name));
         names.is_some_and(|(lies_in, is_called)| {
             let is_of = |wanted| lies_in.is_none_or(|lies_in| lies_in == wanted);
             self.namespace.is_none_or(is_of) && self.name.is_none_or(|name| name == is_called)

@@ -287,7 +287,7 @@ impl Look<'_> {
             return None;
         }
         let api = self.api.get_or_insert_with(|| {
-            let mut api = Discovery::read(snapshot, index, place.root);
+            let mut api = Discovery::read(snapshot, index, place.root.as_bytes());
             for (key, change) in self.changes {
                 if let KeyChange::Put(value) = *change {
                     api.add(key, value);

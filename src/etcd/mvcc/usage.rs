@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use super::record::{KeyValue, Record};
 use crate::bolt::{Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::k8s::resources::ResourceKey;
+use crate::k8s::object_key::ObjectKey;
 
 /// Counts and sizes of MVCC records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -174,11 +174,11 @@ fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
 /// Returns the directory and namespace under which `key` is counted. A key outside Kubernetes
 /// counts under its parent directory, at most two levels deep.
 fn group_of(key: &[u8]) -> (String, Option<String>) {
-    if let Some(place) = ResourceKey::of(key)
+    if let Some(place) = ObjectKey::split(key)
         && place.is_kubernetes()
     {
         let directory = format!("{}{}", place.root, place.directory);
-        return (directory, place.names().0.map(str::to_owned));
+        return (directory, place.namespace.map(str::to_owned));
     }
     let slashes = key
         .iter()

@@ -4,7 +4,8 @@ use super::cipher;
 use super::provider_config::{EncryptionKey, ResourceConfig};
 use crate::k8s::apply_form;
 use crate::k8s::node::Node;
-use crate::k8s::resources::{ResourceKey, directory_of, full_name, group_of};
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::{directory_of, full_name, group_of};
 
 /// The entry of a key file that counts for the object `text` at `etcd_key`, if any does.
 pub(super) fn entry<'a>(
@@ -12,7 +13,7 @@ pub(super) fn entry<'a>(
     etcd_key: &[u8],
     text: &[u8],
 ) -> Option<&'a ResourceConfig> {
-    let (name, group) = ResourceKey::of(etcd_key)?.resource();
+    let (name, group) = ObjectKey::split(etcd_key)?.plural_and_group();
     let group = match group {
         Some(group) => group.to_owned(),
         None => group_of(&member(&apply_form::read(text)?, "apiVersion")?).to_owned(),
@@ -43,7 +44,7 @@ pub(super) fn of_copy(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Opti
         Some(namespace) => format!("{namespace}/{name}"),
         None => name,
     };
-    let place = ResourceKey::of(etcd_key)?;
+    let place = ObjectKey::split(etcd_key)?;
     let api_version = member(&object, "apiVersion").unwrap_or_default();
     let kind = member(&object, "kind").unwrap_or_default();
     let mut keys = [
