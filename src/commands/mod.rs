@@ -21,7 +21,6 @@ mod put;
 mod redact;
 pub mod repair;
 mod rm;
-mod rows;
 mod salvage;
 mod sequence;
 mod size;

@@ -6,7 +6,6 @@ use clap::Args;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::rows::aligned;
 use super::size::size;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::bolt::{Bucket, Snapshot};
@@ -23,6 +22,7 @@ use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 use crate::view::name::{self, Decoded};
 use crate::view::plural::count;
+use crate::view::table::right_aligned;
 use crate::view::visible::line;
 
 /// Exit status: everything could be read.
@@ -232,7 +232,7 @@ impl StatsReport<'_> {
             false => format!("(all of {})", self.name(&[])),
         };
         table.push((self.cells(&self.stats.total, false), all));
-        let mut text = aligned(&table);
+        let mut text = right_aligned(&table);
         if !others.is_empty() {
             let more = count(others.len() as u64, "smaller bucket");
             text.push_str(&format!("{more} not shown: --json has all\n"));

@@ -1,7 +1,6 @@
 //! Objects in rows, as `kubectl get` prints them.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use jiff::Timestamp;
 
@@ -9,6 +8,7 @@ use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object_key::ObjectKey;
+use crate::view::table::left_aligned;
 use crate::view::visible::line;
 
 /// What people look for in the common kinds: the heads of the columns, and how to fill them.
@@ -86,9 +86,12 @@ pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> S
             }
             None => row.push("(cannot be read)".to_owned()),
         }
-        rows.push(row);
+        rows.push(row.iter().map(|cell| line(cell).into_owned()).collect());
     }
-    let tables: Vec<String> = tables.into_values().map(|rows| aligned(&rows)).collect();
+    let tables: Vec<String> = tables
+        .into_values()
+        .map(|rows| left_aligned(&rows))
+        .collect();
     tables.join("\n")
 }
 
@@ -98,25 +101,6 @@ fn columns(object: Option<&Node>) -> (&'static str, Fill) {
         .iter()
         .find(|(known, ..)| kind.as_deref() == Some(known));
     known.map_or(("", |_| Vec::new()), |(_, heads, fill)| (*heads, *fill))
-}
-
-fn aligned(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let mut text = String::new();
-    for row in rows {
-        for (cell, width) in row.iter().zip(&widths) {
-            // Writing into a String does not fail.
-            let _ = write!(text, "{:width$}   ", line(cell));
-        }
-        text.truncate(text.trim_end().len());
-        text.push('\n');
-    }
-    text
 }
 
 fn find<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {

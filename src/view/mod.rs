@@ -26,6 +26,7 @@ pub mod number;
 pub mod plural;
 pub mod remark;
 pub mod side_file;
+pub mod table;
 pub mod text;
 pub mod visible;
 

@@ -9,12 +9,12 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open};
-use crate::commands::rows::aligned;
 use crate::commands::size::size;
 use crate::etcd::mvcc::usage::{Amount, Group, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
+use crate::view::table::right_aligned;
 use crate::view::visible::{self, line};
 
 /// Maximum number of rows in a table. JSON output has all of them.
@@ -160,7 +160,7 @@ fn table(mut rows: Vec<(Amount, String)>, total: Option<Amount>) -> String {
     let lines: Vec<_> = std::iter::once((head, String::new()))
         .chain(lines)
         .collect();
-    let mut text = aligned(&lines);
+    let mut text = right_aligned(&lines);
     if others > 0 {
         text.push_str(&format!(
             "{} not shown: --json has all\n",
