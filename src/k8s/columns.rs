@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object_key::ObjectKey;
@@ -17,49 +16,55 @@ const COLUMNS: [(&str, &str, Fill); 19] = [
     ("Node", "STATUS  VERSION  INTERNAL-IP", node),
     ("Namespace", "STATUS", |o| vec![state(o)]),
     ("Deployment", "READY  AVAILABLE", |o| {
-        vec![ready(o), at(o, "status.availableReplicas")]
+        vec![ready(o), cell(o, &["status", "availableReplicas"])]
     }),
     ("StatefulSet", "READY", |o| vec![ready(o)]),
     ("ReplicaSet", "READY", |o| vec![ready(o)]),
     ("DaemonSet", "READY", daemon_set),
     ("Job", "SUCCEEDED  FAILED", |o| {
-        both(o, "status.succeeded", "status.failed")
+        both(o, &["status", "succeeded"], &["status", "failed"])
     }),
     ("CronJob", "SCHEDULE  SUSPEND", |o| {
-        both(o, "spec.schedule", "spec.suspend")
+        both(o, &["spec", "schedule"], &["spec", "suspend"])
     }),
     ("Service", "TYPE  CLUSTER-IP", |o| {
-        both(o, "spec.type", "spec.clusterIP")
+        both(o, &["spec", "type"], &["spec", "clusterIP"])
     }),
     ("Ingress", "CLASS  HOSTS", ingress),
     ("PersistentVolume", "CAPACITY  STATUS  CLAIM", volume),
     ("PersistentVolumeClaim", "STATUS  VOLUME", |o| {
-        vec![state(o), at(o, "spec.volumeName")]
+        vec![state(o), cell(o, &["spec", "volumeName"])]
     }),
     ("Secret", "TYPE  DATA", |o| {
-        vec![at(o, "type"), count(o, "data")]
+        vec![cell(o, &["type"]), count(o, &["data"])]
     }),
-    ("ConfigMap", "DATA", |o| vec![count(o, "data")]),
+    ("ConfigMap", "DATA", |o| vec![count(o, &["data"])]),
     ("Event", "TYPE  REASON  MESSAGE", event),
-    ("Lease", "HOLDER", |o| vec![at(o, "spec.holderIdentity")]),
+    ("Lease", "HOLDER", |o| {
+        vec![cell(o, &["spec", "holderIdentity"])]
+    }),
     ("StorageClass", "PROVISIONER", |o| {
-        vec![at(o, "provisioner")]
+        vec![cell(o, &["provisioner"])]
     }),
     ("CustomResourceDefinition", "GROUP  KIND", |o| {
-        both(o, "spec.group", "spec.names.kind")
+        both(o, &["spec", "group"], &["spec", "names", "kind"])
     }),
 ];
 
 type Fill = fn(&Node) -> Vec<String>;
 
 /// The objects in `found`, a table for each resource. Those of one namespace need no column for it.
-pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> String {
+pub fn rows<'a>(
+    found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
+    is_one_namespace: bool,
+    now: Timestamp,
+) -> String {
     let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
-    for kv in found {
-        let Some(place) = ObjectKey::split(kv.key) else {
+    for (key, value) in found {
+        let Some(place) = ObjectKey::split(key) else {
             continue;
         };
-        let object = apply_form::read(kv.value);
+        let object = apply_form::read(value);
         let (heads, fill) = columns(object.as_ref());
         let rows = tables.entry(place.directory).or_default();
         let namespace = place.namespace.filter(|_| !is_one_namespace);
@@ -82,11 +87,11 @@ pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> S
         match &object {
             Some(object) => {
                 row.extend(fill(object));
-                row.push(age(&at(object, "metadata.creationTimestamp"), now));
+                row.push(age(&cell(object, &["metadata", "creationTimestamp"]), now));
             }
             None => row.push("(cannot be read)".to_owned()),
         }
-        rows.push(row.iter().map(|cell| line(cell).into_owned()).collect());
+        rows.push(row.iter().map(|text| line(text).into_owned()).collect());
     }
     let tables: Vec<String> = tables
         .into_values()
@@ -96,21 +101,14 @@ pub fn rows(found: &[KeyValue<'_>], is_one_namespace: bool, now: Timestamp) -> S
 }
 
 fn columns(object: Option<&Node>) -> (&'static str, Fill) {
-    let kind = object.map(|object| at(object, "kind"));
-    let known = COLUMNS
-        .iter()
-        .find(|(known, ..)| kind.as_deref() == Some(known));
+    let kind = object.map(|object| object.text_at(&["kind"]));
+    let known = COLUMNS.iter().find(|(known, ..)| kind == Some(*known));
     known.map_or(("", |_| Vec::new()), |(_, heads, fill)| (*heads, *fill))
 }
 
-fn find<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
-    path.split('.')
-        .try_fold(object, |node, name| node.get(name))
-}
-
 /// The value at a path, as text; `-` if there is none.
-fn at(object: &Node, path: &str) -> String {
-    match find(object, path).map(|node| &node.value) {
+fn cell(object: &Node, path: &[&str]) -> String {
+    match object.at(path).map(|node| &node.value) {
         Some(Value::Text(text) | Value::Plain(text) | Value::Number(text)) if !text.is_empty() => {
             text.clone()
         }
@@ -119,27 +117,20 @@ fn at(object: &Node, path: &str) -> String {
     }
 }
 
-fn both(object: &Node, one: &str, other: &str) -> Vec<String> {
-    vec![at(object, one), at(object, other)]
+fn both(object: &Node, one: &[&str], other: &[&str]) -> Vec<String> {
+    vec![cell(object, one), cell(object, other)]
 }
 
-fn items<'n>(object: &'n Node, path: &str) -> &'n [Node] {
-    match find(object, path).map(|node| &node.value) {
-        Some(Value::List(items)) => items,
-        _ => &[],
-    }
-}
-
-fn count(object: &Node, path: &str) -> String {
-    let members = find(object, path).and_then(Node::members);
+fn count(object: &Node, path: &[&str]) -> String {
+    let members = object.at(path).and_then(Node::members);
     members.map_or(0, <[_]>::len).to_string()
 }
 
 /// The phase of an object, or that it is being deleted.
 fn state(object: &Node) -> String {
-    match find(object, "metadata.deletionTimestamp") {
+    match object.at(&["metadata", "deletionTimestamp"]) {
         Some(_) => "Terminating".to_owned(),
-        None => at(object, "status.phase"),
+        None => cell(object, &["status", "phase"]),
     }
 }
 
@@ -156,28 +147,31 @@ fn of(some: &str, all: &str) -> String {
 
 fn ready(object: &Node) -> String {
     of(
-        &at(object, "status.readyReplicas"),
-        &at(object, "spec.replicas"),
+        &cell(object, &["status", "readyReplicas"]),
+        &cell(object, &["spec", "replicas"]),
     )
 }
 
 fn daemon_set(object: &Node) -> Vec<String> {
-    let (some, all) = ("status.numberReady", "status.desiredNumberScheduled");
-    vec![of(&at(object, some), &at(object, all))]
+    let (some, all) = (
+        &["status", "numberReady"],
+        &["status", "desiredNumberScheduled"],
+    );
+    vec![of(&cell(object, some), &cell(object, all))]
 }
 
 fn pod(object: &Node) -> Vec<String> {
-    let containers = items(object, "status.containerStatuses");
-    let is_ready = |container: &&Node| at(container, "ready") == "true";
+    let containers = object.items_at(&["status", "containerStatuses"]);
+    let is_ready = |container: &&Node| cell(container, &["ready"]) == "true";
     let ready = containers.iter().filter(is_ready).count();
     let restarts = containers
         .iter()
-        .map(|container| at(container, "restartCount"));
+        .map(|container| cell(container, &["restartCount"]));
     let restarts: u64 = restarts.filter_map(|count| count.parse::<u64>().ok()).sum();
     // Why a container does not run says more than the phase.
     let waits = containers
         .iter()
-        .map(|container| at(container, "state.waiting.reason"));
+        .map(|container| cell(container, &["state", "waiting", "reason"]));
     let state = match (
         state(object),
         waits.into_iter().find(|reason| reason != "-"),
@@ -185,49 +179,62 @@ fn pod(object: &Node) -> Vec<String> {
         (state, Some(reason)) if state != "Terminating" => reason,
         (state, _) => state,
     };
-    let all = items(object, "spec.containers").len();
-    let node = at(object, "spec.nodeName");
+    let all = object.items_at(&["spec", "containers"]).len();
+    let node = cell(object, &["spec", "nodeName"]);
     vec![format!("{ready}/{all}"), state, restarts.to_string(), node]
 }
 
 fn node(object: &Node) -> Vec<String> {
-    let of_type = |path, wanted| {
-        let mut items = items(object, path).iter();
-        items.find(move |item| at(item, "type") == wanted)
+    let of_type = |path: &[&str], wanted: &str| {
+        let mut items = object.items_at(path).iter();
+        items.find(move |item| item.text_at(&["type"]) == wanted)
     };
-    let ready = of_type("status.conditions", "Ready").map(|condition| at(condition, "status"));
+    let ready =
+        of_type(&["status", "conditions"], "Ready").map(|condition| cell(condition, &["status"]));
     let mut state = match ready.as_deref() {
         Some("True") => "Ready".to_owned(),
         _ => "NotReady".to_owned(),
     };
-    if at(object, "spec.unschedulable") == "true" {
+    if cell(object, &["spec", "unschedulable"]) == "true" {
         state.push_str(",SchedulingDisabled");
     }
-    let address = of_type("status.addresses", "InternalIP");
-    let address = address.map_or("-".to_owned(), |address| at(address, "address"));
-    vec![state, at(object, "status.nodeInfo.kubeletVersion"), address]
+    let address = of_type(&["status", "addresses"], "InternalIP");
+    let address = address.map_or("-".to_owned(), |address| cell(address, &["address"]));
+    vec![
+        state,
+        cell(object, &["status", "nodeInfo", "kubeletVersion"]),
+        address,
+    ]
 }
 
 fn ingress(object: &Node) -> Vec<String> {
-    let hosts = items(object, "spec.rules")
+    let hosts = object
+        .items_at(&["spec", "rules"])
         .iter()
-        .map(|rule| at(rule, "host"));
+        .map(|rule| cell(rule, &["host"]));
     let hosts: Vec<String> = hosts.collect();
-    vec![at(object, "spec.ingressClassName"), hosts.join(",")]
+    vec![cell(object, &["spec", "ingressClassName"]), hosts.join(",")]
 }
 
 fn volume(object: &Node) -> Vec<String> {
-    let (namespace, name) = ("spec.claimRef.namespace", "spec.claimRef.name");
-    let claim = match find(object, name) {
-        Some(_) => format!("{}/{}", at(object, namespace), at(object, name)),
+    let (namespace, name) = (
+        &["spec", "claimRef", "namespace"],
+        &["spec", "claimRef", "name"],
+    );
+    let claim = match object.at(name) {
+        Some(_) => format!("{}/{}", cell(object, namespace), cell(object, name)),
         None => "-".to_owned(),
     };
-    vec![at(object, "spec.capacity.storage"), state(object), claim]
+    vec![
+        cell(object, &["spec", "capacity", "storage"]),
+        state(object),
+        claim,
+    ]
 }
 
 fn event(object: &Node) -> Vec<String> {
     ["type", "reason", "message"]
-        .map(|path| at(object, path))
+        .map(|name| cell(object, &[name]))
         .to_vec()
 }
 

@@ -98,15 +98,19 @@ impl Node {
         Some(members.remove(place).node)
     }
 
+    /// Returns the node at a path of member names.
+    pub fn at(&self, path: &[&str]) -> Option<&Node> {
+        path.iter().try_fold(self, |node, name| node.get(name))
+    }
+
     /// The text of the member at the end of this path of names; empty if there is none.
     pub fn text_at(&self, path: &[&str]) -> &str {
-        let found = path.iter().try_fold(self, |node, name| node.get(name));
-        found.and_then(Node::as_text).unwrap_or_default()
+        self.at(path).and_then(Node::as_text).unwrap_or_default()
     }
 
     /// The items of the list at the end of this path of names; none if there is no list.
     pub fn items_at(&self, path: &[&str]) -> &[Node] {
-        match path.iter().try_fold(self, |node, name| node.get(name)) {
+        match self.at(path) {
             Some(Node {
                 value: Value::List(items),
                 ..

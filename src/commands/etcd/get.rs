@@ -145,7 +145,8 @@ impl GetArgs {
         let mut out = BufWriter::new(io::stdout().lock());
         let written = match &found[..] {
             found if self.output == Output::Table => {
-                let text = columns::rows(found, self.namespace.is_some(), Timestamp::now());
+                let pairs = found.iter().map(|kv| (kv.key, kv.value));
+                let text = columns::rows(pairs, self.namespace.is_some(), Timestamp::now());
                 out.write_all(text.as_bytes())
             }
             [kv] if selection.is_one => {
