@@ -1,11 +1,14 @@
 //! The types of Kubernetes whose JSON does not follow from their fields, as texts.
 
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Time};
+
 /// Seconds from 1970 to the first and last moment that RFC 3339 can write.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
 /// What Go takes for no time at all: the start of the year 1.
 const GO_ZERO: i64 = -62_135_596_800;
-/// A day in seconds.
-const DAY: i64 = 86_400;
+/// The Unix epoch as a civil time. `jiff::Timestamp` ends a day before the end of the year 9999.
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// A second in nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
@@ -16,17 +19,13 @@ pub fn write_time(seconds: i64, nanos: i64, micros: bool) -> Option<String> {
     if !is_known || !(0..SECOND).contains(&nanos) || !micros && nanos != 0 {
         return None;
     }
-    let (year, month, day) = date(seconds.div_euclid(DAY));
-    let second = seconds.rem_euclid(DAY);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let time = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?;
     let fraction = if micros {
         format!(".{:06}", nanos / 1000)
     } else {
         String::new()
     };
-    Some(format!(
-        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z"
-    ))
+    Some(format!("{time}{fraction}Z"))
 }
 
 /// Reads a time of RFC 3339: seconds and nanoseconds. `None` if it is none, or is finer than the
@@ -57,11 +56,10 @@ pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
         "" => return None,
         digits => numbers(&format!("{digits:0<9}"), '.', [9])?,
     };
-    let days = days(year, month, day)?;
-    if hour >= 24 || minute >= 60 || second >= 60 {
-        return None;
-    }
-    let seconds = days * DAY + hour * 3600 + minute * 60 + second - offset;
+    let small = |number: i64| i8::try_from(number).ok();
+    let date = Date::new(i16::try_from(year).ok()?, small(month)?, small(day)?).ok()?;
+    let clock = Time::new(small(hour)?, small(minute)?, small(second)?, 0).ok()?;
+    let seconds = date.to_datetime(clock).duration_since(EPOCH).as_secs() - offset;
     // What could not be shown again is not taken.
     let is_exact = !micros || nanos % 1000 == 0;
     write_time(seconds, nanos, micros).filter(|_| is_exact)?;
@@ -77,37 +75,6 @@ fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Opt
         *number = is_number.then(|| part.parse().ok())??;
     }
     parts.next().is_none().then_some(found)
-}
-
-/// Days from 1970-01-01 to the first day of March in `year`, in which the years of this count
-/// begin: a leap day is then the last one of its year.
-fn march(year: i64) -> i64 {
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    year * 365 + leap_days - 719_468
-}
-
-/// Days from March 1 to the first day of a month, for March to February.
-const MONTHS: [i64; 12] = [0, 31, 61, 92, 122, 153, 184, 214, 245, 275, 306, 337];
-
-/// Days from 1970-01-01; `None` if there is no such day.
-fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    let before = MONTHS.get(usize::try_from((month + 9) % 12).ok()?)?;
-    let days = march(year - i64::from(month < 3)) + before + day - 1;
-    (date(days) == (year, month, day)).then_some(days)
-}
-
-/// Year, month and day of a day, counted from 1970-01-01.
-fn date(days: i64) -> (i64, i64, i64) {
-    // Too late by some years, as leap days are not counted.
-    let mut year = 1972 + days.div_euclid(365);
-    while march(year) > days {
-        year -= 1;
-    }
-    let day = days - march(year);
-    let index = MONTHS.partition_point(|&before| before <= day) - 1;
-    let month = (index as i64 + 2) % 12 + 1;
-    let first = MONTHS.get(index).copied().unwrap_or_default();
-    (year + i64::from(month < 3), month, day - first + 1)
 }
 
 /// A span of nanoseconds as Go writes it: `1h0m0s`, `1.5s`, `100ms`.
