@@ -1,4 +1,4 @@
-//! The programs that are known by more than their buckets.
+//! The applications whose databases boltfs understands beyond their buckets (today: etcd).
 
 use std::path::{Path, PathBuf};
 
@@ -8,51 +8,53 @@ use crate::etcd::program::Etcd;
 use crate::keyspace::Program;
 use crate::keyspace::objects::{ObjectFormat, Saved};
 
-/// All of them.
+/// All known applications.
 const ALL: [&dyn Program; 1] = [&Etcd];
 
-/// The program that the database belongs to.
+/// Returns the application that the database belongs to.
 pub fn of(snapshot: &Snapshot) -> Option<&'static dyn Program> {
     ALL.into_iter().find(|program| program.owns(snapshot))
 }
 
-/// The database in `directory`, if that is the data directory of a program.
+/// Returns the database file in `directory`, if that is the data directory of an application.
 pub fn database_in(directory: &Path) -> Option<PathBuf> {
     let mut all = ALL.into_iter();
     all.find_map(|program| program.database_in(directory))
 }
 
-/// Whether a tree of keys could have this name in the root of a mount.
+/// Returns true if `name` in the root of a mount could be a key tree.
 pub fn is_tree(name: &[u8]) -> bool {
     let mut all = ALL.into_iter();
     all.any(|program| program.names().revision(name).is_some())
 }
 
-/// Whether this is the name of a tree at an older revision.
+/// Returns true if `name` is that of a key tree at an older revision.
 pub fn is_older_tree(name: &[u8]) -> bool {
     let mut all = ALL.into_iter();
     all.any(|program| matches!(program.names().revision(name), Some(Some(_))))
 }
 
-/// `value` as text, if it is an object of a form that one of them has.
+/// Renders `value` as text, if it is an object in the encoding of an application.
 pub fn shown(value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>> {
     let mut all = ALL.into_iter();
     all.find_map(|program| program.shown(value, objects))
 }
 
-/// What `content` means, saved over `stored`; `None` if a server would not read it.
+/// Interprets `content` that was saved over `stored`. Returns `None` if the application could not
+/// decode it.
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
     let mut all = ALL.into_iter().map(|program| program.save(content, stored));
     let known = all.find(|saved| *saved != Some(Saved::AsWritten));
     known.unwrap_or(Some(Saved::AsWritten))
 }
 
-/// Whether a program's own review says all that there is to be said of `new` in the place of `old`.
+/// Returns true if an application's own validation produces all warnings about replacing `old` with
+/// `new`.
 pub fn review(old: Option<&[u8]>, new: &[u8]) -> bool {
     ALL.into_iter().any(|program| program.reviews(old, new))
 }
 
-/// What a salvage may rely on in the records of a program: see [`Program::log`].
+/// Returns the rules that a salvage can rely on for an application's records; see [`Program::log`].
 pub fn log(
     state: &Snapshot,
     before: Option<&Snapshot>,

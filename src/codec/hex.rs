@@ -1,6 +1,6 @@
 //! Bytes as lower-case hex digits, and back.
 
-/// The digits of `bytes`.
+/// Encodes `bytes` as hex.
 pub fn encode(bytes: &[u8]) -> String {
     let mut digits = Vec::new();
     encode_into(&mut digits, bytes);
@@ -18,7 +18,7 @@ pub fn encode_into(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-/// The bytes that `digits` stand for; `None` for anything but pairs of lower-case digits.
+/// Decodes hex. Returns `None` for anything but pairs of lower-case digits.
 pub fn decode(digits: impl AsRef<[u8]>) -> Option<Vec<u8>> {
     let (pairs, rest) = digits.as_ref().as_chunks::<2>();
     let digit = |d: u8| match d {
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_bytes_come_back_and_nothing_else_is_taken() {
+    fn all_bytes_round_trip_and_invalid_hex_is_rejected() {
         let all: Vec<u8> = (0..=255).collect();
         let digits = encode(&all);
         assert!(digits.starts_with("000102") && digits.ends_with("fdfeff"));

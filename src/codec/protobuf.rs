@@ -1,13 +1,11 @@
 //! Protobuf's wire format: a message is a list of fields, each a number and a payload.
 //!
-//! Every length is checked against what is there. Groups, which neither etcd nor Kubernetes has
-//! ever written, are refused.
-
-use std::fmt;
+//! Every length is bounds-checked. Groups, which neither etcd nor Kubernetes has ever written, are
+//! rejected.
 
 use crate::codec::varint;
 
-/// A field's content as the wire carries it.
+/// The content of a field, by wire type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload<'a> {
     /// An integer, a boolean or an enum.
@@ -23,51 +21,42 @@ pub enum Payload<'a> {
 /// One field of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Field<'a> {
-    /// Its number.
+    /// The field number.
     pub number: u32,
-    /// Its content.
+    /// The content.
     pub payload: Payload<'a>,
-    /// Tag and content as they stand in the message.
+    /// The wire bytes of the tag and the content.
     pub raw: &'a [u8],
 }
 
-/// What is wrong with a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// An error in the wire format of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// It ends inside a field.
+    /// The message is truncated inside a field.
+    #[error("the message ends inside a field")]
     CutOff,
-    /// A number of more than ten bytes, or of more than 64 bits.
+    /// A varint of more than ten bytes, or of more than 64 bits.
+    #[error("a number has more than 64 bits")]
     LongVarint,
-    /// A field number of 0, or one above the highest that there is.
+    /// A field number that is 0 or above the maximum.
+    #[error("{0} is not a valid field number")]
     Number(u64),
-    /// A kind of payload that is not in use.
+    /// An unsupported wire type.
+    #[error("wire type {0} is not supported")]
     Kind(u8),
-    /// The field has another kind of payload than its type.
+    /// The wire type of this field does not match its declared type.
+    #[error("field {0} has the wrong wire type")]
     Type(u32),
 }
 
-impl fmt::Display for WireError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            WireError::CutOff => f.write_str("the message ends inside a field"),
-            WireError::LongVarint => f.write_str("a number has more than 64 bits"),
-            WireError::Number(number) => write!(f, "{number} is no field number"),
-            WireError::Kind(kind) => write!(f, "wire type {kind} is not in use"),
-            WireError::Type(number) => write!(f, "field {number} has another type's wire type"),
-        }
-    }
-}
-
-impl std::error::Error for WireError {}
-
-/// The fields of a message, in the order stored. After an error there are no more.
+/// An iterator over the fields of a message, in stored order. It ends after the first error.
 #[derive(Debug, Clone)]
 pub struct Fields<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
-    /// The fields of `message`.
+    /// Iterates over the fields of `message`.
     pub fn new(message: &'a [u8]) -> Fields<'a> {
         Fields { rest: message }
     }
@@ -137,10 +126,10 @@ impl<'a> Iterator for Fields<'a> {
 }
 
 impl<'a> Field<'a> {
-    /// The content of a field of type int, uint, bool or enum.
+    /// Returns the content of a field of type int, uint, bool or enum.
     ///
     /// # Errors
-    /// [`WireError::Type`]
+    /// The field has another wire type.
     pub fn number(&self) -> Result<u64, WireError> {
         match self.payload {
             Payload::Varint(number) => Ok(number),
@@ -148,18 +137,18 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// The content of a field of type int64, which protobuf stores as its two's complement.
+    /// Returns the content of an int64 field, which protobuf stores as its two's complement.
     ///
     /// # Errors
-    /// [`WireError::Type`]
+    /// The field has another wire type.
     pub fn signed(&self) -> Result<i64, WireError> {
         self.number().map(u64::cast_signed)
     }
 
-    /// The content of a field of type string, bytes or message.
+    /// Returns the content of a field of type string, bytes or message.
     ///
     /// # Errors
-    /// [`WireError::Type`]
+    /// The field has another wire type.
     pub fn bytes(&self) -> Result<&'a [u8], WireError> {
         match self.payload {
             Payload::Bytes(bytes) => Ok(bytes),

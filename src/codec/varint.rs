@@ -1,7 +1,7 @@
-//! Numbers of any size in few bytes: LEB128, as protobuf writes it. Seven bits a byte, the lowest
-//! first; the top bit is set in all bytes but the last.
+//! Varints as protobuf writes them (unsigned LEB128): seven bits per byte, the lowest first. The
+//! top bit is set in all bytes but the last.
 
-/// Bytes that the longest number takes.
+/// The maximum length of a varint, in bytes.
 pub const LONGEST: usize = 10;
 
 /// Appends `number` to `bytes`: 1 byte to [`LONGEST`].
@@ -13,8 +13,8 @@ pub fn put(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number as u8);
 }
 
-/// Takes a number off the front of `bytes`. `None` if they end before it does, or if it does not
-/// fit into 64 bits.
+/// Reads a varint from the front of `bytes` and advances past it. Returns `None` if it is truncated
+/// or does not fit into 64 bits.
 pub fn take(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_come_back() {
+    fn numbers_round_trip() {
         let mut numbers: Vec<u64> = (0..64).flat_map(|n| [1 << n, (1 << n) - 1]).collect();
         numbers.push(u64::MAX);
         for number in numbers {

@@ -1,4 +1,4 @@
-//! An object as one would write it: without what the server sets, to be given to `kubectl apply`.
+//! An object as a manifest for `kubectl apply`: without the fields that kube-apiserver sets.
 
 use std::fmt;
 
@@ -9,8 +9,8 @@ use super::node::{Member, Node, Value};
 pub use super::object::read;
 use super::schema::Schema;
 
-/// Members of `metadata` that only the server sets. Owners are named by the uid that they had,
-/// which no object of another cluster has: the garbage collector would delete what names them.
+/// Fields of `metadata` that only the server sets. Owner references contain UIDs that do not exist
+/// in another cluster, so the garbage collector would delete the object there.
 const METADATA: [&str; 10] = [
     "uid",
     "resourceVersion",
@@ -34,7 +34,7 @@ const ANNOTATIONS: [&str; 6] = [
     "control-plane.alpha.kubernetes.io/leader",
 ];
 
-/// Labels by which a Job's controller finds its pods, made from the Job's uid.
+/// Labels by which the Job controller finds its pods. They are derived from the Job's UID.
 const JOB_LABELS: [&str; 4] = [
     "controller-uid",
     "job-name",
@@ -42,12 +42,13 @@ const JOB_LABELS: [&str; 4] = [
     "batch.kubernetes.io/job-name",
 ];
 
-/// Why an object could not be applied as it was.
+/// The reason why an object cannot be applied unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotApplicable {
-    /// It has fields that are not known here.
+    /// The object has fields that the schema does not know.
     UnknownFields,
-    /// It is stored in this version, which is not served, and no other one has all of its fields.
+    /// The object is stored in this version, which is not served, and no served version has all of
+    /// its fields.
     NotServed(String),
 }
 
@@ -65,8 +66,9 @@ impl fmt::Display for NotApplicable {
     }
 }
 
-/// A stored object as [`applied`] leaves it, as YAML; `None` for any other value. One that is
-/// hindered is a document that says why, and that kubectl refuses with the name of its file.
+/// Returns the result of [`applied`] as YAML, or `None` if the value is not an object. An object
+/// that cannot be applied becomes a document that gives the reason; kubectl rejects that document
+/// and names its file.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     let object = applied(read(value)?, None).unwrap_or_else(|why| {
         let why = format!("{why}; -o k8s=yaml shows it as it is stored");
@@ -75,12 +77,12 @@ pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
     Some(yaml_write::write(&object).into_bytes())
 }
 
-/// The object without what the server sets, in a version that is served. `served` are those of its
-/// kind, the best first, where that is known. Else the object itself tells which ones its clients
-/// have used.
+/// Converts the object to a served version and removes the fields that the server sets. `served`
+/// lists the served versions of its kind, the preferred one first. If those are not known, the
+/// versions in the object's `managedFields` are used.
 ///
 /// # Errors
-/// Why it would not be the same object any more.
+/// The conversion would lose fields.
 pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplicable> {
     if has_unknown(&object) {
         return Err(NotApplicable::UnknownFields);
@@ -114,7 +116,7 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplica
         .ok_or_else(|| NotApplicable::NotServed(stored.clone()))
 }
 
-/// The object without what the server sets.
+/// Removes the fields that the server sets.
 pub fn strip(mut object: Node) -> Node {
     let kind = object.text_at(&["kind"]).to_owned();
     object.remove(&["status"]);
@@ -125,7 +127,7 @@ pub fn strip(mut object: Node) -> Node {
         }
         drop_if_empty(metadata, "annotations");
     }
-    // The cluster makes a new token, for the account that it has.
+    // The token controller issues a new token for the service account of the target cluster.
     if object.text_at(&["type"]) == "kubernetes.io/service-account-token" {
         object.remove(&["data"]);
     }
@@ -136,12 +138,12 @@ pub fn strip(mut object: Node) -> Node {
     object
 }
 
-/// What the server assigns in the `spec` of some kinds.
+/// Removes the fields that the server assigns in the `spec` of some kinds.
 fn strip_spec(kind: &str, spec: &mut Node) {
     match kind {
         "Service" => {
             let address = spec.get("clusterIP").and_then(Node::as_text);
-            // A service without an address is meant to have none.
+            // A headless service must stay headless.
             if address != Some("None") {
                 spec.remove(&["clusterIP", "clusterIPs"]);
             }
@@ -166,7 +168,7 @@ fn strip_spec(kind: &str, spec: &mut Node) {
         }
         _ => {}
     }
-    // Templates have metadata of their own, with a time that is never set.
+    // Templates have their own metadata, with a creationTimestamp that is never set.
     for template in ["template", "jobTemplate"] {
         if let Some(template) = spec.get_mut(template) {
             if let Some(metadata) = template.get_mut("metadata") {
@@ -189,7 +191,7 @@ fn drop_if_empty(node: &mut Node, name: &str) {
     }
 }
 
-/// Whether it has what the table does not know, at any depth.
+/// Returns true if `node` has unknown fields at any depth.
 fn has_unknown(node: &Node) -> bool {
     match &node.value {
         Value::Map(members) => members

@@ -1,4 +1,4 @@
-//! Objects in rows, as `kubectl get` prints them.
+//! Tables of objects, as `kubectl get` prints them.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::k8s::object_key::ObjectKey;
 use crate::view::table::left_aligned;
 use crate::view::visible::line;
 
-/// What people look for in the common kinds: the heads of the columns, and how to fill them.
+/// The columns of the common kinds: their headers, and a function that returns their cells.
 const COLUMNS: [(&str, &str, Fill); 19] = [
     ("Pod", "READY  STATUS  RESTARTS  NODE", pod),
     ("Node", "STATUS  VERSION  INTERNAL-IP", node),
@@ -53,7 +53,8 @@ const COLUMNS: [(&str, &str, Fill); 19] = [
 
 type Fill = fn(&Node) -> Vec<String>;
 
-/// The objects in `found`, a table for each resource. Those of one namespace need no column for it.
+/// Formats pairs of key and value as one table per resource. `is_one_namespace` omits the NAMESPACE
+/// column.
 pub fn rows<'a>(
     found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
     is_one_namespace: bool,
@@ -61,19 +62,19 @@ pub fn rows<'a>(
 ) -> String {
     let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
     for (key, value) in found {
-        let Some(place) = ObjectKey::split(key) else {
+        let Some(object_key) = ObjectKey::split(key) else {
             continue;
         };
         let object = apply_form::read(value);
-        let (heads, fill) = columns(object.as_ref());
-        let rows = tables.entry(place.directory).or_default();
-        let namespace = place.namespace.filter(|_| !is_one_namespace);
+        let (headers, fill) = columns(object.as_ref());
+        let rows = tables.entry(object_key.directory).or_default();
+        let namespace = object_key.namespace.filter(|_| !is_one_namespace);
         if rows.is_empty() {
             let first = namespace.map(|_| "NAMESPACE").into_iter().chain(["NAME"]);
-            let heads = heads.split("  ").filter(|head| !head.is_empty());
+            let headers = headers.split("  ").filter(|head| !head.is_empty());
             rows.push(
                 first
-                    .chain(heads)
+                    .chain(headers)
                     .chain(["AGE"])
                     .map(str::to_owned)
                     .collect(),
@@ -81,7 +82,7 @@ pub fn rows<'a>(
         }
         let mut row: Vec<String> = namespace
             .into_iter()
-            .chain([place.name])
+            .chain([object_key.name])
             .map(str::to_owned)
             .collect();
         match &object {
@@ -103,10 +104,10 @@ pub fn rows<'a>(
 fn columns(object: Option<&Node>) -> (&'static str, Fill) {
     let kind = object.map(|object| object.text_at(&["kind"]));
     let known = COLUMNS.iter().find(|(known, ..)| kind == Some(*known));
-    known.map_or(("", |_| Vec::new()), |(_, heads, fill)| (*heads, *fill))
+    known.map_or(("", |_| Vec::new()), |(_, headers, fill)| (*headers, *fill))
 }
 
-/// The value at a path, as text; `-` if there is none.
+/// Formats the scalar at `path`, or returns `-` if there is none.
 fn cell(object: &Node, path: &[&str]) -> String {
     match object.at(path).map(|node| &node.value) {
         Some(Value::Text(text) | Value::Plain(text) | Value::Number(text)) if !text.is_empty() => {
@@ -126,7 +127,7 @@ fn count(object: &Node, path: &[&str]) -> String {
     members.map_or(0, <[_]>::len).to_string()
 }
 
-/// The phase of an object, or that it is being deleted.
+/// Returns the phase of an object, or `Terminating`.
 fn state(object: &Node) -> String {
     match object.at(&["metadata", "deletionTimestamp"]) {
         Some(_) => "Terminating".to_owned(),
@@ -134,7 +135,7 @@ fn state(object: &Node) -> String {
     }
 }
 
-fn of(some: &str, all: &str) -> String {
+fn ratio(some: &str, all: &str) -> String {
     let number = |text: &str| {
         if text == "-" {
             "0".to_owned()
@@ -146,7 +147,7 @@ fn of(some: &str, all: &str) -> String {
 }
 
 fn ready(object: &Node) -> String {
-    of(
+    ratio(
         &cell(object, &["status", "readyReplicas"]),
         &cell(object, &["spec", "replicas"]),
     )
@@ -157,7 +158,7 @@ fn daemon_set(object: &Node) -> Vec<String> {
         &["status", "numberReady"],
         &["status", "desiredNumberScheduled"],
     );
-    vec![of(&cell(object, some), &cell(object, all))]
+    vec![ratio(&cell(object, some), &cell(object, all))]
 }
 
 fn pod(object: &Node) -> Vec<String> {
@@ -168,7 +169,7 @@ fn pod(object: &Node) -> Vec<String> {
         .iter()
         .map(|container| cell(container, &["restartCount"]));
     let restarts: u64 = restarts.filter_map(|count| count.parse::<u64>().ok()).sum();
-    // Why a container does not run says more than the phase.
+    // The reason why a container is waiting is more informative than the phase.
     let waits = containers
         .iter()
         .map(|container| cell(container, &["state", "waiting", "reason"]));
@@ -238,7 +239,7 @@ fn event(object: &Node) -> Vec<String> {
         .to_vec()
 }
 
-/// How long ago a time was, in one unit or two.
+/// Formats the age of an object in one or two units, as kubectl does.
 fn age(created: &str, now: Timestamp) -> String {
     let Ok(created) = created.parse::<Timestamp>() else {
         return "-".to_owned();
@@ -267,11 +268,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_is_told_as_kubectl_tells_it() {
+    fn an_age_is_formatted_as_kubectl_formats_it() {
         let created = "2026-01-01T00:00:00Z";
         let from: Timestamp = created.parse().expect("a time");
         let day = 86_400;
-        for (seconds, told) in [
+        for (seconds, expected) in [
             (0, "0s"),
             (119, "119s"),
             (120, "2m"),
@@ -285,7 +286,7 @@ mod tests {
             (4000 * day, "10y"),
         ] {
             let now = from + jiff::SignedDuration::from_secs(seconds);
-            assert_eq!(age(created, now), told);
+            assert_eq!(age(created, now), expected);
         }
         assert_eq!(age("-", from), "-");
         assert_eq!(age("2027-01-01T00:00:00Z", from), "0s");

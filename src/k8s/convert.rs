@@ -1,15 +1,15 @@
-//! An object in another version of its API.
+//! Converts an object to another version of its API.
 //!
-//! A server stores some kinds in versions that it does not serve: definitions of custom resources
-//! as v1beta1, and for one release each kind whose newest version is new.
+//! kube-apiserver stores some kinds in versions that it does not serve: CustomResourceDefinitions
+//! as v1beta1, and any kind in its previous version for one release after a new version appears.
 
 use super::format::protobuf_encode::Encoder;
 use super::node::{Node, Value};
 use super::schema::Schema;
 use super::validation_error::FieldPath;
 
-/// The object as `api_version`; `None` if that version has not all of its fields.
-pub fn convert(table: &Schema, object: &Node, api_version: &str) -> Option<Node> {
+/// Converts the object to `api_version`. Returns `None` if that version lacks one of its fields.
+pub fn convert(schema: &Schema, object: &Node, api_version: &str) -> Option<Node> {
     let (from, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
     let mut converted = object.clone();
     converted.set("apiVersion", Node::text(api_version));
@@ -28,17 +28,17 @@ pub fn convert(table: &Schema, object: &Node, api_version: &str) -> Option<Node>
     {
         endpoints.iter_mut().for_each(endpoint);
     }
-    if let Some(id) = table.kind(api_version, kind) {
+    if let Some(id) = schema.kind(api_version, kind) {
         let names = &["apiVersion", "kind"];
-        let encoded = Encoder { table }.message(id, &converted, &FieldPath::Object, names);
+        let encoded = Encoder { schema }.message(id, &converted, &FieldPath::Object, names);
         return encoded.is_ok().then_some(converted);
     }
-    // Of a custom resource without a webhook, the versions differ in nothing else.
-    table.kind(from, kind).is_none().then_some(converted)
+    // Without a conversion webhook, the versions of a custom resource differ only in apiVersion.
+    schema.kind(from, kind).is_none().then_some(converted)
 }
 
-/// Makes an endpoint of v1beta1 one of v1: node and zone have fields there, and stand among others
-/// here.
+/// Converts an endpoint from v1beta1 to v1, where node and zone are fields instead of `topology`
+/// entries.
 fn endpoint(endpoint: &mut Node) {
     let Some(mut topology) = endpoint.take("topology") else {
         return;
@@ -58,7 +58,8 @@ fn endpoint(endpoint: &mut Node) {
     }
 }
 
-/// Makes a definition of v1beta1 one of v1: what all versions have in common stands in each.
+/// Converts a CustomResourceDefinition from v1beta1 to v1, where each version repeats the shared
+/// settings.
 fn definition(object: &mut Node) {
     let Some(spec) = object.get_mut("spec") else {
         return;
@@ -112,12 +113,12 @@ fn definition(object: &mut Node) {
     }
 }
 
-/// Group and version of an apiVersion.
+/// Splits an apiVersion into group and version.
 pub fn split(api_version: &str) -> (&str, &str) {
     api_version.split_once('/').unwrap_or(("", api_version))
 }
 
-/// The apiVersion of a version of a group.
+/// Joins group and version to an apiVersion.
 pub fn join(group: &str, version: &str) -> String {
     if group.is_empty() {
         version.to_owned()
@@ -126,7 +127,7 @@ pub fn join(group: &str, version: &str) -> String {
     }
 }
 
-/// How stable a version is, and how new: `v1` before `v1beta2` before `v1beta1` before `v2alpha1`.
+/// Returns the priority of a version: `v1` > `v1beta2` > `v1beta1` > `v2alpha1`.
 pub fn rank(version: &str) -> (u8, u32, u32) {
     let number = |text: &str| text.parse().unwrap_or(0);
     let rest = version.strip_prefix('v').unwrap_or(version);

@@ -1,4 +1,5 @@
-//! Objects that are stored as JSON or CBOR: custom resources, their definitions, API services.
+//! Objects that are stored as JSON or CBOR: custom resources, CustomResourceDefinitions and
+//! APIServices.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,7 @@ pub fn read(stored: &[u8]) -> Option<Node> {
         cbor::read(stored).ok()?
     } else {
         let text = std::str::from_utf8(stored).ok()?;
-        // Spares other JSON the walk.
+        // Avoids parsing JSON that cannot be an object.
         let may_be_one = text.starts_with('{') && text.contains("\"kind\"");
         may_be_one.then(|| json::read(text).ok())??
     };
@@ -28,20 +29,24 @@ pub fn read(stored: &[u8]) -> Option<Node> {
     (is_named("apiVersion") && is_named("kind")).then_some(node)
 }
 
-/// The stored bytes of an object: CBOR if `was`, the value before, is that, else JSON. Its members
-/// stand in the order that `was` has them in, or sorted as Kubernetes writes them.
+/// Encodes an object as CBOR if `was`, the previous value, is CBOR, and otherwise as JSON. Members
+/// keep the order that they have in `was`, or are sorted as Kubernetes sorts them.
 ///
 /// # Errors
-/// What a server would not read.
-pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, ValidationError> {
+/// kube-apiserver could not decode the object.
+pub fn encode(
+    schema: &Schema,
+    node: &Node,
+    was: Option<&[u8]>,
+) -> Result<Vec<u8>, ValidationError> {
     let mut node = scalar::resolve(node, &FieldPath::Object)?;
-    if let Some((id, metadata)) = metadata_type(table).zip(node.get("metadata")) {
+    if let Some((id, metadata)) = metadata_type(schema).zip(node.get("metadata")) {
         let place = FieldPath::Field(&FieldPath::Object, "metadata");
-        let checked = Encoder { table }.message(id, metadata, &place, &[]);
-        // Of a custom resource, the server drops what it does not know there.
-        checked.map(drop).or_else(|refusal| match refusal.reason {
+        let checked = Encoder { schema }.message(id, metadata, &place, &[]);
+        // The server prunes unknown metadata fields of a custom resource.
+        checked.map(drop).or_else(|error| match error.reason {
             Reason::UnknownField => Ok(()),
-            _ => Err(refusal),
+            _ => Err(error),
         })?;
     }
     if was.is_some_and(|was| was.starts_with(cbor::MAGIC)) {
@@ -58,9 +63,9 @@ pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>
     }))
 }
 
-/// The type that the metadata of every object has.
-pub fn metadata_type(table: &Schema) -> Option<MessageId> {
-    let config = table.message(table.kind("v1", "ConfigMap")?)?;
+/// Returns the message type `ObjectMeta`.
+pub fn metadata_type(schema: &Schema) -> Option<MessageId> {
+    let config = schema.message(schema.kind("v1", "ConfigMap")?)?;
     let field = config
         .fields
         .iter()
@@ -71,7 +76,7 @@ pub fn metadata_type(table: &Schema) -> Option<MessageId> {
     }
 }
 
-/// Whether two objects say the same, in whatever order.
+/// Returns true if two objects are equal, ignoring the order of members.
 pub fn is_same(one: &Node, other: &Node) -> bool {
     let [one, other] = [one, other].map(|node| {
         let (mut sorted, mut text) = (node.clone(), String::new());
@@ -82,7 +87,7 @@ pub fn is_same(one: &Node, other: &Node) -> bool {
     one == other
 }
 
-/// Puts the members of each map into the order that they had before.
+/// Sorts the members of each map into their previous order.
 fn arrange(node: &mut Node, before: Option<&Node>) {
     match (&mut node.value, before.map(|before| &before.value)) {
         (Value::Map(members), before) => {
@@ -97,7 +102,7 @@ fn arrange(node: &mut Node, before: Option<&Node>) {
             if before.is_sorted_by(|one, other| one.name <= other.name) {
                 members.sort_by(|one, other| one.name.cmp(&other.name));
             } else {
-                // What is new comes last.
+                // New members come last.
                 let place = |member: &Member| places.get(&*member.name).copied();
                 members.sort_by_key(|member| place(member).unwrap_or(usize::MAX));
             }

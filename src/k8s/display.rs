@@ -1,4 +1,4 @@
-//! A value as it is shown, and what saved content means for it.
+//! Converts a stored value to editable text, and saved text back to a stored value.
 
 use super::format::{cbor, json, yaml_read, yaml_write};
 use super::node::Node;
@@ -18,19 +18,19 @@ pub enum Form {
     Json,
 }
 
-/// A value of etcd as it is shown.
+/// An etcd value as it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shown {
-    /// An object of Kubernetes, as text.
+    /// A Kubernetes object, as text.
     Object(Vec<u8>),
-    /// As any value of a bucket: it is no object, or none that would come back the same.
+    /// Shown like any other bucket value: it is not an object, or would not survive a round trip.
     AsStored,
 }
 
 impl Shown {
-    /// How `stored` is shown.
+    /// Renders a stored value.
     pub fn of(stored: &[u8], form: Form) -> Shown {
-        // JSON is shown as such already, in the order of its members.
+        // Stored JSON is already shown as JSON, with its members in their stored order.
         if form == Form::Json && stored.starts_with(b"{") {
             return Shown::AsStored;
         }
@@ -41,7 +41,7 @@ impl Shown {
     }
 }
 
-/// An object as text.
+/// Writes an object as YAML or JSON.
 pub fn write(node: &Node, form: Form) -> Vec<u8> {
     match form {
         Form::Yaml => yaml_write::write(node).into_bytes(),
@@ -57,10 +57,10 @@ pub fn write(node: &Node, form: Form) -> Vec<u8> {
     }
 }
 
-/// What `content` means, saved over `stored`; `None` for a new key.
+/// Interprets `content` that was saved over `stored`, which is `None` for a new key.
 ///
 /// # Errors
-/// A server would not read what is written.
+/// kube-apiserver could not decode the written object.
 pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationError> {
     if [MAGIC, ENCRYPTED, cbor::MAGIC]
         .iter()
@@ -68,20 +68,20 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     {
         return Ok(Saved::AsWritten); // bytes that were copied
     }
-    let table = Schema::get();
+    let schema = Schema::get();
     let was = stored.and_then(|stored| Some((stored, object::read(stored)?)));
     let Some((stored, before)) = was else {
-        // A new key, or one whose value is no object: an object only if it is one in full.
+        // No object is stored here. Only content with apiVersion and kind becomes one.
         let node = text_encoding::of(content).and_then(|text| read(&text));
         return match node {
             Ok(node) if stored.is_none() && is_named(&node) => {
-                object::encode(table, &node, None).map(Saved::Changed)
+                object::encode(schema, &node, None).map(Saved::Changed)
             }
             _ => Ok(Saved::AsWritten),
         };
     };
     let text = text_encoding::of(content)?;
-    // What is shown is no change even where the object has what a server would not read.
+    // Saving the shown text is not a change, even if the stored object is invalid.
     let form = if is_json(&text) {
         Form::Json
     } else {
@@ -90,10 +90,10 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     if write(&before, form) == text.as_bytes() {
         return Ok(Saved::Same);
     }
-    let after = object::encode(table, &read(&text)?, Some(stored))?;
+    let after = object::encode(schema, &read(&text)?, Some(stored))?;
     let is_same = if stored.starts_with(MAGIC) {
-        // Both by the same encoder: the server's own may store the same object in another form.
-        object::encode(table, &before, None).is_ok_and(|before| before == after)
+        // Compare two results of our encoder: the server may encode the same object differently.
+        object::encode(schema, &before, None).is_ok_and(|before| before == after)
     } else {
         custom_resources::read(&after)
             .is_some_and(|after| custom_resources::is_same(&before, &after))
@@ -105,7 +105,7 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Result<Saved, ValidationEr
     })
 }
 
-/// Whether what is written says that it is an object.
+/// Returns true if `node` has an apiVersion and a kind.
 fn is_named(node: &Node) -> bool {
     let has_text = |name| node.get(name).and_then(Node::as_text).is_some();
     has_text("apiVersion") && has_text("kind")
@@ -114,11 +114,11 @@ fn is_named(node: &Node) -> bool {
 /// Reads an object that is written as YAML or JSON.
 ///
 /// # Errors
-/// It is neither.
+/// The text is neither YAML nor JSON, or uses unsupported YAML features.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
-    // JSON is almost YAML. Its escapes are not, so it gets a reader of its own.
+    // JSON is almost a subset of YAML, but its escapes differ, so it has its own reader.
     match is_json(text).then(|| json::read(text)) {
-        // What starts with a brace can be YAML in flow style.
+        // Text that starts with a brace can also be YAML in flow style.
         Some(Err(e)) if matches!(e.reason, Reason::Syntax(_)) => {
             yaml_read::read(text).map_err(|_| e)
         }

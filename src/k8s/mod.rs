@@ -1,22 +1,22 @@
-//! Kubernetes objects: stored bytes, an object model, JSON and YAML.
+//! Kubernetes objects: their storage encodings, an object model, JSON and YAML.
 //!
-//! | module | owns |
+//! | module | contents |
 //! | --- | --- |
-//! | [`node`], [`validation_error`] | an object as people see it; why a text cannot become one |
-//! | [`text_encoding`] | the text in a file, however it was saved |
-//! | [`format::json`], [`format::yaml_read`], [`format::yaml_write`] | an object's texts |
-//! | [`schema`] | Kubernetes' types |
-//! | [`well_known_types`], [`scalar`] | single values |
-//! | [`format::protobuf_decode`], [`format::protobuf_encode`] | messages to objects and back, by the table |
-//! | [`custom_resources`], [`format::cbor`] | objects that are stored as JSON or CBOR |
-//! | [`object`] | the envelope around the message; an object, however it is stored |
-//! | [`verify`] | whether a server could decode what is stored |
-//! | [`convert`] | an object in another version of its API |
-//! | [`apply_form`] | an object without what the server sets |
-//! | [`display`] | what a value shows, and what saved content means for it |
+//! | [`node`], [`validation_error`] | the object model; errors in an edited object |
+//! | [`mod@format`], [`text_encoding`] | protobuf, CBOR, JSON and YAML; UTF-8 and UTF-16 |
+//! | [`schema`] | the protobuf schema of the Kubernetes API types |
+//! | [`well_known_types`], [`scalar`] | times, durations and quantities; typed scalars |
+//! | [`object`] | the `runtime.Unknown` envelope; an object in any storage encoding |
+//! | [`custom_resources`] | objects that are stored as JSON or CBOR |
+//! | [`encryption`] | encryption at rest |
+//! | [`resources`], [`object_key`] | the built-in resources; the etcd key of an object |
+//! | [`verify`] | checks that kube-apiserver can decode a stored value |
+//! | [`convert`] | conversion between API versions |
+//! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
+//! | [`display`], [`columns`] | a stored value as editable text, and back; `kubectl get` tables |
 //!
-//! The law: decode(encode(decode(x))) = decode(x). What was not edited is never encoded a second
-//! time.
+//! Invariant: decode(encode(decode(x))) = decode(x). An object that was not edited is never
+//! re-encoded.
 
 pub mod apply_form;
 pub mod columns;

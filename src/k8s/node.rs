@@ -1,9 +1,9 @@
-//! An object as people see it: what JSON and YAML have in common.
+//! The object model: a tree of the values that JSON and YAML have in common.
 
-/// A value, and the line of the text that it was read from.
+/// A value and its source line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
-    /// From 1; 0 for what was not read from a text.
+    /// The line, counted from 1; 0 if the value was not parsed from text.
     pub line: usize,
     /// The value.
     pub value: Value,
@@ -12,15 +12,15 @@ pub struct Node {
 /// A value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    /// No value.
+    /// Null.
     Null,
     /// True or false.
     Bool(bool),
-    /// A number, as JSON writes it. Kept as text: a number of JSON has any number of digits.
+    /// A number in JSON syntax. It is kept as text, because JSON allows any number of digits.
     Number(String),
-    /// Text.
+    /// A string.
     Text(String),
-    /// A scalar without quotes in YAML. Its type decides what it means.
+    /// An unquoted YAML scalar. The type of its field decides what it means.
     Plain(String),
     /// A list.
     List(Vec<Node>),
@@ -33,24 +33,24 @@ pub enum Value {
 pub struct Member {
     /// The name.
     pub name: String,
-    /// The line that the name stands in.
+    /// The source line of the name.
     pub line: usize,
     /// The value.
     pub node: Node,
 }
 
 impl Node {
-    /// A value that was read from no text.
+    /// Creates a node without a source line.
     pub fn new(value: Value) -> Node {
         Node { line: 0, value }
     }
 
-    /// A text that was read from no text.
+    /// Creates a string node without a source line.
     pub fn text(text: impl Into<String>) -> Node {
         Node::new(Value::Text(text.into()))
     }
 
-    /// The members, if it is a map.
+    /// Returns the members of a map.
     pub fn members(&self) -> Option<&[Member]> {
         match &self.value {
             Value::Map(members) => Some(members),
@@ -58,13 +58,13 @@ impl Node {
         }
     }
 
-    /// The value of the member `name`, if it is a map that has one.
+    /// Returns the member `name` of a map.
     pub fn get(&self, name: &str) -> Option<&Node> {
         let found = self.members()?.iter().find(|member| member.name == name);
         found.map(|member| &member.node)
     }
 
-    /// As [`get`](Self::get), to change it.
+    /// Like [`get`](Self::get), but mutable.
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Node> {
         let Value::Map(members) = &mut self.value else {
             return None;
@@ -73,7 +73,7 @@ impl Node {
         found.map(|member| &mut member.node)
     }
 
-    /// Gives a map this member, in the place of one of this name.
+    /// Adds or replaces a member of a map.
     pub fn set(&mut self, name: &str, node: Node) {
         if let Some(there) = self.get_mut(name) {
             *there = node;
@@ -82,14 +82,14 @@ impl Node {
         }
     }
 
-    /// Takes members out of a map.
+    /// Removes members from a map.
     pub fn remove(&mut self, names: &[&str]) {
         if let Value::Map(members) = &mut self.value {
             members.retain(|member| !names.contains(&&*member.name));
         }
     }
 
-    /// Takes a member out of a map, and returns it.
+    /// Removes a member from a map and returns it.
     pub fn take(&mut self, name: &str) -> Option<Node> {
         let Value::Map(members) = &mut self.value else {
             return None;
@@ -103,12 +103,12 @@ impl Node {
         path.iter().try_fold(self, |node, name| node.get(name))
     }
 
-    /// The text of the member at the end of this path of names; empty if there is none.
+    /// Returns the string at `path`, or an empty string if there is none.
     pub fn text_at(&self, path: &[&str]) -> &str {
         self.at(path).and_then(Node::as_text).unwrap_or_default()
     }
 
-    /// The items of the list at the end of this path of names; none if there is no list.
+    /// Returns the items of the list at `path`, or an empty slice if there is no list.
     pub fn items_at(&self, path: &[&str]) -> &[Node] {
         match self.at(path) {
             Some(Node {
@@ -119,7 +119,7 @@ impl Node {
         }
     }
 
-    /// The text, if it is one. A plain scalar is taken as it is written.
+    /// Returns a string, or an unquoted scalar as it was written.
     pub fn as_text(&self) -> Option<&str> {
         match &self.value {
             Value::Text(text) | Value::Plain(text) => Some(text),
@@ -129,7 +129,7 @@ impl Node {
 }
 
 impl Member {
-    /// A member that was read from no text.
+    /// Creates a member without a source line.
     pub fn new(name: impl Into<String>, node: Node) -> Member {
         let name = name.into();
         Member {

@@ -1,11 +1,11 @@
-//! An object in the envelope that Kubernetes stores it in.
+//! The `runtime.Unknown` envelope, in which Kubernetes stores a protobuf object.
 //!
 //! ```text
 //! "k8s\0" Unknown {1 TypeMeta {1 apiVersion, 2 kind}, 2 message of the kind,
 //!                  3 contentEncoding, 4 contentType}
 //! ```
 //!
-//! The last two are stored even though they are empty.
+//! The last two fields are stored even though they are empty.
 
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
@@ -15,28 +15,28 @@ use super::validation_error::{FieldPath, Reason, ValidationError};
 use super::{custom_resources, scalar};
 use crate::codec::protobuf::{Fields, put_bytes};
 
-/// What every protobuf of Kubernetes starts with.
+/// The prefix of every Kubernetes protobuf value.
 pub const MAGIC: &[u8] = b"k8s\0";
-/// What every value starts with that the server has encrypted.
+/// The prefix of every value that kube-apiserver has encrypted.
 pub const ENCRYPTED: &[u8] = b"k8s:enc:";
 
-/// Kind and apiVersion of a stored protobuf, and its message.
+/// The content of a `runtime.Unknown`.
 pub struct Envelope<'a> {
     /// The apiVersion.
     pub api_version: &'a str,
     /// The kind.
     pub kind: &'a str,
-    /// The message, by the type of the kind.
+    /// The encoded message of that kind.
     pub message: &'a [u8],
 }
 
-/// The kind of a stored protobuf, and the bytes of its metadata. Nothing is decoded for that.
+/// Returns the kind of a stored protobuf object and its encoded `ObjectMeta`, without decoding it.
 pub fn metadata(stored: &[u8]) -> Option<(&str, &[u8])> {
     let envelope = open(stored).ok()?;
     let mut found = None;
     for field in Fields::new(envelope.message) {
         let field = field.ok()?;
-        // It is the first field of each kind. A second one would be merged with it.
+        // The metadata is field 1 of every kind. Protobuf would merge a second occurrence into it.
         if field.number == 1 && found.replace(field.bytes().ok()?).is_some() {
             return None;
         }
@@ -47,8 +47,8 @@ pub fn metadata(stored: &[u8]) -> Option<(&str, &[u8])> {
 /// Reads the envelope of a stored protobuf.
 ///
 /// # Errors
-/// It has not each of its four fields once. So a text that became longer or shorter is found, of
-/// whatever kind the object is.
+/// The envelope does not have each of its four fields exactly once. This detects a string whose
+/// length was changed by an editor, even in an object of an unknown kind.
 pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
     let unknown = stored.strip_prefix(MAGIC).ok_or(DecodeError::NotProtobuf)?;
     let mut envelope = Envelope {
@@ -71,35 +71,39 @@ pub fn open(stored: &[u8]) -> Result<Envelope<'_>, DecodeError> {
                     match field.number {
                         1 => envelope.api_version = name(field.bytes()?)?,
                         2 => envelope.kind = name(field.bytes()?)?,
-                        _ => return Err(DecodeError::Uncertain("its kind has unknown fields")),
+                        _ => return Err(DecodeError::Uncertain("its TypeMeta has unknown fields")),
                     }
                 }
             }
             2 => envelope.message = bytes,
             3 | 4 if bytes.is_empty() => {}
-            3 | 4 => return Err(DecodeError::Uncertain("it has another encoding")),
+            3 | 4 => {
+                return Err(DecodeError::Uncertain(
+                    "it has a contentEncoding or contentType",
+                ));
+            }
             _ => return Err(DecodeError::Uncertain("its envelope has unknown fields")),
         }
     }
     match numbers[..] {
         [1, 2, 3, 4] => Ok(envelope),
-        _ => Err(DecodeError::Uncertain("it has another end")),
+        _ => Err(DecodeError::Uncertain("its envelope is incomplete")),
     }
 }
 
-/// Reads a stored object.
+/// Decodes a stored protobuf object.
 ///
 /// # Errors
-/// Why it is shown as it is stored.
-pub fn decode(table: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
+/// The value is damaged, has an unknown kind, or would not survive a round trip.
+pub fn decode(schema: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
     let envelope = open(stored)?;
-    let Some(id) = table.kind(envelope.api_version, envelope.kind) else {
+    let Some(id) = schema.kind(envelope.api_version, envelope.kind) else {
         return Err(DecodeError::UnknownKind {
             api_version: envelope.api_version.to_owned(),
             kind: envelope.kind.to_owned(),
         });
     };
-    let node = Decoder { table }.message(id, envelope.message, 0)?;
+    let node = Decoder { schema }.message(id, envelope.message, 0)?;
     let mut members = vec![
         Member::new("kind", Node::text(envelope.kind)),
         Member::new("apiVersion", Node::text(envelope.api_version)),
@@ -110,7 +114,7 @@ pub fn decode(table: &Schema, stored: &[u8]) -> Result<Node, DecodeError> {
     Ok(Node::new(Value::Map(members)))
 }
 
-/// The object in a stored value, protobuf, JSON or CBOR; `None` for any other value.
+/// Decodes an object that is stored as protobuf, JSON or CBOR. Returns `None` for any other value.
 pub fn read(stored: &[u8]) -> Option<Node> {
     if stored.starts_with(MAGIC) {
         return decode(Schema::get(), stored).ok();
@@ -118,21 +122,25 @@ pub fn read(stored: &[u8]) -> Option<Node> {
     custom_resources::read(stored)
 }
 
-/// Whether the table has the kind of what is written.
-pub fn is_known(table: &Schema, node: &Node) -> bool {
+/// Returns true if the schema has the apiVersion and kind of `node`.
+pub fn is_known(schema: &Schema, node: &Node) -> bool {
     let name = |name| node.get(name).and_then(Node::as_text);
     match (name("apiVersion"), name("kind")) {
-        (Some(api_version), Some(kind)) => table.kind(api_version, kind).is_some(),
+        (Some(api_version), Some(kind)) => schema.kind(api_version, kind).is_some(),
         _ => false,
     }
 }
 
-/// The stored bytes of an object: protobuf, or what `was` is, the value at the same key. An object
-/// whose kind the table has not is JSON where nothing was.
+/// Encodes an object for storage, in the encoding of `was`, the previous value of the key. A new
+/// object is encoded as protobuf if the schema has its kind, and otherwise as JSON.
 ///
 /// # Errors
-/// What a server would not read.
-pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>, ValidationError> {
+/// kube-apiserver could not decode the object, or its kind differs from that of `was`.
+pub fn encode(
+    schema: &Schema,
+    node: &Node,
+    was: Option<&[u8]>,
+) -> Result<Vec<u8>, ValidationError> {
     let object = FieldPath::Object;
     if node.members().is_none() {
         let found = scalar::describe(node);
@@ -157,15 +165,15 @@ pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>
         return Err(object.refuse(line, Reason::OtherKind { was, is }));
     }
     let is_custom = was.is_some_and(|was| !was.starts_with(MAGIC));
-    let Some(id) = table.kind(api_version, kind).filter(|_| !is_custom) else {
+    let Some(id) = schema.kind(api_version, kind).filter(|_| !is_custom) else {
         if was.is_some() && !is_custom {
             let wanted = "a version that boltfs knows of this kind";
             let found = format!("{kind} of {api_version}");
             return Err(object.refuse(line, Reason::Wanted { wanted, found }));
         }
-        return custom_resources::encode(table, node, was);
+        return custom_resources::encode(schema, node, was);
     };
-    let message = Encoder { table }.message(id, node, &object, &["apiVersion", "kind"])?;
+    let message = Encoder { schema }.message(id, node, &object, &["apiVersion", "kind"])?;
     let mut names = Vec::new();
     put_bytes(&mut names, 1, api_version.as_bytes());
     put_bytes(&mut names, 2, kind.as_bytes());
@@ -177,7 +185,7 @@ pub fn encode(table: &Schema, node: &Node, was: Option<&[u8]>) -> Result<Vec<u8>
     Ok(out)
 }
 
-/// The apiVersion and the kind of a stored object.
+/// Returns the apiVersion and the kind of a stored object.
 pub fn kind_of(stored: &[u8]) -> Option<(String, String)> {
     if let Ok(envelope) = open(stored) {
         return Some((envelope.api_version.to_owned(), envelope.kind.to_owned()));

@@ -1,13 +1,13 @@
-//! The kinds of Kubernetes: what people call them, and where etcd has their objects.
+//! The built-in Kubernetes resources: their names, and their directories in etcd.
 
 use std::sync::LazyLock;
 
-/// What the keys of a cluster start with: of Kubernetes, of OpenShift's Kubernetes, and of
-/// OpenShift's own objects.
+/// The key prefixes of Kubernetes, of OpenShift's Kubernetes objects, and of OpenShift's own
+/// objects.
 pub const ROOTS: [&str; 3] = ["/registry/", "/kubernetes.io/", "/openshift.io/"];
 
-/// Those that a server knows by itself, or knew in an earlier version, in a line each: the name of
-/// the resource, the kind, the group, and short names. A `-` stands for nothing.
+/// The resources that are or were built into kube-apiserver, one per line: plural, kind, API group
+/// and short names. `-` is an empty column.
 const BUILT_IN: &str = "\
 configmaps ConfigMap - cm
 endpoints Endpoints - ep
@@ -84,7 +84,7 @@ volumeattributesclasses VolumeAttributesClass storage.k8s.io vac
 storageversionmigrations StorageVersionMigration storagemigration.k8s.io -
 ";
 
-/// Directories of etcd that are not called like the resource.
+/// The etcd directories that differ from the name of their resource.
 const DIRECTORIES: [(&str, &str); 8] = [
     ("endpoints", "services/endpoints"),
     ("ingresses", "ingress"),
@@ -98,7 +98,7 @@ const DIRECTORIES: [(&str, &str); 8] = [
 
 static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| BUILT_IN.lines().map(built_in).collect());
 
-/// A kind of object that a server stores.
+/// A resource that kube-apiserver stores in etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     /// The plural: `deployments`.
@@ -107,9 +107,9 @@ pub struct Resource {
     pub kind: String,
     /// `apps`; empty for the core group.
     pub group: String,
-    /// `deploy`, and the singular where it is not the kind in small letters.
+    /// Short names such as `deploy`, and the singular if it is not the kind in lower case.
     pub short: Vec<String>,
-    /// Where etcd has its objects, below the root of the cluster's keys.
+    /// The directory of its objects, below the cluster's key prefix.
     pub directory: String,
 }
 
@@ -122,7 +122,7 @@ fn built_in(line: &str) -> Resource {
     let mut known = DIRECTORIES.iter().filter(|(of, _)| *of == name);
     let directory = match (known.next(), group) {
         (Some((_, directory)), _) => (*directory).to_owned(),
-        // These two are served as custom resources are.
+        // These two are stored below their group, like custom resources.
         (None, "apiextensions.k8s.io" | "apiregistration.k8s.io") => format!("{group}/{name}"),
         (None, _) => name.to_owned(),
     };
@@ -140,12 +140,12 @@ fn built_in(line: &str) -> Resource {
 }
 
 impl Resource {
-    /// Those that a server knows by itself.
+    /// Returns the built-in resources.
     pub fn built_in() -> &'static [Resource] {
         &ALL
     }
 
-    /// The one whose objects are of this kind.
+    /// Returns the built-in resource of a kind.
     pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Resource> {
         let group = group_of(api_version);
         ALL.iter()
@@ -153,8 +153,8 @@ impl Resource {
     }
 }
 
-/// Where objects of a kind are, below the root of the cluster's keys. The name of a custom resource
-/// is in its CRD; nearly always it is this.
+/// Returns the directory of a kind, below the cluster's key prefix. For a custom resource the
+/// plural is a guess: only its CRD has the real one, but the two rarely differ.
 pub fn directory_of(api_version: &str, kind: &str) -> String {
     if let Some(known) = Resource::of_kind(api_version, kind) {
         return known.directory.clone();
@@ -168,12 +168,12 @@ pub fn directory_of(api_version: &str, kind: &str) -> String {
     format!("{group}/{plural}")
 }
 
-/// The group in an `apiVersion`; empty for the core group.
+/// Returns the group of an `apiVersion`, which is empty for the core group.
 pub fn group_of(api_version: &str) -> &str {
     api_version.split_once('/').map_or("", |(group, _)| group)
 }
 
-/// `deployments.apps`; of the core group `pods`.
+/// Returns the qualified name of a resource: `deployments.apps`, or `pods` in the core group.
 pub fn full_name(name: &str, group: &str) -> String {
     match group {
         "" => name.to_owned(),

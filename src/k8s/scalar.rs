@@ -1,4 +1,4 @@
-//! What a single value means where its type is known: text, number, boolean.
+//! Reads a scalar as the type of its field: string, number or boolean.
 
 use super::format::json;
 use super::format::yaml_read::{Plain, whole_number};
@@ -7,10 +7,10 @@ use super::validation_error::{FieldPath, Reason, ValidationError};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
-/// Longest part of a value that a message shows, in characters.
+/// The maximum number of characters of a value that a message shows.
 const SHOWN: usize = 60;
 
-/// A value for a message.
+/// Describes a value for an error message.
 pub fn describe(node: &Node) -> String {
     let shorten = |text: &str| match text.char_indices().nth(SHOWN) {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
@@ -28,12 +28,12 @@ pub fn describe(node: &Node) -> String {
     }
 }
 
-fn wanted(wanted: &'static str, node: &Node, place: &FieldPath<'_>) -> ValidationError {
+fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
     let found = describe(node);
-    place.refuse(node.line, Reason::Wanted { wanted, found })
+    path.refuse(node.line, Reason::Wanted { wanted, found })
 }
 
-/// Whether it is no value.
+/// Returns true if the node is null.
 pub fn is_null(node: &Node) -> bool {
     match &node.value {
         Value::Null => true,
@@ -42,7 +42,7 @@ pub fn is_null(node: &Node) -> bool {
     }
 }
 
-/// Whether it is a number.
+/// Returns true if the node is a number.
 pub fn is_number(node: &Node) -> bool {
     match &node.value {
         Value::Number(_) => true,
@@ -51,49 +51,49 @@ pub fn is_number(node: &Node) -> bool {
     }
 }
 
-/// The text.
+/// Reads a string.
 ///
 /// # Errors
-/// It is none, or one that YAML takes for something else.
-pub fn text<'n>(node: &'n Node, place: &FieldPath<'_>) -> Result<&'n str> {
+/// The node is not a string, or is an unquoted scalar that YAML reads as another type.
+pub fn text<'n>(node: &'n Node, path: &FieldPath<'_>) -> Result<&'n str> {
     match &node.value {
         Value::Text(text) => Ok(text),
         Value::Plain(text) => match Plain::of(text) {
             Plain::Text => Ok(text),
-            Plain::Null => Err(wanted("text", node, place)),
-            _ => Err(place.refuse(node.line, Reason::Quotes(text.clone()))),
+            Plain::Null => Err(wanted("a string", node, path)),
+            _ => Err(path.refuse(node.line, Reason::Quotes(text.clone()))),
         },
-        _ => Err(wanted("text", node, place)),
+        _ => Err(wanted("a string", node, path)),
     }
 }
 
-/// The boolean.
+/// Reads a boolean.
 ///
 /// # Errors
-/// It is none.
-pub fn boolean(node: &Node, place: &FieldPath<'_>) -> Result<bool> {
+/// The node is not a boolean.
+pub fn boolean(node: &Node, path: &FieldPath<'_>) -> Result<bool> {
     match &node.value {
         Value::Bool(value) => Ok(*value),
         Value::Plain(text) => match Plain::of(text) {
             Plain::Bool(value) => Ok(value),
-            _ => Err(wanted("true or false", node, place)),
+            _ => Err(wanted("true or false", node, path)),
         },
-        _ => Err(wanted("true or false", node, place)),
+        _ => Err(wanted("true or false", node, path)),
     }
 }
 
-/// The whole number, as protobuf stores it.
+/// Reads an integer, and returns it as a protobuf varint value.
 ///
 /// # Errors
-/// It is none, or is out of the range of its type.
-pub fn int(node: &Node, place: &FieldPath<'_>, bits: u8, signed: bool) -> Result<u64> {
+/// The node is not an integer, or is out of range for its type.
+pub fn int(node: &Node, path: &FieldPath<'_>, bits: u8, signed: bool) -> Result<u64> {
     let number = match &node.value {
         Value::Number(text) => text.parse::<i128>().ok(),
         Value::Plain(text) => whole_number(text),
         _ => None,
     };
     let Some(number) = number else {
-        return Err(wanted("a whole number without quotes", node, place));
+        return Err(wanted("an integer without quotes", node, path));
     };
     let (low, high) = match (bits, signed) {
         (32, true) => (i128::from(i32::MIN), i128::from(i32::MAX)),
@@ -103,58 +103,58 @@ pub fn int(node: &Node, place: &FieldPath<'_>, bits: u8, signed: bool) -> Result
     };
     if !(low..=high).contains(&number) {
         let found = describe(node);
-        return Err(place.refuse(node.line, Reason::Range { low, high, found }));
+        return Err(path.refuse(node.line, Reason::Range { low, high, found }));
     }
-    // In the range of one of the two; a negative one is stored as its two's complement.
+    // The number fits an i64 or a u64. A negative number is stored as its two's complement.
     Ok(match i64::try_from(number) {
         Ok(number) => number.cast_unsigned(),
         Err(_) => u64::try_from(number).unwrap_or(u64::MAX),
     })
 }
 
-/// The number.
+/// Reads a floating-point number.
 ///
 /// # Errors
-/// It is none.
-pub fn double(node: &Node, place: &FieldPath<'_>) -> Result<f64> {
+/// The node is not a finite number.
+pub fn double(node: &Node, path: &FieldPath<'_>) -> Result<f64> {
     let number = match &node.value {
         Value::Number(text) | Value::Plain(text) if json::is_number(text) => text.parse().ok(),
         _ => None,
     };
     match number {
         Some(number) if f64::is_finite(number) => Ok(number),
-        _ => Err(wanted("a number", node, place)),
+        _ => Err(wanted("a number", node, path)),
     }
 }
 
-/// A value of any type: scalars without quotes become what kubectl takes them for.
+/// Resolves the unquoted scalars of an untyped value as kubectl does.
 ///
 /// # Errors
-/// A number that JSON does not have.
-pub fn resolve(node: &Node, place: &FieldPath<'_>) -> Result<Node> {
+/// JSON cannot represent one of the numbers.
+pub fn resolve(node: &Node, path: &FieldPath<'_>) -> Result<Node> {
     let line = node.line;
     let value = match &node.value {
         Value::Plain(text) => match Plain::of(text) {
             Plain::Null => Value::Null,
             Plain::Bool(value) => Value::Bool(value),
             Plain::Number if json::is_number(text) => Value::Number(text.clone()),
-            // Hours and minutes are numbers for YAML 1.1, and text for kubectl.
+            // YAML 1.1 reads `12:30` as a number in base 60; kubectl reads it as a string.
             Plain::Number if text.contains(':') => Value::Text(text.clone()),
             Plain::Number => match (whole_number(text), text.replace('_', "").parse::<f64>()) {
                 (Some(number), _) => Value::Number(number.to_string()),
                 (None, Ok(number)) if number.is_finite() => Value::Number(number.to_string()),
-                _ => return Err(place.refuse(line, Reason::Quotes(text.clone()))),
+                _ => return Err(path.refuse(line, Reason::Quotes(text.clone()))),
             },
             Plain::Text => Value::Text(text.clone()),
         },
         Value::List(items) => {
             let items = items.iter().enumerate();
-            let items = items.map(|(index, item)| resolve(item, &FieldPath::Item(place, index)));
+            let items = items.map(|(index, item)| resolve(item, &FieldPath::Item(path, index)));
             Value::List(items.collect::<Result<_>>()?)
         }
         Value::Map(members) => {
             let members = members.iter().map(|member| {
-                let below = FieldPath::Field(place, &member.name);
+                let below = FieldPath::Field(path, &member.name);
                 Ok(Member {
                     name: member.name.clone(),
                     line: member.line,

@@ -1,25 +1,26 @@
-//! Kubernetes' types: which fields a kind has, under which numbers and names.
+//! The schema of the Kubernetes API types: the fields of each kind, with their protobuf numbers and
+//! JSON names.
 //!
-//! The table is data, made by `scripts/kubernetes-types` from Kubernetes' own Go types. Its lines
-//! are described there. The program carries it compressed.
+//! `scripts/kubernetes-types` generates the schema from Kubernetes' Go types, and describes its
+//! line format. The binary embeds the schema in compressed form.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// The tables, one after the other, compressed by build.rs.
+/// The concatenated schema files, compressed by build.rs.
 static COMPRESSED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kubernetes-types.z"));
-/// Far more than they take.
-const MOST_TEXT: usize = 16 << 20;
+/// The limit for decompression, far above the real size.
+const MAX_TEXT_LEN: usize = 16 << 20;
 
-static TABLE: LazyLock<Schema> = LazyLock::new(|| {
-    let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MOST_TEXT);
+static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
+    let text = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(COMPRESSED, MAX_TEXT_LEN);
     let text = text.ok().and_then(|text| String::from_utf8(text).ok());
-    // The tests read the table. Without one, every value would be shown as it is stored.
-    let table = text.and_then(|text: String| Schema::parse(&text));
-    table.unwrap_or_default()
+    // Tests verify that the schema parses. With an empty one, values are shown as stored.
+    let schema = text.and_then(|text: String| Schema::parse(&text));
+    schema.unwrap_or_default()
 });
 
-/// Types of Kubernetes.
+/// The Kubernetes API types.
 #[derive(Debug, Default)]
 pub struct Schema {
     versions: Vec<String>,
@@ -27,76 +28,76 @@ pub struct Schema {
     kinds: HashMap<(String, String), MessageId>,
 }
 
-/// A message of the table.
+/// The index of a message in the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageId(usize);
 
-/// A type that is stored as a message.
+/// A protobuf message type.
 #[derive(Debug)]
 pub struct Message {
-    /// Its name, for error messages.
+    /// The name, for error messages.
     pub name: String,
-    /// It is a list or map that is a message of one field.
+    /// True for a list or map that is wrapped in a message with one field.
     pub is_list: bool,
-    /// Its fields, in the order in which JSON has them.
+    /// The fields, in JSON order.
     pub fields: Vec<Field>,
-    /// Indexes of the fields in the order of numbers, in which they are stored.
+    /// Indexes into `fields`, sorted by field number, which is the storage order.
     pub by_number: Vec<usize>,
 }
 
 /// A field of a message.
 #[derive(Debug)]
 pub struct Field {
-    /// Its number in protobuf.
+    /// The protobuf field number.
     pub number: u32,
-    /// Its name in JSON.
+    /// The JSON name.
     pub name: String,
-    /// Type of its value, or of each of its values.
+    /// The type of the value, or of each element.
     pub kind: FieldType,
-    /// How many values it has.
+    /// Single value, list or map.
     pub shape: Shape,
-    /// Whether it is there can be told apart from whether it is zero.
+    /// A Go pointer: an absent value differs from a zero value.
     pub is_pointer: bool,
-    /// JSON leaves it out if it is zero or has no items.
+    /// `omitempty`: JSON omits a zero scalar and an empty list or map.
     pub omit_empty: bool,
-    /// JSON leaves it out if it is zero, structures too.
+    /// `omitzero`: JSON omits every zero value, including a struct.
     pub omit_zero: bool,
-    /// In JSON its fields are among those of the message.
+    /// `inline`: in JSON, its fields are members of the enclosing message.
     pub is_inline: bool,
-    /// No type has it any more: stored only if it is not zero.
+    /// Removed from current Kubernetes releases: stored only if it is not zero.
     pub is_retired: bool,
 }
 
-/// How many values a field has.
+/// The cardinality of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// One.
+    /// A single value.
     One,
-    /// A list of them.
+    /// A list.
     List,
-    /// A map from text to them.
+    /// A map with string keys.
     Map,
 }
 
 /// The type of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldType {
-    /// Text.
+    /// A string.
     Text,
     /// Bytes; base64 in JSON.
     Bytes,
     /// True or false.
     Bool,
-    /// A whole number: the range that it must lie in.
+    /// An integer.
     Int {
-        /// Its bits, 32 or 64.
+        /// The width: 32 or 64.
         bits: u8,
-        /// It can be below zero.
+        /// True for a signed type.
         signed: bool,
     },
-    /// A number.
+    /// A floating-point number.
     Double,
-    /// A type that has code of its own.
+    /// A type with custom JSON marshalling.
     Special(WellKnownType),
     /// Another message.
     Message(MessageId),
@@ -109,46 +110,46 @@ pub enum WellKnownType {
     Time,
     /// A date and time to the microsecond.
     MicroTime,
-    /// A span of time.
+    /// A duration.
     Duration,
-    /// An amount with a unit: `100m`, `1Gi`.
+    /// A resource quantity: `100m`, `1Gi`.
     Quantity,
-    /// A whole number or a text.
+    /// An integer or a string.
     IntOrString,
     /// Any JSON: FieldsV1 and RawExtension.
     Json,
 }
 
 impl Schema {
-    /// The table that the program carries.
+    /// Returns the embedded schema.
     pub fn get() -> &'static Schema {
-        &TABLE
+        &SCHEMA
     }
 
-    /// What it was made from.
+    /// Returns the releases from which the schema was generated.
     pub fn versions(&self) -> &[String] {
         &self.versions
     }
 
-    /// The message of a kind.
+    /// Returns the message type of a kind.
     pub fn kind(&self, api_version: &str, kind: &str) -> Option<MessageId> {
         let name = (api_version.to_owned(), kind.to_owned());
         self.kinds.get(&name).copied()
     }
 
-    /// Number of kinds.
+    /// Returns the number of kinds.
     pub fn kinds(&self) -> usize {
         self.kinds.len()
     }
 
-    /// A message of this table.
+    /// Returns a message type of this schema.
     pub fn message(&self, id: MessageId) -> Option<&Message> {
         self.messages.get(id.0)
     }
 
-    /// Reads a table; `None` if a line is wrong.
+    /// Parses a schema. Returns `None` if a line is invalid.
     pub fn parse(text: &str) -> Option<Schema> {
-        let mut table = Schema::default();
+        let mut schema = Schema::default();
         let mut names = HashMap::new();
         for line in text.lines() {
             if let Some(rest) = line.strip_prefix("M ") {
@@ -159,12 +160,12 @@ impl Schema {
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
-                ["#", ..] => table.versions.push(line.get(2..)?.to_owned()),
+                ["#", ..] => schema.versions.push(line.get(2..)?.to_owned()),
                 ["K", version, kind, message] => {
                     let kind = (version.to_owned(), kind.to_owned());
-                    table.kinds.insert(kind, *names.get(message)?);
+                    schema.kinds.insert(kind, *names.get(message)?);
                 }
-                ["M", name, form] => table.messages.push(Message {
+                ["M", name, form] => schema.messages.push(Message {
                     name: name.to_owned(),
                     is_list: form == "list",
                     fields: Vec::new(),
@@ -172,18 +173,18 @@ impl Schema {
                 }),
                 ["F", number, name, kind, flags] => {
                     let field = Field::parse(number, name, kind, flags, &names)?;
-                    table.messages.last_mut()?.fields.push(field);
+                    schema.messages.last_mut()?.fields.push(field);
                 }
                 _ => return None,
             }
         }
-        for message in &mut table.messages {
+        for message in &mut schema.messages {
             message.by_number = (0..message.fields.len()).collect();
             let fields = &message.fields;
             let number = |&index: &usize| fields.get(index).map(|field| field.number);
             message.by_number.sort_by_key(number);
         }
-        Some(table)
+        Some(schema)
     }
 }
 
@@ -201,7 +202,7 @@ impl Field {
             "bytes" => FieldType::Bytes,
             "bool" => FieldType::Bool,
             "int32" => int(32, true),
-            // A table that does not tell the bits gets the larger range.
+            // An integer without a stated width gets the larger range.
             "int64" | "int" => int(64, true),
             "uint32" => int(32, false),
             "uint64" | "uint" => int(64, false),
@@ -233,7 +234,7 @@ impl Field {
 }
 
 impl Message {
-    /// The field of this number.
+    /// Returns the field with this number, and its index.
     pub fn by_number(&self, number: u32) -> Option<(usize, &Field)> {
         let at = |&index: &usize| self.fields.get(index).map(|field| field.number);
         let found = self

@@ -1,7 +1,7 @@
-//! What a server does to an object that a client writes: it sets what the key says and what the
-//! object had before, and removes one that was only waiting for its last finalizer.
+//! The changes that kube-apiserver makes to a written object: it fills in metadata from the key and
+//! from the previous object, and deletes a terminating object that loses its last finalizer.
 //!
-//! So a manifest out of Git, or a backup by `kubectl get -o yaml`, can be copied into its place.
+//! This lets users copy a manifest from Git, or the output of `kubectl get -o yaml`, into a mount.
 
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -18,43 +18,47 @@ use super::{custom_resources, scalar};
 use crate::codec::protobuf::Fields;
 pub use crate::keyspace::tree::Finished;
 
-/// When new objects were made: one time for each run, so that each look at an edit finds the same.
+/// The creationTimestamp of new objects. It is fixed for the process, so that an edit always
+/// produces the same bytes.
 static NOW: LazyLock<i64> = LazyLock::new(|| {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs().cast_signed())
 });
 
-/// What becomes of `value`, written to `key`, where `before` was. `beside` is the value of another
-/// object of its kind.
-pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, beside: Option<&[u8]>) -> Finished {
-    let Some(place) = ObjectKey::of(key) else {
+/// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
+/// value of another object of the same resource.
+pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&[u8]>) -> Finished {
+    let Some(object_key) = ObjectKey::of(key) else {
         return Finished::AsWritten;
     };
-    if before.is_some_and(|before| is_finished(&place, value, before)) {
+    if before.is_some_and(|before| has_complete_metadata(&object_key, value, before)) {
         return Finished::AsWritten;
     }
     let Some(mut node) = object::read(value) else {
         return Finished::AsWritten;
     };
     let was = before.and_then(object::read);
-    if was.as_ref().is_some_and(|was| is_released(was, &node)) {
+    if was
+        .as_ref()
+        .is_some_and(|was| lost_last_finalizer(was, &node))
+    {
         return Finished::Removed;
     }
     let written = node.clone();
-    set_metadata(&mut node, &place, was.as_ref(), || new_uid(key, value));
+    set_metadata(&mut node, &object_key, was.as_ref(), || new_uid(key, value));
     if was.is_none() {
         set_new(&mut node);
     }
-    // The server reads what is stored as its neighbours are, whatever version it is.
+    // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
     let is_other = |like: &&[u8]| is_cbor(like).is_some_and(|like| is_cbor(value) == Some(!like));
-    let like = before.or(beside).filter(is_other);
+    let like = before.or(sibling).filter(is_other);
     if node == written && like.is_none() {
         return Finished::AsWritten;
     }
-    let table = Schema::get();
+    let schema = Schema::get();
     let was = before.zip(was.as_ref());
     let finished = if value.starts_with(MAGIC) {
-        let encode = |node| object::encode(table, node, None).ok();
+        let encode = |node| object::encode(schema, node, None).ok();
         let finished = encode(&node);
         match was {
             Some((before, was)) if encode(was) == finished => Some(before.to_vec()),
@@ -63,21 +67,21 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, beside: Option<&[
     } else {
         match was {
             Some((before, was)) if custom_resources::is_same(was, &node) => Some(before.to_vec()),
-            _ => custom_resources::encode(table, &node, like.or(Some(value))).ok(),
+            _ => custom_resources::encode(schema, &node, like.or(Some(value))).ok(),
         }
     };
     finished.map_or(Finished::AsWritten, Finished::Value)
 }
 
-/// Whether a custom resource is stored as CBOR; `None` if it is neither that nor JSON.
+/// Returns true for CBOR, false for JSON, and `None` for any other value.
 fn is_cbor(value: &[u8]) -> Option<bool> {
     let is_cbor = value.starts_with(cbor::MAGIC);
     (is_cbor || value.starts_with(b"{")).then_some(is_cbor)
 }
 
-/// Whether the metadata is what it was, and has all that a server sets, as after most edits. Then
-/// nothing need be decoded.
-fn is_finished(place: &ObjectKey<'_>, value: &[u8], before: &[u8]) -> bool {
+/// Returns true if the metadata is unchanged and has every field that the server sets. This holds
+/// after most edits, and saves decoding the object.
+fn has_complete_metadata(object_key: &ObjectKey<'_>, value: &[u8], before: &[u8]) -> bool {
     let (Some((kind, metadata)), Some(had)) = (object::metadata(value), object::metadata(before))
     else {
         return false;
@@ -87,21 +91,21 @@ fn is_finished(place: &ObjectKey<'_>, value: &[u8], before: &[u8]) -> bool {
         fields.any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
     };
     let (name, namespace, link, uid, version, created) = (1, 3, 4, 5, 6, 8);
-    // A namespace has finalizers elsewhere, too.
+    // A namespace also has finalizers in its spec.
     (kind, metadata) == had
         && kind != "Namespace"
         && is_set(name)
         && is_set(uid)
         && is_set(created)
-        && (place.namespace.is_none() || is_set(namespace))
+        && (object_key.namespace.is_none() || is_set(namespace))
         && !is_set(link)
         && !is_set(version)
 }
 
-/// Sets what the server keeps, whatever a client writes.
+/// Sets the metadata that the server controls, regardless of what the client wrote.
 fn set_metadata(
     node: &mut Node,
-    place: &ObjectKey<'_>,
+    object_key: &ObjectKey<'_>,
     was: Option<&Node>,
     uid: impl Fn() -> String,
 ) {
@@ -114,12 +118,12 @@ fn set_metadata(
             .get(name)
             .filter(|node| !scalar::is_null(node))
     };
-    let name = Node::text(place.name);
+    let name = Node::text(object_key.name);
     set_missing(metadata, "name", Some(&name));
     set_missing(
         metadata,
         "namespace",
-        place.namespace.map(Node::text).as_ref(),
+        object_key.namespace.map(Node::text).as_ref(),
     );
     for (name, new) in [
         ("uid", uid()),
@@ -137,12 +141,12 @@ fn set_metadata(
     metadata.remove(&["resourceVersion", "selfLink"]);
 }
 
-/// Sets what a server gives to new objects of some kinds, and needs later.
+/// Sets the fields that the server adds to new objects of some kinds and needs later.
 fn set_new(node: &mut Node) {
     let list = |items| Node::new(Value::List(items));
     let map = |name: &str, node| Node::new(Value::Map(vec![Member::new(name, node)]));
     match node.text_at(&["kind"]) {
-        // Without it, the namespace would be deleted before what is in it.
+        // Without this finalizer, the namespace would be deleted before its objects.
         "Namespace" => {
             set_missing(node, "spec", Some(&Node::new(Value::Map(Vec::new()))));
             if let Some(spec) = node.get_mut("spec") {
@@ -171,7 +175,7 @@ fn set_new(node: &mut Node) {
     }
 }
 
-/// The versions in which a definition has its objects stored.
+/// Returns the storage versions of a CustomResourceDefinition.
 fn stored_versions(definition: &Node) -> Vec<Node> {
     let versions = definition.items_at(&["spec", "versions"]);
     if versions.is_empty() {
@@ -186,9 +190,9 @@ fn stored_versions(definition: &Node) -> Vec<Node> {
         .collect()
 }
 
-/// Whether an object that was being deleted has lost what held it. One with a time of grace, as a
-/// pod has it, waits for its containers.
-fn is_released(was: &Node, is: &Node) -> bool {
+/// Returns true if a terminating object has lost its last finalizer. An object with a grace period,
+/// such as a pod, still waits for its containers.
+fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
     let metadata = |name| {
         was.get("metadata")?
             .get(name)
@@ -196,17 +200,20 @@ fn is_released(was: &Node, is: &Node) -> bool {
     };
     let grace = metadata("deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
-    metadata("deletionTimestamp").is_some() && !has_grace && holders(was) > 0 && holders(is) == 0
+    metadata("deletionTimestamp").is_some()
+        && !has_grace
+        && finalizer_count(was) > 0
+        && finalizer_count(is) == 0
 }
 
-/// Number of finalizers. A namespace has others in its spec.
-fn holders(node: &Node) -> usize {
+/// Counts the finalizers, including those in the spec of a namespace.
+fn finalizer_count(node: &Node) -> usize {
     let count = |part| node.items_at(&[part, "finalizers"]).len();
     let is_namespace = node.text_at(&["kind"]) == "Namespace";
     count("metadata") + if is_namespace { count("spec") } else { 0 }
 }
 
-/// A uid that no other object has.
+/// Returns a unique UID.
 fn new_uid(key: &[u8], value: &[u8]) -> String {
     let length = (key.len() as u64).to_le_bytes();
     let hash = Sha256::new()
@@ -219,7 +226,7 @@ fn new_uid(key: &[u8], value: &[u8]) -> String {
         .map(|byte| format!("{byte:02x}"))
         .collect();
     let part = |range| hex.get(range).unwrap_or_default();
-    // As a random one (version 4) is written.
+    // Formatted as a version 4 (random) UUID.
     let (a, b, c, d, e) = (
         part(0..8),
         part(8..12),
@@ -230,7 +237,7 @@ fn new_uid(key: &[u8], value: &[u8]) -> String {
     format!("{a}-{b}-4{c}-8{d}-{e}")
 }
 
-/// Sets a member that is not there, or has no value.
+/// Sets a member that is missing, null or empty.
 fn set_missing(map: &mut Node, name: &str, node: Option<&Node>) {
     let is_missing = map
         .get(name)

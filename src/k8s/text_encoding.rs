@@ -1,14 +1,15 @@
-//! The text that a file holds, in whatever encoding an editor has saved it.
+//! Decodes a saved file as UTF-8 or UTF-16.
 
 use std::borrow::Cow;
 
 use super::validation_error::{FieldPath, Reason, ValidationError};
 
-/// The text of `content`: UTF-8, or UTF-16 as Notepad and PowerShell write it, with or without a
-/// mark of byte order. No object starts with another sign than one of ASCII, so two bytes tell.
+/// Decodes `content` as UTF-8, or as the UTF-16 that Notepad and PowerShell write, with or without
+/// a byte order mark. Every object starts with an ASCII character, so two bytes identify the
+/// encoding.
 ///
 /// # Errors
-/// It is neither.
+/// The content is neither UTF-8 nor UTF-16.
 pub fn of(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
     let units = |read: fn([u8; 2]) -> u16, bytes: &[u8]| -> Option<Cow<'static, str>> {
         let (pairs, rest) = bytes.as_chunks();
@@ -27,7 +28,7 @@ pub fn of(content: &[u8]) -> Result<Cow<'_, str>, ValidationError> {
     text.ok_or_else(|| FieldPath::Object.refuse(bad_line(content), Reason::NotText))
 }
 
-/// The line of the first byte that is not UTF-8.
+/// Returns the line of the first byte that is not valid UTF-8.
 fn bad_line(content: &[u8]) -> usize {
     let end = match std::str::from_utf8(content) {
         Ok(_) => return 0,
@@ -62,9 +63,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_line() {
-        let refusal = of(b"a: b\nc: \xe4\n").unwrap_err();
-        assert_eq!((refusal.line, refusal.reason), (2, Reason::NotText));
+    fn invalid_text_is_rejected_with_its_line() {
+        let error = of(b"a: b\nc: \xe4\n").unwrap_err();
+        assert_eq!((error.line, error.reason), (2, Reason::NotText));
         assert!(of(b"\xff\xfea").is_err());
     }
 }

@@ -1,67 +1,67 @@
-//! Why a text cannot become an object: the line, the field, and what is wrong.
+//! Errors in an edited object: the line, the field and the reason.
 
 use std::fmt;
 
-/// Why a server would not read what was written.
+/// An error that keeps written text from being stored as an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidationError {
-    /// The line, from 1; 0 if no line can be named.
+    /// The line, counted from 1; 0 if it is not known.
     pub line: usize,
     /// The field: `spec.containers[0].image`; empty for the object as a whole.
     pub path: String,
-    /// What is wrong.
+    /// The reason.
     pub reason: Reason,
 }
 
-/// What is wrong with a text or one of its fields.
+/// The reason for a [`ValidationError`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
-    /// It is not YAML.
+    /// The text is not valid YAML.
     Syntax(String),
-    /// It is not UTF-8.
+    /// The content is neither UTF-8 nor UTF-16.
     NotText,
     /// A second document starts.
     SecondDocument,
-    /// A form of YAML that objects do without: anchors, tags, names that are no text.
+    /// An unsupported YAML feature: anchors, tags, or keys that are not strings.
     Form(&'static str),
-    /// Nested deeper than any object.
+    /// The nesting is deeper than in any real object.
     TooDeep,
-    /// Several objects in one.
+    /// A `List` of several objects.
     List,
-    /// Typographic quotes around a text, which are none for YAML.
+    /// A string in typographic quotes, which YAML does not treat as quotes.
     CurlyQuotes(String),
-    /// The object names no kind or no apiVersion.
+    /// The object has no kind or no apiVersion.
     NoKind,
-    /// The kind or apiVersion is not that of the object that is stored.
+    /// The kind differs from that of the stored object.
     OtherKind {
-        /// What is stored.
+        /// The stored kind and apiVersion.
         was: String,
-        /// What is written.
+        /// The written kind and apiVersion.
         is: String,
     },
     /// The type has no such field.
     UnknownField,
-    /// The name stands there twice.
+    /// A key occurs twice in one map.
     Doubled {
-        /// The line of the first.
+        /// The line of the first occurrence.
         first: usize,
     },
-    /// A value of another type.
+    /// A value of the wrong type.
     Wanted {
-        /// What must stand there.
+        /// The expected type.
         wanted: &'static str,
-        /// What stands there.
+        /// The value that was found.
         found: String,
     },
-    /// A text without quotes, which YAML takes for something else.
+    /// An unquoted string that YAML reads as another type.
     Quotes(String),
     /// A number that the field cannot hold.
     Range {
-        /// The lowest.
+        /// The minimum.
         low: i128,
-        /// The highest.
+        /// The maximum.
         high: i128,
-        /// What stands there.
+        /// The value that was found.
         found: String,
     },
 }
@@ -75,13 +75,13 @@ impl fmt::Display for Reason {
                 f.write_str("a second document starts here; a key holds one object")
             }
             Reason::Form(what) => f.write_str(what),
-            Reason::TooDeep => f.write_str("this is nested too deep"),
+            Reason::TooDeep => f.write_str("this is nested too deeply"),
             Reason::List => f.write_str(
-                "this is a list of objects, and a key holds one: write each under its own key",
+                "this is a list of objects, but a key holds one: save each under its own key",
             ),
             Reason::CurlyQuotes(text) => write!(
                 f,
-                "the quotes around {text} are typographic ones, as word processors set them: \
+                "the quotes around {text} are typographic quotes from a word processor: \
                  write \" or '"
             ),
             Reason::NoKind => f.write_str("an object must name its kind and apiVersion"),
@@ -90,12 +90,12 @@ impl fmt::Display for Reason {
             }
             Reason::UnknownField => f.write_str("there is no such field"),
             Reason::Doubled { first } => {
-                write!(f, "this stands here twice; the first is in line {first}")
+                write!(f, "duplicate key; the first is on line {first}")
             }
-            Reason::Wanted { wanted, found } => write!(f, "{wanted} must stand here, not {found}"),
+            Reason::Wanted { wanted, found } => write!(f, "expected {wanted}, found {found}"),
             Reason::Quotes(found) => write!(
                 f,
-                "text must stand here; without quotes {found} is something else: \
+                "expected a string, but YAML reads unquoted {found} as another type: \
                  write \"{found}\""
             ),
             Reason::Range { low, high, found } => {
@@ -119,7 +119,7 @@ impl fmt::Display for ValidationError {
 
 impl std::error::Error for ValidationError {}
 
-/// Where in an object: a list of steps from the field in hand up to the object.
+/// The path of a field, as a linked list from the field up to the object.
 #[derive(Debug, Clone, Copy)]
 pub enum FieldPath<'a> {
     /// The object.
@@ -131,7 +131,7 @@ pub enum FieldPath<'a> {
 }
 
 impl FieldPath<'_> {
-    /// The refusal of what stands here.
+    /// Creates an error for the field at this path.
     pub fn refuse(&self, line: usize, reason: Reason) -> ValidationError {
         ValidationError {
             line,
@@ -140,7 +140,7 @@ impl FieldPath<'_> {
         }
     }
 
-    /// How many steps it is below the object.
+    /// Returns the number of segments of the path.
     pub fn depth(&self) -> usize {
         let (mut depth, mut place) = (0, self);
         while let FieldPath::Field(above, _) | FieldPath::Item(above, _) = place {

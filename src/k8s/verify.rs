@@ -1,9 +1,7 @@
-//! Whether kube-apiserver could decode a stored value. It does not get ready while one object
-//! cannot be decoded.
+//! Checks that kube-apiserver can decode a stored value. A single object that cannot be decoded
+//! keeps kube-apiserver from becoming ready.
 //!
-//! What it only would not keep is no matter here: it reads over fields that it does not know.
-
-use std::fmt;
+//! Unknown fields are not an error here, because kube-apiserver skips them.
 
 use super::custom_resources;
 use super::format::cbor;
@@ -17,37 +15,28 @@ use crate::view;
 /// Deepest nesting of messages, lists and maps.
 const MAX_DEPTH: usize = 200;
 
-/// Why a value cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The reason why a value cannot be decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// A message is cut off, or a length in it is wrong.
+    /// A message is truncated, or has a wrong length prefix.
+    #[error("a length prefix is wrong: {0}")]
     Wire(WireError),
-    /// The object is not followed by what must follow it.
+    /// The `runtime.Unknown` envelope does not have its expected fields.
+    #[error("a length prefix is wrong: the envelope does not end as expected")]
     Envelope,
-    /// An amount that is none.
+    /// A resource quantity is invalid.
+    #[error("it has an invalid quantity")]
     Quantity,
-    /// It is CBOR with a wrong length.
+    /// The value is CBOR with a wrong length.
+    #[error("a length prefix in its CBOR is wrong")]
     Cbor,
-    /// It starts as JSON does, and is none.
+    /// The value starts like JSON but is not valid JSON.
+    #[error("its JSON is truncated or invalid")]
     Json,
-    /// It is neither protobuf nor JSON nor CBOR.
+    /// The value is not an object in protobuf, JSON or CBOR.
+    #[error("it is not a Kubernetes object")]
     Nothing,
 }
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Unreadable::Wire(e) => write!(f, "a length in it is wrong: {e}"),
-            Unreadable::Envelope => f.write_str("a length in it is wrong: it has another end"),
-            Unreadable::Quantity => f.write_str("it has an amount that is none"),
-            Unreadable::Cbor => f.write_str("it is CBOR, and a length in it is wrong"),
-            Unreadable::Json => f.write_str("it is JSON that is cut off or broken"),
-            Unreadable::Nothing => f.write_str("it is no object of Kubernetes"),
-        }
-    }
-}
-
-impl std::error::Error for Unreadable {}
 
 impl From<WireError> for Unreadable {
     fn from(e: WireError) -> Unreadable {
@@ -57,11 +46,11 @@ impl From<WireError> for Unreadable {
 
 type Result<T> = std::result::Result<T, Unreadable>;
 
-/// Looks at a value that is stored where an object must be.
+/// Verifies a value that is stored at the key of an object.
 ///
 /// # Errors
-/// Why it cannot be decoded.
-pub fn verify(table: &Schema, stored: &[u8]) -> Result<()> {
+/// kube-apiserver could not decode the value.
+pub fn verify(schema: &Schema, stored: &[u8]) -> Result<()> {
     if stored.starts_with(ENCRYPTED) {
         return Ok(()); // only the server can tell
     }
@@ -81,9 +70,9 @@ pub fn verify(table: &Schema, stored: &[u8]) -> Result<()> {
         DecodeError::Wire(e) => Unreadable::Wire(e),
         _ => Unreadable::Envelope,
     })?;
-    match table.kind(envelope.api_version, envelope.kind) {
-        Some(id) => walk(table, id, envelope.message, 0),
-        None => unknown(table, envelope.message),
+    match schema.kind(envelope.api_version, envelope.kind) {
+        Some(id) => walk(schema, id, envelope.message, 0),
+        None => unknown(schema, envelope.message),
     }
 }
 
@@ -91,19 +80,19 @@ fn find(bytes: &[u8], word: &[u8]) -> bool {
     bytes.windows(word.len()).any(|part| part == word)
 }
 
-/// A message of a kind that the table has not. The first field of each is its metadata.
-fn unknown(table: &Schema, message: &[u8]) -> Result<()> {
+/// Verifies a message of a kind that is not in the schema. Field 1 of every kind is its metadata.
+fn unknown(schema: &Schema, message: &[u8]) -> Result<()> {
     for field in Fields::new(message) {
         let field = field?;
-        if let (1, Some(id)) = (field.number, custom_resources::metadata_type(table)) {
-            walk(table, id, field.bytes()?, 0)?;
+        if let (1, Some(id)) = (field.number, custom_resources::metadata_type(schema)) {
+            walk(schema, id, field.bytes()?, 0)?;
         }
     }
     Ok(())
 }
 
-fn walk(table: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
-    let Some(message) = table.message(id).filter(|_| depth < MAX_DEPTH) else {
+fn walk(schema: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()> {
+    let Some(message) = schema.message(id).filter(|_| depth < MAX_DEPTH) else {
         return Ok(());
     };
     for stored in Fields::new(bytes) {
@@ -112,14 +101,14 @@ fn walk(table: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()>
             continue;
         };
         if field.shape != Shape::Map {
-            value(table, field.kind, stored.number, stored.payload, depth)?;
+            value(schema, field.kind, stored.number, stored.payload, depth)?;
             continue;
         }
         for part in Fields::new(stored.bytes()?) {
             let part = part?;
             match part.number {
-                1 => value(table, FieldType::Text, 1, part.payload, depth)?,
-                2 => value(table, field.kind, 2, part.payload, depth)?,
+                1 => value(schema, FieldType::Text, 1, part.payload, depth)?,
+                2 => value(schema, field.kind, 2, part.payload, depth)?,
                 _ => {}
             }
         }
@@ -128,7 +117,7 @@ fn walk(table: &Schema, id: MessageId, bytes: &[u8], depth: usize) -> Result<()>
 }
 
 fn value(
-    table: &Schema,
+    schema: &Schema,
     kind: FieldType,
     number: u32,
     payload: Payload<'_>,
@@ -138,7 +127,7 @@ fn value(
         (FieldType::Text | FieldType::Bytes, Payload::Bytes(_))
         | (FieldType::Bool | FieldType::Int { .. }, Payload::Varint(_))
         | (FieldType::Double, Payload::Fixed64(_)) => Ok(()),
-        (FieldType::Message(id), Payload::Bytes(bytes)) => walk(table, id, bytes, depth + 1),
+        (FieldType::Message(id), Payload::Bytes(bytes)) => walk(schema, id, bytes, depth + 1),
         (FieldType::Special(special), Payload::Bytes(bytes)) => {
             for field in Fields::new(bytes) {
                 let field = field?;

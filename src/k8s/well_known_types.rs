@@ -1,19 +1,19 @@
-//! The types of Kubernetes whose JSON does not follow from their fields, as texts.
+//! The text forms of `metav1.Time`, `metav1.MicroTime`, `metav1.Duration` and `resource.Quantity`.
 
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
 
-/// Seconds from 1970 to the first and last moment that RFC 3339 can write.
+/// The Unix times that RFC 3339 can represent: the years 0000 to 9999.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_167_219_200..=253_402_300_799;
-/// What Go takes for no time at all: the start of the year 1.
+/// Go's zero time, the start of the year 1, which means "not set".
 const GO_ZERO: i64 = -62_135_596_800;
 /// The Unix epoch as a civil time. `jiff::Timestamp` ends a day before the end of the year 9999.
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// A second in nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
-/// A time as Kubernetes writes it: to the second, or to the microsecond, with what is finer left
-/// out. Older servers store that for leases. `None` if it cannot be written so.
+/// Formats a time as Kubernetes does: to the second, or truncated to the microsecond (older servers
+/// store nanoseconds in leases). Returns `None` if the time cannot be represented.
 pub fn write_time(seconds: i64, nanos: i64, micros: bool) -> Option<String> {
     let is_known = SECONDS.contains(&seconds) && seconds != GO_ZERO;
     if !is_known || !(0..SECOND).contains(&nanos) || !micros && nanos != 0 {
@@ -28,8 +28,8 @@ pub fn write_time(seconds: i64, nanos: i64, micros: bool) -> Option<String> {
     Some(format!("{time}{fraction}Z"))
 }
 
-/// Reads a time of RFC 3339: seconds and nanoseconds. `None` if it is none, or is finer than the
-/// type.
+/// Parses an RFC 3339 time into seconds and nanoseconds. Returns `None` if the time is invalid, or
+/// more precise than its type.
 pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
     let (date, clock) = text.split_once('T')?;
     let (clock, offset) = match clock.strip_suffix('Z') {
@@ -60,13 +60,13 @@ pub fn read_time(text: &str, micros: bool) -> Option<(i64, i64)> {
     let date = Date::new(i16::try_from(year).ok()?, small(month)?, small(day)?).ok()?;
     let clock = Time::new(small(hour)?, small(minute)?, small(second)?, 0).ok()?;
     let seconds = date.to_datetime(clock).duration_since(EPOCH).as_secs() - offset;
-    // What could not be shown again is not taken.
+    // Reject a time that could not be shown again.
     let is_exact = !micros || nanos % 1000 == 0;
     write_time(seconds, nanos, micros).filter(|_| is_exact)?;
     Some((seconds, nanos))
 }
 
-/// Numbers of so many digits each, with `between` between them.
+/// Parses fixed-width decimal numbers that are separated by `between`.
 fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Option<[i64; N]> {
     let (mut found, mut parts) = ([0; N], text.split(between));
     for (number, digits) in found.iter_mut().zip(digits) {
@@ -77,7 +77,7 @@ fn numbers<const N: usize>(text: &str, between: char, digits: [usize; N]) -> Opt
     parts.next().is_none().then_some(found)
 }
 
-/// A span of nanoseconds as Go writes it: `1h0m0s`, `1.5s`, `100ms`.
+/// Formats nanoseconds as Go's `Duration.String` does: `1h0m0s`, `1.5s`, `100ms`.
 pub fn write_duration(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     let size = nanos.unsigned_abs();
@@ -100,7 +100,7 @@ pub fn write_duration(nanos: i64) -> String {
     format!("{sign}{text}")
 }
 
-/// `size` in units of `unit`, a power of ten, without zeros at the end.
+/// Formats `size / unit` without trailing zeros. `unit` is a power of ten.
 fn fraction(size: u64, unit: u64) -> String {
     let (whole, rest) = (size / unit, size % unit);
     if rest == 0 {
@@ -111,7 +111,7 @@ fn fraction(size: u64, unit: u64) -> String {
     format!("{whole}.{}", digits.trim_end_matches('0'))
 }
 
-/// Reads a span of time as Go does, in nanoseconds. `None` if it is none.
+/// Parses a duration into nanoseconds, as Go's `time.ParseDuration` does.
 pub fn read_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
@@ -147,7 +147,7 @@ pub fn read_duration(text: &str) -> Option<i64> {
             "" => Some(0),
             digits => digits.parse::<i128>().ok(),
         };
-        // Nanoseconds are the finest there is: digits beyond mean nothing.
+        // Further digits are below the resolution of one nanosecond.
         let fraction = fraction.get(..fraction.len().min(15))?;
         let parts = 10_i128.pow(fraction.len() as u32);
         total += read(whole)? * unit + read(fraction)? * unit / parts;
@@ -155,7 +155,7 @@ pub fn read_duration(text: &str) -> Option<i64> {
     i64::try_from(sign * total).ok()
 }
 
-/// Whether Kubernetes reads the text as an amount: a number, and a unit or an exponent.
+/// Returns true if `text` is a valid quantity: a number with an optional suffix or exponent.
 pub fn is_quantity(text: &str) -> bool {
     const UNITS: [&str; 16] = [
         "", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei",
@@ -176,7 +176,7 @@ pub fn is_quantity(text: &str) -> bool {
         return false;
     };
     let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-    // Go reads the exponent as a number of 64 bits; nothing real comes near.
+    // Go parses the exponent as a 64-bit integer; real exponents are far smaller.
     !digits.is_empty() && digits.len() <= 9 && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_come_back() {
+    fn times_round_trip() {
         for (text, micros) in [
             ("2026-11-28T11:42:00Z", false),
             ("1969-12-31T23:59:59Z", false),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_of_an_older_server_has_nanoseconds_that_nobody_sees() {
+    fn nanoseconds_in_old_leases_are_not_shown() {
         let shown = write_time(1_766_495_533, 490_084_070, true);
         assert_eq!(shown.as_deref(), Some("2025-12-23T13:12:13.490084Z"));
         assert_eq!(write_time(0, 1, false), None);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "yesterday",
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_come_back() {
+    fn durations_round_trip() {
         for (nanos, text) in [
             (0, "0s"),
             (1, "1ns"),

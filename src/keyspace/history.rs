@@ -1,23 +1,22 @@
-//! Revisions that a database has dropped.
+//! Access to compacted revisions.
 
 use super::OpenError;
 use crate::bolt::Snapshot;
 
-/// What lies beside a database and tells of revisions that are compacted in it.
+/// A source of revisions that are compacted in the database, such as the WAL next to it.
 pub trait HistorySource: Send + Sync {
-    /// The database with `revision`, which it is without here; `None` if it has that revision
-    /// itself, or nothing tells of it. All other pages lie where they do in the database.
+    /// Returns a snapshot of the database that also contains `revision`. All other pages keep their
+    /// offsets. Returns `None` if the database still has the revision, or the source does not.
     ///
-    /// The first call can take seconds: no lock that others need may be held.
+    /// The first call can take seconds, so the caller must not hold a lock that others need.
     ///
     /// # Errors
-    /// It is not certain what was there.
+    /// The revision cannot be rebuilt with certainty.
     fn state(&self, revision: i64) -> Result<Option<Snapshot>, OpenError>;
 
-    /// The oldest revision that [`state`](Self::state) returns; `None` if there is none. Can take
-    /// as long.
+    /// Returns the oldest revision that [`state`](Self::state) can rebuild. Can be equally slow.
     fn oldest(&self) -> Option<i64>;
 
-    /// As [`oldest`](Self::oldest), if that was found out before.
+    /// Like [`oldest`](Self::oldest), but returns only a result that was already computed.
     fn known_oldest(&self) -> Option<i64>;
 }

@@ -1,27 +1,28 @@
-//! What a program's objects are encrypted with.
+//! The encryption keys of an application's objects.
 
 use std::any::Any;
 use std::fmt::{self, Debug, Display};
 
 /// The keys of a cluster, read from its key files. They encrypt edits in a journal, too.
 pub trait Keyring: Any + Debug + Send + Sync {
-    /// Whether nothing is known of the cluster: no key, and no other way for its objects.
+    /// Returns true if neither a key nor another provider is configured.
     fn is_empty(&self) -> bool;
 
-    /// The bytes for a journal. Who has the keys can read them. `None` without keys.
+    /// Encrypts `content` for a journal. Returns `None` if there is no key.
     fn encrypt_edit(&self, content: &[u8]) -> Option<Vec<u8>>;
 
-    /// The content in the bytes of a journal; `None` if none of the keys has encrypted it.
+    /// Decrypts content from a journal. Returns `None` if none of the keys encrypted it.
     fn decrypt_edit(&self, bytes: &[u8]) -> Option<Vec<u8>>;
 
-    /// Whether [`encrypt_edit`](Self::encrypt_edit) has a key.
+    /// Returns true if [`encrypt_edit`](Self::encrypt_edit) has a key.
     fn can_encrypt(&self) -> bool;
 
-    /// Why a value stays closed that starts so; `None` if it is not encrypted, or can be read.
+    /// Returns the reason why a value that starts with `stored` cannot be decrypted, or `None` if
+    /// it is not encrypted or can be decrypted.
     fn undecryptable(&self, stored: &[u8]) -> Option<Undecryptable>;
 }
 
-/// They are the same if they were read at once.
+/// Keyrings are compared by identity.
 impl PartialEq for dyn Keyring {
     fn eq(&self, other: &dyn Keyring) -> bool {
         std::ptr::addr_eq(self, other)
@@ -30,12 +31,12 @@ impl PartialEq for dyn Keyring {
 
 impl Eq for dyn Keyring {}
 
-/// Why an encrypted value cannot be read.
+/// The reason why a value cannot be decrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Undecryptable {
-    /// What it is, after "is": `encrypted with …`.
+    /// A phrase that can follow "is": `encrypted with …`.
     pub why: String,
-    /// What to do about it, in whole sentences, if that is known.
+    /// Advice for the user in whole sentences, if there is any.
     pub advice: Option<String>,
 }
 

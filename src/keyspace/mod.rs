@@ -1,16 +1,16 @@
-//! What edits a database asks the program that the database belongs to, and nothing else of it.
+//! Traits through which the file system uses application-specific knowledge (today: etcd).
 //!
-//! A program can keep keys of its own in the records of a bucket. Where it does, a mount shows them
-//! as directories and files. The layers above know such a program by this room alone; which ones
-//! there are stands in `programs`.
+//! An application can store its own keys in the records of a bucket, as etcd does with its MVCC
+//! records. A mount shows these keys as directories and files. The layers above know an application
+//! only through this module; `programs` lists the implementations.
 //!
-//! - [`Program`]: what a database is to it, how its keys are opened, and what it could not live
-//!   with.
-//! - [`tree`]: its keys, as a mount shows and edits them.
-//! - [`objects`], [`keyring`]: objects that it stores in a form of its own, or encrypted.
-//! - [`HistorySource`]: revisions that its database has dropped.
+//! - [`Program`]: recognizes the application's database, opens its keys, and finds data that would
+//!   keep it from starting.
+//! - [`tree`]: the application's keys, as a mount shows and edits them.
+//! - [`objects`], [`keyring`]: objects that are stored in a binary encoding, or encrypted.
+//! - [`HistorySource`], [`wal`]: compacted revisions, and options for replaying the WAL.
 //! - [`names`]: keys as paths, and back; each key has one path.
-//! - [`step`]: what leads from a directory to an entry in it: part of the key, and a name.
+//! - [`step`]: the path segments that identify directory entries.
 
 mod history;
 pub mod keyring;
@@ -35,28 +35,28 @@ use keyring::Keyring;
 use objects::{ObjectFormat, Saved};
 use tree::Tree;
 
-/// A program with keys of its own in its database.
+/// An application that stores its own keys in its database.
 pub trait Program: Sync {
-    /// Its name, for messages.
+    /// Returns the application's name, for messages.
     fn title(&self) -> &'static str;
 
-    /// What its keys are called.
+    /// Returns the names of its key tree, buckets and extended attributes.
     fn names(&self) -> &'static WellKnownNames;
 
-    /// Whether the database is one of its own. Takes the same short time for every database.
+    /// Returns true if the database belongs to this application. Takes constant time.
     fn owns(&self, snapshot: &Snapshot) -> bool;
 
-    /// The database in `directory`, if that is a data directory of its own.
+    /// Returns the database file in `directory`, if that is a data directory of the application.
     fn database_in(&self, directory: &Path) -> Option<PathBuf>;
 
-    /// The latest revision of its keys. Takes a moment, however many there are.
+    /// Returns the latest revision, without reading all records.
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;
 
-    /// Opens its keys as they were at `revision`, or as they are, with their segments named so.
-    /// Reads all records, which takes up to a second for a million of them.
+    /// Opens the keys at `revision`, or at the latest revision, with file names in `style`. Reads
+    /// all records, which takes up to a second per million.
     ///
     /// # Errors
-    /// Why they cannot be shown.
+    /// The revision is not available, or the records cannot be read.
     fn open(
         &self,
         snapshot: &Snapshot,
@@ -65,61 +65,65 @@ pub trait Program: Sync {
         style: Style,
     ) -> Result<Arc<dyn Tree>, OpenError>;
 
-    /// `value` as text, if it is an object of a form that the program has.
+    /// Renders `value` as text, if it is an object in one of the application's encodings.
     fn shown(&self, value: &[u8], objects: ObjectFormat) -> Option<Vec<u8>>;
 
-    /// What `content` means, saved over `stored`; `None` if a server would not read it.
+    /// Interprets `content` that was saved over `stored`. Returns `None` if the application could
+    /// not decode it.
     fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved>;
 
-    /// Whether [`Tree::review`] says all that there is to be said of `new` in the place of `old`.
+    /// Returns true if [`Tree::review`] produces all warnings about replacing `old` with `new`.
     fn reviews(&self, old: Option<&[u8]>, new: &[u8]) -> bool;
 
-    /// Whether the member with this value in the bucket of [members](WellKnownNames::members) has
-    /// started: before that it holds no data.
+    /// Returns true if the member with this value in the [members](WellKnownNames::members) bucket
+    /// has started. Until then it holds no data.
     fn has_started(&self, member: &[u8]) -> bool;
 
-    /// What the database says of the cluster that it is from, for `.boltfs/info`. `None` if it is
-    /// not known which revision it has.
+    /// Describes the cluster that the database comes from, for `.boltfs/info`. Returns `None` if
+    /// the revision of the database is unknown.
     fn about(&self, snapshot: &Snapshot, keys: &TreeInfo<'_>) -> Option<Value>;
 
-    /// Why the program would not start with `element` in this bucket of the root.
+    /// Returns the reason why the application would not start with `element` in this top-level
+    /// bucket.
     fn refusal(&self, bucket: &[u8], element: &Element<'_>) -> Option<String>;
 
-    /// Whether it does not start without this bucket of the root.
+    /// Returns true if the application does not start without this top-level bucket.
     fn needs(&self, bucket: &[u8]) -> bool;
 
-    /// The first thing beside the records of its keys that keeps it from starting.
+    /// Returns the first problem outside the key records that keeps the application from starting.
     fn end(&self, snapshot: &Snapshot) -> Option<StartupError>;
 
-    /// What a salvage may rely on in the records of `state`, which may be damaged. `before`: the
-    /// state before, if it can be read. `likely`: put back records that were probably kept.
+    /// Returns the rules that a salvage can rely on for the records of `state`, which may be
+    /// damaged. `before` is the previous state, if it is readable. `likely` also restores records
+    /// that probably survived compaction.
     fn log(&self, state: &Snapshot, before: Option<&Snapshot>, likely: bool) -> Option<Log>;
 
-    /// The revisions that have no record, or not all. What they changed is as it was before.
+    /// Returns the revisions whose records are partly or wholly missing. The keys that they changed
+    /// have their earlier values.
     fn missing_revisions(&self, snapshot: &Snapshot) -> Vec<RangeInclusive<i64>>;
 }
 
-/// What the keys of a program are called in a mount.
+/// The names under which a mount shows the keys of an application.
 #[derive(Debug)]
 pub struct WellKnownNames {
-    /// Their tree in the root. As it was at an older revision it is `TREE@REVISION`.
+    /// The key tree in the root of the mount. An older revision is `TREE@REVISION`.
     pub tree: &'static str,
-    /// The bucket of the root that their records lie in. It and the tree are two views of the same:
-    /// one of them can be edited in a mount.
+    /// The top-level bucket that holds the records. This bucket and the key tree are two views of
+    /// the same data, and only one of them can be edited in a mount.
     pub records: &'static str,
-    /// The bucket of the root with a key for each member of the cluster.
+    /// The top-level bucket with a key for each member of the cluster.
     pub members: &'static str,
-    /// What the extended attributes of their files start with.
+    /// The prefix of the extended attributes of files in the key tree.
     pub attributes: &'static str,
-    /// That with the whole key.
+    /// The extended attribute that holds the whole key.
     pub key: &'static str,
-    /// That with the lease, in hex.
+    /// The extended attribute that holds the lease ID, in hex.
     pub lease: &'static str,
 }
 
 impl WellKnownNames {
-    /// The revision that a name in the root asks for: `Some(None)` for the latest, `None` if it is
-    /// not that of a tree.
+    /// Parses a name in the root of a mount. Returns `Some(None)` for the latest revision, and
+    /// `None` if the name is not that of a key tree.
     pub fn revision(&self, name: &[u8]) -> Option<Option<i64>> {
         match name.strip_prefix(self.tree.as_bytes())? {
             [] => Some(None),
@@ -134,38 +138,38 @@ impl WellKnownNames {
     }
 }
 
-/// What a mount knows of the keys that it shows.
+/// Facts about the key tree of a mount.
 pub struct TreeInfo<'a> {
-    /// Where they are in the mount.
+    /// The path of the tree in the mount.
     pub directory: &'a str,
-    /// How many there are, if they were counted.
+    /// The number of keys, if they were counted.
     pub count: Option<usize>,
-    /// How many revisions the next commit leaves out.
+    /// The number of revisions that the next commit skips.
     pub bump: Option<i64>,
-    /// The oldest revision that can be shown, if the database itself has dropped it.
+    /// The oldest revision that can be shown, if it is compacted in the database itself.
     pub oldest: Option<i64>,
 }
 
-/// What keeps a program from starting.
+/// A problem that keeps an application from starting.
 pub struct StartupError {
-    /// The keys from the root down to it.
+    /// The bucket path of the offending element.
     pub path: Vec<Vec<u8>>,
-    /// What is wrong with it.
+    /// The reason.
     pub why: String,
 }
 
-/// Why a tree of keys cannot be opened.
+/// The reason why a key tree cannot be opened.
 #[derive(Debug)]
 pub enum OpenError {
-    /// The database has none of this name.
+    /// The database has no tree with this name.
     None,
-    /// So many trees are open in this mount that another one would take too much memory.
+    /// Too many trees are open in this mount: another one would use too much memory.
     TooMany,
     /// The revision cannot be shown, or the keys cannot be read.
     Refused {
-        /// Why.
+        /// The reason.
         why: String,
-        /// The damage that the records cannot be reached for.
+        /// The damage that makes the records unreachable.
         damage: Option<Error>,
     },
 }

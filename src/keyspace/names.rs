@@ -1,4 +1,4 @@
-//! Keys of a program, and the paths that stand for them.
+//! Maps the keys of an application to file paths, and back.
 //!
 //! A key is a path by convention only; any bytes can be one. The rules, under which **each key has
 //! one path and each path stands for one key or for none**:
@@ -6,31 +6,30 @@
 //! 1. A leading `/` is dropped, and the rest is split at each `/`. The path of a key without a
 //!    leading `/` starts with `%noslash`.
 //! 2. An empty segment is `%`: `/a//x` is `a/%/x`, `/a/` is `a/%`, and `/` is `%`.
-//! 3. Any other segment is named as a key in a bucket is, see [`crate::view::name`]. A `%` that
-//!    no escape follows cannot occur there, so these names are free:
-//! 4. A key that is also a prefix of others, `/a` beside `/a/b`, is `a%` beside the directory
-//!    `a`. Where that name would be longer than a name can be, the key is [`INSIDE`] in the
-//!    directory.
+//! 3. Any other segment is named like a key in a bucket; see [`crate::view::name`]. Those names
+//!    never contain a `%` without an escape, which leaves such names free for rules 1, 2 and 4.
+//! 4. A key that is also a prefix of other keys, such as `/a` with `/a/b`, is the file `a%` next to
+//!    the directory `a`. If that name would be too long, the file is [`INSIDE`] the directory.
 
 use crate::view::name::{Decoded, MAX_NAME, NameError, Style};
 
 /// The directory of the keys without a leading `/`.
 pub const NO_SLASH: &[u8] = b"%noslash";
-/// The name of an empty segment, and the end of the name of a key that is also a directory.
+/// The name of an empty segment, and the suffix of a key that is also a directory.
 const MARK: u8 = b'%';
-/// In a directory whose name is too long for `%` after it: the key that the directory stands for.
+/// The file of a directory's own key, inside a directory whose name is too long for a `%` suffix.
 pub const INSIDE: &[u8] = b"%key";
 
-/// Where the file of a key lies that is also a prefix of others.
+/// The location of the file of a key that is also a prefix of other keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Beside {
-    /// Beside the directory, under this name.
+    /// Next to the directory, under this name.
     Sibling(Vec<u8>),
     /// In the directory, as [`INSIDE`].
     Inside,
 }
 
-/// The name of a segment. `is_first` if it is the first of its path.
+/// Returns the file name of a segment. `is_first` is true for the first segment of a path.
 pub fn segment(segment: &[u8], is_first: bool, style: Style) -> Vec<u8> {
     let mut name = Vec::new();
     segment_into(&mut name, segment, is_first, style);
@@ -45,7 +44,7 @@ pub fn segment_into(out: &mut Vec<u8>, segment: &[u8], is_first: bool, style: St
     }
 }
 
-/// Where the file lies of the key that also is the directory `name`.
+/// Returns the location of the file of the key that is also the directory `name`.
 pub fn beside(name: &[u8]) -> Beside {
     if name.len() >= MAX_NAME {
         return Beside::Inside;
@@ -53,13 +52,13 @@ pub fn beside(name: &[u8]) -> Beside {
     Beside::Sibling([name, &[MARK]].concat())
 }
 
-/// What a name in a directory of the tree can stand for. Which of them it is depends on the keys
-/// that there are.
+/// The possible meaning of a file name in the key tree. The existing keys decide which entry it
+/// refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Name {
-    /// A directory, or a key that is no directory.
+    /// A directory, or a key that is not also a directory.
     Segment(Segment),
-    /// A key beside the directory of this segment.
+    /// The key next to the directory of this segment.
     BesideDirectory(Segment),
     /// The key that the directory itself stands for.
     Inside,
@@ -67,23 +66,23 @@ pub enum Name {
     NoSlash,
 }
 
-/// A segment of a key, as far as a name tells it.
+/// A segment of a key, as far as its file name determines it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Segment {
     /// The whole segment.
     Whole(Vec<u8>),
-    /// Its start; the [name](segment) of the segment decides.
+    /// A truncated name. Only a comparison with the [name](segment) of a candidate identifies the
+    /// segment.
     Cut {
-        /// What the segment starts with.
+        /// The start of the segment.
         prefix: Vec<u8>,
     },
 }
 
-/// What `name` can stand for; `is_first` if it is the first of its path, in either part of the
-/// tree.
+/// Decodes a file name. `is_first` is true for the first segment of a path, also below `%noslash`.
 ///
 /// # Errors
-/// It is the name of no segment.
+/// The name is too long, or is not the canonical name of a segment.
 pub fn decode(name: &[u8], is_first: bool, style: Style) -> Result<Name, NameError> {
     if name.len() > MAX_NAME {
         return Err(NameError::TooLong);
@@ -98,7 +97,7 @@ pub fn decode(name: &[u8], is_first: bool, style: Style) -> Result<Name, NameErr
     match name.split_last() {
         Some((&MARK, directory)) => {
             let segment = decode_segment(directory, is_first, style)?;
-            // Longer names have no room for the mark: their key lies inside.
+            // Longer names have no room for the mark, so their key is inside the directory.
             Ok(Name::BesideDirectory(segment))
         }
         _ => decode_segment(name, is_first, style).map(Name::Segment),
@@ -116,8 +115,8 @@ fn decode_segment(name: &[u8], is_first: bool, style: Style) -> Result<Segment, 
     })
 }
 
-/// The path of `key` by the default style. `is_directory` if it is also a prefix of other live
-/// keys: `/a` beside `/a/b`.
+/// Returns the path of `key` in the default style. `is_directory` is true if the key is also a
+/// prefix of other live keys, such as `/a` with `/a/b`.
 pub fn path(key: &[u8], is_directory: bool) -> Vec<u8> {
     let (mut path, rest) = match key.strip_prefix(b"/") {
         Some(rest) => (Vec::new(), rest),
@@ -141,7 +140,7 @@ pub fn path(key: &[u8], is_directory: bool) -> Vec<u8> {
     path
 }
 
-/// The key that a file of this path has by the default style.
+/// Returns the key of a file path in the default style.
 ///
 /// # Errors
 /// No key has this path.

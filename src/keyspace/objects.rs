@@ -1,6 +1,6 @@
-//! Objects that a program stores in a form of its own, as text that people read and write.
+//! The text formats in which users read and edit an application's objects.
 
-/// How objects are shown. The numbers stand in journals.
+/// The format in which objects are shown. The discriminants are stored in journals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum ObjectFormat {
     /// As YAML.
@@ -10,7 +10,7 @@ pub enum ObjectFormat {
     Json = 1,
     /// As stored.
     Raw = 2,
-    /// As YAML without what a server sets, to be applied to another cluster. Read-only.
+    /// As YAML without server-set fields, to be applied to another cluster. Read-only.
     Apply = 3,
 }
 
@@ -22,7 +22,7 @@ impl ObjectFormat {
         (ObjectFormat::Apply, "apply"),
     ];
 
-    /// The word for it in `-o k8s=WORD`.
+    /// Returns the name in `-o k8s=NAME`.
     pub fn name(self) -> &'static str {
         let known = ObjectFormat::ALL
             .iter()
@@ -30,14 +30,14 @@ impl ObjectFormat {
         known.map_or("", |(_, name)| name)
     }
 
-    /// What a word stands for.
+    /// Parses the name in `-o k8s=NAME`.
     pub fn of_name(name: &[u8]) -> Option<ObjectFormat> {
         let mut all = ObjectFormat::ALL.iter();
         all.find(|(_, known)| known.as_bytes() == name)
             .map(|(objects, _)| *objects)
     }
 
-    /// What a number in a journal stands for.
+    /// Parses the number that a journal stores.
     pub fn of_number(number: u8) -> Option<ObjectFormat> {
         let mut all = ObjectFormat::ALL.iter();
         all.find(|(known, _)| *known as u8 == number)
@@ -45,13 +45,13 @@ impl ObjectFormat {
     }
 }
 
-/// What saved content means for the value that is stored.
+/// The effect of saved content on the stored value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Saved {
-    /// The object means what it meant: the stored bytes stay as they are.
+    /// The object is semantically unchanged, so the stored bytes are kept.
     Same,
-    /// The object has these bytes from now on.
+    /// The object has changed and is stored as these bytes.
     Changed(Vec<u8>),
-    /// The content is no object: it is stored as the content of any key.
+    /// The content is not an object, and is stored like the content of any other key.
     AsWritten,
 }

@@ -1,26 +1,26 @@
-//! Steps: what leads from a directory of the tree to an entry in it.
+//! Steps: the byte strings that identify the entries of a directory in the key tree.
 //!
 //! | step | leads to |
 //! | --- | --- |
 //! | `/name` | the key that ends here |
-//! | `/name/` | the directory of the keys that go on |
-//! | `/name//` | the key, where the tree has that directory too: the file is called `name%` |
-//! | `.` | the same where `name` leaves no room for `%`: the file is [`INSIDE`] the directory |
-//! | `%noslash/` | from the root to the keys without a leading slash, as is their first step |
+//! | `/name/` | the directory of the keys that continue after `name/` |
+//! | `/name//` | the key, if that directory also exists: the file is called `name%` |
+//! | `.` | the same, if `name` is too long for a `%`: the file is [`INSIDE`] the directory |
+//! | `%noslash/` | the keys without a leading slash; their first step has no leading slash either |
 //!
-//! A segment never holds a slash, so no two entries of a directory have the same step, and a step
-//! alone says what its entry is called. All but the last three are part of the key itself: the
-//! steps to a file, put together, are its key ([`key`]).
+//! A segment never contains a slash, so steps are unique within a directory, and a step alone
+//! determines the file name. All but the last three forms are part of the key itself: concatenating
+//! the steps to a file gives its key ([`key`]).
 
 use super::names::{self, Beside, INSIDE, NO_SLASH, Name, Segment};
 use crate::view::name::{NameError, Style};
 
 /// The step from the root to the keys without a leading slash.
 pub const TO_NO_SLASH: &[u8] = b"%noslash/";
-/// The step to the key that a directory stands for, if its file lies in the directory.
+/// The step to a directory's own key, if its file is inside the directory.
 pub const TO_INSIDE: &[u8] = b".";
 
-/// Where in the tree a directory is: steps are read accordingly.
+/// The position of a directory in the tree, which determines how its steps are parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Level {
     /// The root.
@@ -32,7 +32,7 @@ pub enum Level {
 }
 
 impl Level {
-    /// The level of the directory that `step` leads to from here.
+    /// Returns the level of the directory that `step` leads to.
     pub fn after(self, step: &[u8]) -> Level {
         if self == Level::Root && step == TO_NO_SLASH {
             Level::NoSlash
@@ -46,23 +46,23 @@ impl Level {
     }
 }
 
-/// What a step leads to.
+/// A parsed step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step<'a> {
     /// The key that ends with this segment.
     Key(&'a [u8]),
-    /// The same, where the tree has a directory of this name too.
+    /// The same, if a directory with this name also exists.
     KeyBeside(&'a [u8]),
     /// The key of the directory itself.
     KeyInside,
-    /// The directory of the keys that go on after this segment.
+    /// The directory of the keys that continue after this segment.
     Directory(&'a [u8]),
     /// The directory of the keys without a leading slash.
     NoSlash,
 }
 
 impl<'a> Step<'a> {
-    /// Reads a step from a directory at `level`; `None` if it is none.
+    /// Parses a step from a directory at `level`. Returns `None` if it is invalid.
     pub fn read(step: &'a [u8], level: Level) -> Option<Step<'a>> {
         let rest = match (level, step) {
             (Level::Root, TO_NO_SLASH) => return Some(Step::NoSlash),
@@ -79,7 +79,7 @@ impl<'a> Step<'a> {
         is_one.then_some(found)
     }
 
-    /// Whether it leads to a directory.
+    /// Returns true if the step leads to a directory.
     pub fn is_directory(self) -> bool {
         matches!(self, Step::Directory(_) | Step::NoSlash)
     }
@@ -117,15 +117,18 @@ pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: Style) {
     }
 }
 
-/// The steps that `name` can stand for in a directory at `level`: at most one to a directory and
-/// one to a key. That of a name that is cut is not among them: only the entries tell it.
+/// Returns the steps that `name` can stand for in a directory at `level`: at most one to a
+/// directory and one to a key. A truncated name yields no step: only a search of the entries finds
+/// it.
 ///
 /// # Errors
-/// It is the name of nothing.
+/// The name is not a valid file name at this level.
 pub fn of_name(name: &[u8], level: Level, style: Style) -> Result<Vec<Vec<u8>>, NameError> {
-    let decoded = names::decode(name, level.is_first(), style).or_else(|e| match of_tool(name) {
-        Some(name) => names::decode(&name, level.is_first(), style),
-        None => Err(e),
+    let decoded = names::decode(name, level.is_first(), style).or_else(|e| {
+        match escape_temporary_name(name) {
+            Some(name) => names::decode(&name, level.is_first(), style),
+            None => Err(e),
+        }
     });
     let steps = match decoded? {
         Name::Segment(Segment::Whole(segment)) => {
@@ -148,9 +151,9 @@ pub fn of_name(name: &[u8], level: Level, style: Style) -> Result<Vec<Vec<u8>>, 
         .collect())
 }
 
-/// The right name of a file that a tool makes for a moment beside `name%` or [`INSIDE`]: rsync
-/// writes to `.name%.Xw3f5a` first, and vim to `name%~`. `None` if it is none.
-fn of_tool(name: &[u8]) -> Option<Vec<u8>> {
+/// Escapes the `%` in the name of a temporary file that a tool creates next to `name%` or
+/// [`INSIDE`]: rsync writes `.name%.Xw3f5a`, and vim `name%~`. Returns `None` for other names.
+fn escape_temporary_name(name: &[u8]) -> Option<Vec<u8>> {
     let mut escaped = Vec::new();
     for (index, &byte) in name.iter().enumerate() {
         escaped.push(byte);
@@ -163,8 +166,8 @@ fn of_tool(name: &[u8]) -> Option<Vec<u8>> {
     (escaped.len() > name.len()).then_some(escaped)
 }
 
-/// What the keys below the directory at the end of these steps from the root start with; if the
-/// last step leads to a key, that key.
+/// Returns the key that these steps from the root lead to, or the key prefix if they lead to a
+/// directory.
 pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     let (mut key, mut level) = (Vec::new(), Level::Root);
     for step in steps {
@@ -176,8 +179,7 @@ pub fn key<'a>(steps: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     key
 }
 
-/// As [`key`], of one more `step`, which reads as `read`, from the directory of the keys that start
-/// with `above`.
+/// Like [`key`], for one `step` (parsed as `read`) from the directory with the prefix `above`.
 pub fn key_below(above: &[u8], read: Step<'_>, step: &[u8]) -> Vec<u8> {
     // A directory's slash is also the first byte of the next step.
     let above = above.strip_suffix(b"/").unwrap_or(above);
@@ -189,16 +191,16 @@ pub fn key_below(above: &[u8], read: Step<'_>, step: &[u8]) -> Vec<u8> {
     [above, step.get(..end).unwrap_or(step)].concat()
 }
 
-/// An entry of a directory, by the program's key.
+/// A directory entry, identified by the application's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// The key; of a directory, what the keys in it start with.
+    /// The key, or the key prefix of a directory.
     pub key: Vec<u8>,
-    /// It is a directory.
+    /// True for a directory.
     pub is_directory: bool,
 }
 
-/// Where `step` leads to from the directory at `level` of the keys that start with `above`.
+/// Returns the target of `step` from the directory at `level` with the prefix `above`.
 pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<Target> {
     let read = Step::read(step, level)?;
     Some(Target {
@@ -207,8 +209,8 @@ pub fn target(above: &[u8], step: &[u8], level: Level) -> Option<Target> {
     })
 }
 
-/// The other step to the key that `step` leads to: that beside a directory of its name, or that
-/// without one. `None` for a step into the directory.
+/// Returns the other step to the same key: `/name//` for `/name`, and the reverse. Returns `None`
+/// for [`TO_INSIDE`].
 pub fn other(step: &[u8]) -> Option<Vec<u8>> {
     match step {
         TO_INSIDE => None,
@@ -217,7 +219,8 @@ pub fn other(step: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// The steps from the root to `key`; `is_directory` if it is also a prefix of other keys.
+/// Returns the steps from the root to `key`. `is_directory` is true if the key is also a prefix of
+/// other keys.
 pub fn to_key(key: &[u8], is_directory: bool, style: Style) -> Vec<Vec<u8>> {
     let (mut steps, mut level) = (Vec::new(), Level::Root);
     let rest = key.strip_prefix(b"/").unwrap_or_else(|| {
@@ -244,8 +247,7 @@ pub fn to_key(key: &[u8], is_directory: bool, style: Style) -> Vec<Vec<u8>> {
     steps
 }
 
-/// The path of the entry at the end of these steps from the root, by the names of the tree. A
-/// directory's ends in no slash.
+/// Returns the file path that these steps from the root lead to, without a trailing slash.
 pub fn path<'a>(steps: impl Iterator<Item = &'a [u8]>, style: Style) -> Vec<u8> {
     let (mut path, mut level) = (Vec::new(), Level::Root);
     for step in steps {

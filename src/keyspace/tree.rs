@@ -1,8 +1,8 @@
-//! The tree of keys of a program, for whoever shows and edits it.
+//! The key tree: the keys of an application as directories and files.
 //!
-//! Each entry of a directory is a record of the snapshot, seen from there: its key is the
-//! [step](super::step) that leads to it, its value what the program stores. So all that works on
-//! buckets works on it too.
+//! Each directory entry points to an MVCC record of the snapshot. Its key is the next path segment
+//! (a [step](super::step)), and its value is the application's value. So all code that works on
+//! buckets also works on the key tree.
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -11,23 +11,24 @@ use super::step::Level;
 use crate::bolt::{Bucket, Edits, Element, Result, Snapshot};
 use crate::view::remark::Remark;
 
-/// The keys of a program at one revision, as directories and files.
+/// The keys of an application at one revision, as directories and files.
 ///
-/// All of it is read from the snapshot that it was opened over, which every call gets.
+/// Every method must be given the snapshot on which the tree was opened.
 pub trait Tree: Send + Sync {
-    /// Number of keys.
+    /// Returns the number of keys.
     fn count(&self) -> usize;
 
-    /// Whether some of the records cannot be read: keys may be missing.
+    /// Returns true if some records cannot be read, so that keys may be missing.
     fn is_damaged(&self) -> bool;
 
-    /// The bucket that the records lie in.
+    /// Returns the bucket that holds the records.
     ///
     /// # Errors
-    /// Damage on the way to it.
+    /// A page on the path to the bucket is damaged.
     fn bucket<'a>(&self, snapshot: &'a Snapshot) -> Result<Bucket<'a>>;
 
-    /// The entry of `directory` whose record, or whose first one, lies at `offset`.
+    /// Returns the entry of `directory` whose record (for a subdirectory: its first record) is at
+    /// `offset`.
     ///
     /// # Errors
     /// The record cannot be read.
@@ -38,7 +39,7 @@ pub trait Tree: Send + Sync {
         offset: u64,
     ) -> Result<Element<'a>>;
 
-    /// The entries of `directory`, in the order of keys: all, or those after the one at offset
+    /// Returns the entries of `directory` in key order: all, or those after the entry at offset
     /// `after`.
     fn entries<'a>(
         &'a self,
@@ -47,7 +48,7 @@ pub trait Tree: Send + Sync {
         after: Option<u64>,
     ) -> Entries<'a>;
 
-    /// The entry of `directory` that `step` leads to.
+    /// Looks up an entry of `directory` by its step.
     fn find<'a>(
         &'a self,
         snapshot: &'a Snapshot,
@@ -55,7 +56,7 @@ pub trait Tree: Send + Sync {
         step: &[u8],
     ) -> Option<Element<'a>>;
 
-    /// The entry of `directory` that is called `name`.
+    /// Looks up an entry of `directory` by its file name.
     fn find_name<'a>(
         &'a self,
         snapshot: &'a Snapshot,
@@ -63,7 +64,7 @@ pub trait Tree: Send + Sync {
         name: &[u8],
     ) -> Option<Element<'a>>;
 
-    /// The directory that `entry` of `directory` is.
+    /// Returns the subdirectory that `entry` of `directory` refers to.
     fn directory(
         &self,
         snapshot: &Snapshot,
@@ -71,47 +72,46 @@ pub trait Tree: Send + Sync {
         entry: &Element<'_>,
     ) -> Option<Directory>;
 
-    /// The value of `key`; `None` if it is not live.
+    /// Returns the value of `key`, or `None` if the key is not live.
     fn value<'a>(&'a self, snapshot: &'a Snapshot, key: &[u8]) -> Option<&'a [u8]>;
 
-    /// The keys below the directory of those that start with `above`, at any depth. That of the
-    /// directory itself is among them if its file lies inside.
+    /// Returns the keys at any depth below the directory with the prefix `above`. The key of the
+    /// directory itself is included if its file is inside the directory.
     fn keys_below<'a>(
         &'a self,
         snapshot: &'a Snapshot,
         above: &[u8],
     ) -> Box<dyn Iterator<Item = &'a [u8]> + 'a>;
 
-    /// The steps from the root of the tree to the file of `key`.
+    /// Returns the steps from the root of the tree to the file of `key`.
     fn steps(&self, snapshot: &Snapshot, key: &[u8]) -> Vec<Vec<u8>>;
 
-    /// What is kept beside the value whose record lies at `offset`, by the names of extended
-    /// attributes. The lease is another one.
+    /// Returns the metadata of the record at `offset` as extended attributes, except for the lease.
     fn attributes(&self, snapshot: &Snapshot, offset: u64) -> Vec<(&'static str, String)>;
 
-    /// The lease of the key whose record lies at `offset`; 0 for none.
+    /// Returns the lease ID of the record at `offset`, or 0 if it has none.
     fn lease(&self, snapshot: &Snapshot, offset: u64) -> i64;
 
     /// Returns the lease that `key` has after the commits `earlier`: 0 for none, `None` if the key
     /// is not live.
     fn lease_of(&self, snapshot: &Snapshot, earlier: Earlier<'_>, key: &[u8]) -> Option<i64>;
 
-    /// The keys from the root of the database to what it has of `lease`.
+    /// Returns the bucket and the key under which the database stores `lease`.
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2];
 
-    /// Why objects cannot be read, if some are encrypted, and what to do: whole sentences.
+    /// Returns an explanation with advice, in whole sentences, if objects cannot be decrypted.
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String>;
 
-    /// What is to be said of changes that are right one by one: the remarks on each key. `values`
-    /// are the new ones.
+    /// Validates the new `values` in the context of the whole database, and returns the warnings
+    /// for each key.
     fn review(
         &self,
         snapshot: &Snapshot,
         values: &mut dyn Iterator<Item = (&[u8], &[u8])>,
     ) -> HashMap<Vec<u8>, Vec<Remark>>;
 
-    /// What new keys are copies of, by these keys: `texts` has what was saved for them, as it is
-    /// shown. Reads all records.
+    /// Finds the records that new keys were copied from. `texts` has the saved content of each new
+    /// key, in the form in which it is shown. Reads all records.
     fn originals(
         &self,
         snapshot: &Snapshot,
@@ -119,7 +119,7 @@ pub trait Tree: Send + Sync {
         texts: &BTreeMap<&[u8], &[u8]>,
     ) -> HashMap<Vec<u8>, Original>;
 
-    /// What a key is a copy of; `None` if it cannot be read any more.
+    /// Reads the record that a key was copied from. Returns `None` if it is no longer readable.
     fn original<'a>(
         &'a self,
         snapshot: &'a Snapshot,
@@ -127,7 +127,7 @@ pub trait Tree: Send + Sync {
         original: &Original,
     ) -> Option<Record<'a>>;
 
-    /// What becomes of `value`, written to `key`, where `before` was.
+    /// Applies the application's server-side defaults to `value`, which replaces `before` at `key`.
     fn finish(
         &self,
         snapshot: &Snapshot,
@@ -136,13 +136,13 @@ pub trait Tree: Send + Sync {
         before: Option<&[u8]>,
     ) -> Finished;
 
-    /// What a commit appends to the records so that these keys have these values, and new ones
-    /// these leases; those with `None` are deleted. Values are encrypted where the program's own
-    /// servers do so. The first commit leaves `bump` revisions out, if given, and has the program
-    /// compact up to the last.
+    /// Builds the records that a commit appends to give these keys their values, and new keys their
+    /// leases. Keys with `None` are deleted. Values are encrypted where the application would
+    /// encrypt them. With `bump`, the first commit skips that many revisions and schedules a
+    /// compaction up to its last revision.
     ///
     /// # Errors
-    /// The end of the records is damaged, or there is no revision left.
+    /// The last records are damaged, or the revision would overflow.
     fn append<'a>(
         &self,
         snapshot: &'a Snapshot,
@@ -152,24 +152,24 @@ pub trait Tree: Send + Sync {
     ) -> Result<Box<dyn Appended>>;
 }
 
-/// A directory of a tree of keys. In the order of keys everything below it lies together.
+/// A directory of a key tree. All keys below it are contiguous in key order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Directory {
     /// The root: keys with a leading `/`, and the directory of all others.
     Root,
     /// The keys without a leading `/`.
     NoSlash,
-    /// The keys that start as the one at `first` does, up to a `/`.
+    /// The keys that share a prefix, which ends in `/`, with the key at `first`.
     Inner {
-        /// Position of the first of them in the order of keys.
+        /// The position of the first of these keys in key order.
         first: usize,
-        /// Length of what they have in common, the `/` at its end counted.
+        /// The length of the prefix, including its final `/`.
         prefix: usize,
     },
 }
 
 impl Directory {
-    /// Where in the tree it is.
+    /// Returns the level of the directory.
     pub fn level(self) -> Level {
         match self {
             Directory::Root => Level::Root,
@@ -179,83 +179,83 @@ impl Directory {
     }
 }
 
-/// Entries of a directory, in the order of keys.
+/// The entries of a directory, in key order.
 pub type Entries<'a> = Box<dyn Iterator<Item = Result<Element<'a>>> + 'a>;
 
-/// Keys, and the value and the lease that each gets.
+/// Keys with their new value and lease ID, or with `None` for a deletion.
 pub type NewValues<'a> = dyn Iterator<Item = (&'a [u8], Option<(&'a [u8], i64)>)> + 'a;
 
-/// What the commits of this mount have appended to the records so far.
+/// The records that earlier commits of this mount have appended.
 pub type Earlier<'a> = Option<&'a dyn Appended>;
 
-/// What the commits of a mount have appended to the records of a tree.
+/// The records that the commits of a mount have appended to a key tree.
 pub trait Appended: Any + Send + Sync {
-    /// The value that `key` has by it: `None` if it has no record of the key, `Some(None)` if that
-    /// is a deletion. Of an encrypted value it is the text.
+    /// Returns the plaintext value of `key`: `None` if no record was appended for the key, and
+    /// `Some(None)` for a tombstone.
     fn value(&self, key: &[u8]) -> Option<Option<&[u8]>>;
 
-    /// What it has more than `earlier`, which it contains; `None` if that is nothing.
+    /// Counts the changes since `earlier`, which this contains. Returns `None` if there are none.
     fn since(&self, earlier: Earlier<'_>) -> Option<KeyStats>;
 
-    /// As edits of the root bucket, in the order of its keys.
+    /// Returns the records as edits of the root bucket, in key order.
     fn edits(&self) -> Edits<'_>;
 }
 
-/// What a commit has changed in a tree of keys.
+/// Counts of the changes that a commit has made to a key tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KeyStats {
-    /// The name of the program.
+    /// The name of the application.
     pub program: &'static str,
-    /// Keys that are new.
+    /// The number of added keys.
     pub added: u64,
-    /// Keys that have another value.
+    /// The number of changed keys.
     pub changed: u64,
-    /// Keys that are deleted.
+    /// The number of deleted keys.
     pub deleted: u64,
-    /// The first and the last revision that it has made.
+    /// The first and the last revision that the commit created.
     pub revisions: (i64, i64),
-    /// The program compacts up to the last of them when it starts.
+    /// True if the application compacts up to the last of these revisions when it starts.
     pub compacts: bool,
-    /// Elements of buckets that were added for all this.
+    /// The number of bucket elements that were added to store these changes.
     pub elements_added: u64,
-    /// Elements of buckets that were changed for it.
+    /// The number of bucket elements that were changed to store them.
     pub elements_changed: u64,
 }
 
-/// The record that a key is a copy of.
+/// The record that a key was copied from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Original {
-    /// Where it is.
+    /// The location of the record.
     pub place: RecordLocation,
-    /// It is a record of the same key.
+    /// True if the record belongs to the same key.
     pub is_own: bool,
 }
 
-/// Where a record is.
+/// The location of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordLocation {
     /// At this offset of the file.
     Base(u64),
-    /// The one with this index among those that earlier commits have appended.
+    /// At this index among the records that earlier commits have appended.
     Appended(usize),
 }
 
-/// What a record says of its key.
+/// The value and the lease of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
     /// The value.
     pub value: &'a [u8],
-    /// The lease; 0 for none.
+    /// The lease ID; 0 for none.
     pub lease: i64,
 }
 
-/// What becomes of an object that somebody has written.
+/// The result of applying server-side defaults to a written object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finished {
-    /// It is stored as it is.
+    /// The object is stored as written.
     AsWritten,
-    /// It is stored so.
+    /// The object is stored as these bytes.
     Value(Vec<u8>),
-    /// It was being deleted, and nothing holds it any more.
+    /// The object was terminating and has lost its last finalizer, so it is deleted.
     Removed,
 }

@@ -8,6 +8,7 @@
 //! - [`remark`]: warnings about an edit: [leftover files](leftover), [rounded numbers](number),
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
 //!   [IDs](ids).
+//! - [`table`]: text tables with aligned columns.
 //! - [`visible`]: text that is safe for a terminal.
 //! - [`side_file`]: names of files next to the database.
 //! - [`info`]: the fixed properties of a mount.

@@ -250,14 +250,14 @@ fn what_a_server_could_not_read_is_refused_before_the_unmount() {
     let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: new\n  namespace: default\n";
     let secret = head.replace("ConfigMap", "Secret");
     for (value, why) in [
-        ("", "an object must stand here, not nothing"),
+        ("", "expected an object, found nothing"),
         (
             &format!("{head}data:\n\ta: b\n"),
             "line 7: data: this is not YAML",
         ),
         (
             &head.replace("apiVersion", "apiversion"),
-            "with its apiVersion, kind and metadata",
+            "with apiVersion, kind and metadata",
         ),
         (&secret, "its kind is \"Secret\""),
     ] {
@@ -307,7 +307,7 @@ fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     fs::write(mount.join(&format!("{path}-copy")), secret).unwrap();
     let refused = mount.umount_with(&[]).expect_failure();
     assert!(
-        refused.stderr.contains("not encrypted, as all others"),
+        refused.stderr.contains("not encrypted, but all others"),
         "{refused}"
     );
     mount.umount_with(&["--force"]).expect_success();

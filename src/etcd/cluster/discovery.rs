@@ -1,5 +1,5 @@
-//! Which versions of Kubernetes' API a cluster knows, as its own records tell: kube-apiserver keeps
-//! an APIService for each version that it serves.
+//! API discovery from the database: kube-apiserver stores an APIService for each group version that
+//! it serves, and a CustomResourceDefinition (CRD) for each custom resource.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +11,29 @@ use crate::k8s::node::{Node, Value};
 
 /// The directory of the APIServices, below `/registry/`.
 const SERVICES: &str = "apiregistration.k8s.io/apiservices/";
-/// The directory of the definitions of custom resources.
+/// The directory of the CRDs.
 const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
-/// What a cluster knows.
+/// The API versions and custom resources that a cluster knows.
 #[derive(Debug, Clone, Default)]
 pub struct Discovery {
-    /// The versions that are served, by their groups; that of the core is empty.
+    /// The served versions of each group. The name of the core group is empty.
     served: BTreeMap<String, Vec<String>>,
     /// The custom resources, by group and kind.
     custom: BTreeMap<(String, String), Definition>,
 }
 
-/// A kind of custom resources.
+/// A summary of a CRD.
 #[derive(Debug, Clone, Default)]
 pub struct Definition {
-    /// Its name in keys.
+    /// The plural name, which etcd keys use.
     pub plural: String,
-    /// Its versions, and whether each is served.
+    /// Each version, and whether it is served.
     pub versions: Vec<(String, bool)>,
 }
 
 impl Discovery {
-    /// Reads what the database has below `root`, which is `/registry/` in most clusters.
+    /// Reads the APIServices and CRDs below `root`, which is `/registry/` in most clusters.
     pub fn read(snapshot: &Snapshot, index: &Index, root: &[u8]) -> Discovery {
         let mut api = Discovery::default();
         for directory in [SERVICES, DEFINITIONS] {
@@ -47,7 +47,7 @@ impl Discovery {
         api
     }
 
-    /// Takes up an object that tells something.
+    /// Records an APIService or a CRD, and ignores other objects.
     pub fn add(&mut self, key: &[u8], value: &[u8]) {
         let key = std::str::from_utf8(key).unwrap_or_default();
         if let Some((_, name)) = key.split_once(SERVICES) {
@@ -58,11 +58,11 @@ impl Discovery {
         } else if key.contains(DEFINITIONS)
             && let Some(node) = custom_resources::read(value)
         {
-            self.define(&node);
+            self.add_definition(&node);
         }
     }
 
-    fn define(&mut self, node: &Node) -> Option<()> {
+    fn add_definition(&mut self, node: &Node) -> Option<()> {
         let spec = node.get("spec")?;
         let text = |node: &Node, name| Some(node.get(name)?.as_text()?.to_owned());
         let names = spec.get("names")?;
@@ -87,22 +87,23 @@ impl Discovery {
         Some(())
     }
 
-    /// The apiVersion and the kind of the custom resources that have this name in keys.
+    /// Returns the apiVersion and the kind of the custom resource with this group and plural.
     pub fn defined(&self, group: &str, plural: &str) -> Option<(String, &str)> {
         let mut all = self.custom.iter();
-        let is_it = |of: &str, definition: &Definition| of == group && definition.plural == plural;
-        let ((_, kind), definition) = all.find(|((of, _), definition)| is_it(of, definition))?;
+        let is_match =
+            |of: &str, definition: &Definition| of == group && definition.plural == plural;
+        let ((_, kind), definition) = all.find(|((of, _), definition)| is_match(of, definition))?;
         let (version, _) = definition.versions.first()?;
         Some((join(group, version), kind))
     }
 
-    /// The definition of a custom resource.
+    /// Returns the CRD of a kind.
     pub fn definition(&self, group: &str, kind: &str) -> Option<&Definition> {
         self.custom.get(&(group.to_owned(), kind.to_owned()))
     }
 
-    /// The versions of a kind that are served, the best first; `None` if the database does not
-    /// tell.
+    /// Returns the served versions of a kind, the preferred one first. Returns `None` if the
+    /// database has no APIServices.
     pub fn served(&self, group: &str, kind: &str) -> Option<Vec<&str>> {
         let mut versions: Vec<&str> = match self.definition(group, kind) {
             Some(definition) => {
@@ -113,7 +114,7 @@ impl Discovery {
                 served.map(|(name, _)| &**name).collect()
             }
             None if self.served.is_empty() => return None,
-            // The group of the APIServices themselves has none.
+            // This group has no APIService of its own.
             None if group == "apiregistration.k8s.io" => vec!["v1"],
             None => {
                 let served = self.served.get(group);
@@ -130,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stablest_version_comes_first() {
+    fn the_most_stable_version_comes_first() {
         let mut api = Discovery::default();
         assert_eq!(api.served("apps", "Deployment"), None);
         for name in [
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_definition_tells_of_its_kind() {
+    fn a_crd_gives_the_served_versions() {
         let mut api = Discovery::default();
         let definition =
             br#"{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",

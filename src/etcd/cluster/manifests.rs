@@ -1,7 +1,8 @@
-//! The objects of a namespace or of a whole cluster, as somebody would apply them to another one.
+//! Exports the objects of a namespace or cluster as manifests that can be applied to another
+//! cluster.
 //!
-//! Only what the cluster makes again by itself, with the same content, is left out, and what could
-//! not be applied as it was. All of that is counted, by kind and reason.
+//! Only two sets of objects are omitted: those that the cluster recreates with the same content,
+//! and those that cannot be applied unchanged. All omissions are counted by kind and reason.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -15,42 +16,42 @@ use crate::k8s::node::{Node, Value};
 use crate::k8s::object::{self, ENCRYPTED};
 use crate::k8s::object_key::ObjectKey;
 
-/// Which objects are meant.
+/// The objects to export.
 #[derive(Debug, Clone, Copy)]
 pub struct ManifestScope<'a> {
-    /// Those of this namespace, and the namespace; `None` for all of the cluster.
+    /// Only this namespace and its objects; `None` for the whole cluster.
     pub namespace: Option<&'a str>,
-    /// Those too that the cluster makes again.
+    /// Also export the objects that the cluster recreates.
     pub made_again: bool,
 }
 
-/// Why an object is left out.
+/// The reason why an object is omitted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OmissionReason {
-    /// The cluster makes it again.
+    /// The cluster recreates the object.
     MadeAgain,
-    /// It is encrypted.
+    /// The object is encrypted.
     Encrypted,
-    /// It is of a kind, or in a form, that cannot be read here.
+    /// boltfs cannot decode the kind or the encoding of the object.
     Unreadable,
-    /// It could not be applied as it was.
+    /// The object cannot be applied unchanged.
     Hindered(NotApplicable),
 }
 
-/// The objects to apply, in an order in which a server takes them.
+/// The objects to apply, in an order that kube-apiserver accepts.
 pub struct Manifests {
     /// Their positions in the index.
     positions: Vec<usize>,
-    /// Whether custom resources come with their definitions. A kubectl asks the server once what
-    /// it knows, before it applies anything.
+    /// True if the manifests contain both CRDs and custom resources. kubectl runs API discovery
+    /// only once, before it applies anything.
     pub needs_second_pass: bool,
-    /// What is left out: the keys, by kind and reason.
+    /// The keys of the omitted objects, by reason and kind.
     pub left_out: BTreeMap<(OmissionReason, String), Vec<Vec<u8>>>,
     api: Discovery,
 }
 
-/// Controllers, and what each makes again from its own object.
-const MAKERS: [(&str, &[&str]); 11] = [
+/// The kinds that have a controller, and the kinds that each controller recreates.
+const CONTROLLERS: [(&str, &[&str]); 11] = [
     ("Deployment", &["ReplicaSet"]),
     ("ReplicaSet", &["Pod"]),
     ("ReplicationController", &["Pod"]),
@@ -65,7 +66,7 @@ const MAKERS: [(&str, &[&str]); 11] = [
 ];
 
 /// Kinds that servers, nodes and controllers write for themselves.
-const OWN_RECORDS: [&str; 10] = [
+const RUNTIME_KINDS: [&str; 10] = [
     "CSINode",
     "Event",
     "IPAddress",
@@ -78,32 +79,33 @@ const OWN_RECORDS: [&str; 10] = [
     "VolumeAttachment",
 ];
 
-/// The places of definitions and of custom resources in the stream.
+/// The ranks of CRDs and of custom resources in the apply order.
 const DEFINITION: u8 = 1;
 const CUSTOM: u8 = 5;
 
-/// What the objects say of each other.
+/// The relations between the objects.
 #[derive(Default)]
 struct Relations {
-    /// The kind of each object, by its uid.
+    /// The kind of each object, by UID.
     kinds: HashMap<String, String>,
-    /// Namespace and name of the services whose endpoints follow from the pods.
-    selecting: HashSet<(String, String)>,
+    /// The namespace and name of each service with a selector, whose endpoints are derived from
+    /// pods.
+    with_selector: HashSet<(String, String)>,
 }
 
 impl Manifests {
-    /// Finds the objects that are wanted among the live keys. Reads each of them.
+    /// Finds the wanted objects among the live keys. Reads every value.
     pub fn find(snapshot: &Snapshot, index: &Index, wanted: ManifestScope<'_>) -> Manifests {
         let (mut relations, mut api) = (Relations::default(), Discovery::default());
-        let mut meant = Vec::new();
+        let mut in_scope = Vec::new();
         for position in 0..index.len() {
             let Some(kv) = index.read(snapshot, position) else {
                 continue;
             };
             api.add(kv.key, kv.value);
-            if is_meant(&kv, wanted.namespace) {
+            if is_in_scope(&kv, wanted.namespace) {
                 relations.add(kv.value);
-                meant.push(position);
+                in_scope.push(position);
             }
         }
         let mut manifests = Manifests {
@@ -113,11 +115,11 @@ impl Manifests {
             api,
         };
         let mut found = Vec::new();
-        for position in meant {
+        for position in in_scope {
             let Some(kv) = index.read(snapshot, position) else {
                 continue;
             };
-            match manifests.judge(&kv, &relations, wanted) {
+            match manifests.classify(&kv, &relations, wanted) {
                 Ok(rank) => found.push((rank, position)),
                 Err(why) => {
                     let left_out = manifests.left_out.entry((why, kind(&kv)));
@@ -132,8 +134,8 @@ impl Manifests {
         manifests
     }
 
-    /// The place of an object in the stream, or why it is not there.
-    fn judge(
+    /// Returns the rank of an object in the apply order, or the reason for omitting it.
+    fn classify(
         &self,
         kv: &KeyValue<'_>,
         relations: &Relations,
@@ -143,7 +145,7 @@ impl Manifests {
             return Err(OmissionReason::Encrypted);
         }
         let object = object::read(kv.value).ok_or(OmissionReason::Unreadable)?;
-        if !wanted.made_again && relations.is_made_again(&object) {
+        if !wanted.made_again && relations.is_recreated(&object) {
             return Err(OmissionReason::MadeAgain);
         }
         let rank = self.rank(&object);
@@ -161,9 +163,9 @@ impl Manifests {
         apply_form::applied(object, served.as_deref())
     }
 
-    /// A server refuses what lies in a namespace, or is of a kind, that it does not know yet, and a
-    /// pod without its service account. A webhook whose service does not run refuses everything
-    /// that comes after it.
+    /// Returns the rank of an object in the apply order. kube-apiserver rejects an object whose
+    /// namespace or kind does not exist yet, and a pod without its service account. A webhook whose
+    /// service is not running rejects everything that is applied after it.
     fn rank(&self, object: &Node) -> u8 {
         let group = split(object.text_at(&["apiVersion"])).0;
         match object.text_at(&["kind"]) {
@@ -178,12 +180,12 @@ impl Manifests {
         }
     }
 
-    /// Nothing is to be applied, and nothing was left out.
+    /// Returns true if there are no objects to apply and none were omitted.
     pub fn is_empty(&self) -> bool {
         self.positions.is_empty() && self.left_out.is_empty()
     }
 
-    /// The objects, one after the other.
+    /// Returns the objects in apply order.
     pub fn objects<'a>(
         &'a self,
         snapshot: &'a Snapshot,
@@ -197,21 +199,22 @@ impl Manifests {
     }
 }
 
-/// Whether a key belongs to a namespace, or to Kubernetes at all.
-fn is_meant(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
-    let place = ObjectKey::of(kv.key);
-    match (namespace, place) {
-        (None, Some(place)) => place.resource.len() > place.root.len(),
+/// Returns true if the key belongs to `namespace`, or without one, to Kubernetes.
+fn is_in_scope(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
+    let object_key = ObjectKey::of(kv.key);
+    match (namespace, object_key) {
+        (None, Some(object_key)) => object_key.resource.len() > object_key.root.len(),
         (None, None) => object::kind_of(kv.value).is_some(),
-        (Some(namespace), Some(place)) => {
-            let is_it = place.resource.ends_with(b"/namespaces/") && place.name == namespace;
-            is_it || place.namespace == Some(namespace)
+        (Some(namespace), Some(object_key)) => {
+            let is_namespace =
+                object_key.resource.ends_with(b"/namespaces/") && object_key.name == namespace;
+            is_namespace || object_key.namespace == Some(namespace)
         }
         (Some(_), None) => false,
     }
 }
 
-/// What a value is, for people.
+/// Returns the kind of a value, or else its resource, for messages.
 fn kind(kv: &KeyValue<'_>) -> String {
     let resource = || {
         let resource = ObjectKey::of(kv.key)?.resource;
@@ -237,13 +240,13 @@ impl Relations {
                 text(&["metadata", "namespace"]),
                 text(&["metadata", "name"]),
             );
-            self.selecting.insert(name);
+            self.with_selector.insert(name);
         }
         self.kinds.insert(text(&["metadata", "uid"]), kind);
     }
 
-    /// Whether the cluster makes the object again from what is applied, or from nothing.
-    fn is_made_again(&self, object: &Node) -> bool {
+    /// Returns true if the cluster recreates the object, from applied objects or on its own.
+    fn is_recreated(&self, object: &Node) -> bool {
         let text = |path: &[&str]| object.text_at(path).to_owned();
         let kind = object.text_at(&["kind"]);
         let (namespace, name) = (
@@ -254,31 +257,35 @@ impl Relations {
             .get("metadata")
             .and_then(|metadata| metadata.get("labels"));
         let has_label = |name| labels.is_some_and(|labels| labels.get(name).is_some());
-        // The way to the server itself, in the cluster that it comes from.
+        // The service that points to the API server of the source cluster.
         let is_server = namespace == "default" && name == "kubernetes";
         let is_server = is_server && ["Service", "Endpoints", "EndpointSlice"].contains(&kind);
         is_server
-            // Leases of servers are Endpoints without a name.
+            // The master leases of API servers are Endpoints without a name.
             || name.is_empty()
-            || OWN_RECORDS.contains(&kind)
+            || RUNTIME_KINDS.contains(&kind)
             || kind == "ServiceCIDR" && name == "kubernetes"
             || kind == "ConfigMap" && name == "kube-root-ca.crt"
             || kind == "APIService" && has_label("kube-aggregator.kubernetes.io/automanaged")
-            || kind == "Endpoints" && self.selecting.contains(&(namespace, name))
-            || self.has_maker(object)
+            || kind == "Endpoints" && self.with_selector.contains(&(namespace, name))
+            || self.has_controller(object)
     }
 
-    /// Whether a controller's object that is there makes this one.
-    fn has_maker(&self, object: &Node) -> bool {
+    /// Returns true if the object has an existing owner whose controller recreates it.
+    fn has_controller(&self, object: &Node) -> bool {
         let kind = object.text_at(&["kind"]);
         let owners = object.items_at(&["metadata", "ownerReferences"]).iter();
         let is_true = |node: &Node| node.value == Value::Bool(true);
         let mut owners = owners.filter(|owner| owner.get("controller").is_some_and(is_true));
         owners.any(|owner| {
-            let is_there = self.kinds.get(owner.text_at(&["uid"]));
-            let maker = is_there.and_then(|kind| MAKERS.iter().find(|(maker, _)| maker == kind));
-            maker.is_some_and(|(_, made)| made.contains(&kind))
-                // A node is of no namespace.
+            let owner_kind = self.kinds.get(owner.text_at(&["uid"]));
+            let controller = owner_kind.and_then(|kind| {
+                CONTROLLERS
+                    .iter()
+                    .find(|(controller, _)| controller == kind)
+            });
+            controller.is_some_and(|(_, recreated)| recreated.contains(&kind))
+                // Nodes are cluster-scoped, so an export of one namespace does not see them.
                 || owner.text_at(&["kind"]) == "Node"
         })
     }

@@ -1,4 +1,5 @@
-//! Values whose content is replaced: what says what they are stays, and a server still reads them.
+//! Redacts etcd values: replaces their content, but keeps their identity and structure so that
+//! kube-apiserver can still decode them.
 
 use std::sync::Arc;
 
@@ -16,60 +17,60 @@ use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
 
-/// What stands for each byte that is replaced.
+/// The byte that replaces each redacted byte.
 pub const FILL: u8 = b'x';
 
-/// What the copy has instead of a value.
+/// The replacement for a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Redacted {
-    /// The same object with other content, not encrypted.
+    /// The same object with redacted content, not encrypted.
     Object(Vec<u8>),
-    /// An object that has nothing but its name, or bytes that say nothing: it could not be opened.
+    /// The value could not be decrypted: an object that has only its name, or filler bytes.
     Undecryptable(Vec<u8>, DecryptError),
-    /// Bytes that say nothing: it is no object that can be read.
+    /// The value is not a decodable object: filler bytes.
     Bytes(Vec<u8>),
 }
 
-/// `value` with each byte replaced.
+/// Replaces every byte of `value`.
 pub fn all(value: &[u8]) -> Vec<u8> {
     vec![FILL; value.len()]
 }
 
-/// What is known of a cluster whose values are replaced.
+/// The knowledge about a cluster that redaction needs.
 #[derive(Debug, Default)]
 pub struct RedactionContext {
-    /// What opens its encrypted objects.
+    /// The keys that decrypt its objects.
     pub keys: Arc<EncryptionKeys>,
-    /// Its custom resources.
+    /// Its CustomResourceDefinitions.
     pub api: Discovery,
 }
 
 impl RedactionContext {
-    /// What the copy has instead of the value of an etcd key; `None` if the value stays. Secrets,
-    /// what is encrypted, and what is `wanted` are replaced.
+    /// Returns the replacement for the value of an etcd key, or `None` if the value is kept.
+    /// Secrets, encrypted values and `wanted` values are redacted.
     pub fn redact(&self, key: &[u8], value: &[u8], wanted: bool) -> Option<Redacted> {
-        let place = ObjectKey::split(key);
-        let resource = place.and_then(|place| place.known);
+        let object_key = ObjectKey::split(key);
+        let resource = object_key.and_then(|object_key| object_key.known);
         let is_secret = resource.is_some_and(|known| known.kind == "Secret");
         if !is_secret && !wanted && !value.starts_with(ENCRYPTED) {
             return None;
         }
-        let opened = match self.keys.decrypt(key, value) {
-            Ok(opened) => opened,
-            Err(closed) => {
-                let named = place.and_then(|place| self.name_alone(&place));
+        let plaintext = match self.keys.decrypt(key, value) {
+            Ok(plaintext) => plaintext,
+            Err(error) => {
+                let placeholder = object_key.and_then(|object_key| self.placeholder(&object_key));
                 return Some(Redacted::Undecryptable(
-                    named.unwrap_or_else(|| all(value)),
-                    closed,
+                    placeholder.unwrap_or_else(|| all(value)),
+                    error,
                 ));
             }
         };
-        let redacted = object::read(&opened).and_then(|mut node| {
+        let redacted = object::read(&plaintext).and_then(|mut node| {
             match is_secret {
                 true => replace_secret(&mut node),
                 false => replace_content(&mut node),
             }
-            object::encode(Schema::get(), &node, Some(&opened)).ok()
+            object::encode(Schema::get(), &node, Some(&plaintext)).ok()
         });
         Some(match redacted {
             Some(object) => Redacted::Object(object),
@@ -77,18 +78,18 @@ impl RedactionContext {
         })
     }
 
-    /// An object of which nothing is known but its place.
-    fn name_alone(&self, place: &ObjectKey<'_>) -> Option<Vec<u8>> {
-        let (version, kind) = match (place.known, place.directory.split_once('/')) {
+    /// Builds a placeholder object from an etcd key alone.
+    fn placeholder(&self, object_key: &ObjectKey<'_>) -> Option<Vec<u8>> {
+        let (version, kind) = match (object_key.known, object_key.directory.split_once('/')) {
             (Some(known), _) => (join(&known.group, "v1"), &*known.kind),
             (None, Some((group, plural))) => self.api.defined(group, plural)?,
             (None, None) => return None,
         };
-        let (namespace, name) = (place.namespace, place.name);
+        let (namespace, name) = (object_key.namespace, object_key.name);
         let map = || Node::new(Value::Map(Vec::new()));
-        let (mut object, mut metadata, mut notes) = (map(), map(), map());
-        notes.set("redacted", Node::text("it was encrypted"));
-        metadata.set("annotations", notes);
+        let (mut object, mut metadata, mut annotations) = (map(), map(), map());
+        annotations.set("redacted", Node::text("it was encrypted"));
+        metadata.set("annotations", annotations);
         metadata.set("name", Node::text(name));
         if let Some(namespace) = namespace {
             metadata.set("namespace", Node::text(namespace));
@@ -100,7 +101,7 @@ impl RedactionContext {
     }
 }
 
-/// A Secret: the names in it stay, and what it is for.
+/// Redacts a Secret, but keeps its data keys and its type.
 fn replace_secret(node: &mut Node) {
     node.remove(&[UNKNOWN]);
     for part in ["data", "stringData"] {
@@ -115,7 +116,7 @@ fn replace_secret(node: &mut Node) {
     if let Some(metadata) = node.get_mut("metadata") {
         metadata.remove(&[UNKNOWN]);
         for member in members(metadata.get_mut("annotations")) {
-            // Which account a token is for says nothing secret.
+            // Annotations such as the service account of a token are not secret.
             if !member.name.starts_with("kubernetes.io/") {
                 member.node = replaced(&member.node);
             }
@@ -123,7 +124,7 @@ fn replace_secret(node: &mut Node) {
     }
 }
 
-/// Any other object: what its key says stays, and all names in it.
+/// Redacts any other object, but keeps its identity and all field names.
 fn replace_content(node: &mut Node) {
     node.remove(&[UNKNOWN]);
     for member in members(Some(node)) {
@@ -149,7 +150,7 @@ fn members(node: Option<&mut Node>) -> &mut [Member] {
     }
 }
 
-/// A value of the same type and length that says nothing.
+/// Returns a filler value of the same type and length.
 fn replaced(node: &Node) -> Node {
     let ones = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "1");
     Node::new(match &node.value {
@@ -161,7 +162,7 @@ fn replaced(node: &Node) -> Node {
                 .then(|| STANDARD.decode(text).ok())
                 .flatten();
             Value::Text(match bytes {
-                // A server reads these as numbers and as bytes.
+                // kube-apiserver parses these strings as numbers or as base64.
                 _ if is_time || is_quantity(text) => ones(text),
                 Some(bytes) => STANDARD.encode(all(&bytes)),
                 None => char::from(FILL).to_string().repeat(text.len()),
@@ -177,7 +178,7 @@ fn replaced(node: &Node) -> Node {
     })
 }
 
-/// A user of etcd (`authpb.User`) with another password.
+/// Redacts the password hash of an etcd user (`authpb.User`).
 pub fn user(value: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     for field in Fields::new(value) {

@@ -1,4 +1,4 @@
-//! Objects as people ask `kubectl get` for them: `pods`, `deploy/web`, `gadgets`.
+//! Selects objects with the arguments of `kubectl get`: `pods`, `deploy/web`, `gadgets`.
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -11,21 +11,21 @@ use crate::etcd::mvcc::index::Index;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::{ROOTS, Resource};
 
-/// Where a server keeps what custom resources are.
+/// The directory of the CustomResourceDefinitions (CRDs).
 const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
-/// Objects that are meant by their kinds: `KIND`, `KIND/NAME`, or several kinds with commas. Only
-/// those of a namespace, if one is given, and those in none.
+/// A selection of objects: `KIND`, `KIND/NAME`, or a comma-separated list of kinds. With a
+/// namespace, it matches only objects in that namespace and cluster-scoped objects.
 #[derive(Debug)]
 pub struct ResourceSelector<'a> {
-    /// Where such objects are, with a slash at the end.
+    /// The key prefixes of the selected resources, each with a trailing slash.
     directories: Vec<String>,
     name: Option<&'a str>,
     namespace: Option<&'a str>,
 }
 
 impl<'a> ResourceSelector<'a> {
-    /// What `asked` means; `None` if there is no such kind.
+    /// Parses `asked`. Returns `None` if the cluster has no such kind.
     pub fn read(
         snapshot: &Snapshot,
         index: &Index,
@@ -44,7 +44,7 @@ impl<'a> ResourceSelector<'a> {
                 .iter()
                 .filter(|known| known.is_called(kind));
             let mut found: Vec<Cow<'_, Resource>> = built_in.map(Cow::Borrowed).collect();
-            // A custom resource can have the name of one that a server knows: that one counts.
+            // A built-in resource takes precedence over a custom resource with the same name.
             if found.is_empty() {
                 let custom = custom.get_or_insert_with(|| custom_resources(snapshot, index));
                 let called = custom.iter().filter(|known| known.is_called(kind)).cloned();
@@ -67,32 +67,32 @@ impl<'a> ResourceSelector<'a> {
         })
     }
 
-    /// Those that are there, by their positions in `index`, in the order of keys.
+    /// Returns the positions of the matching objects in `index`, in key order.
     pub fn positions(&self, snapshot: &Snapshot, index: &Index) -> Vec<usize> {
         let directories = self.directories.iter();
         let all = directories.flat_map(|directory| index.range(snapshot, directory.as_bytes()));
-        let is_meant = |&position: &usize| {
+        let is_selected = |&position: &usize| {
             let kv = index.get(snapshot, position);
             kv.is_some_and(|kv| self.means(kv.key))
         };
-        let mut positions: Vec<usize> = all.filter(is_meant).collect();
+        let mut positions: Vec<usize> = all.filter(is_selected).collect();
         positions.sort_unstable();
         positions.dedup();
         positions
     }
 
-    /// Whether it is the key of such an object.
+    /// Returns true if `key` matches the selector.
     pub fn means(&self, key: &[u8]) -> bool {
         let mut directories = self.directories.iter();
-        let names = ObjectKey::split(key).map(|place| (place.namespace, place.name));
-        names.is_some_and(|(lies_in, is_called)| {
-            let is_of = |wanted| lies_in.is_none_or(|lies_in| lies_in == wanted);
+        let names = ObjectKey::split(key).map(|object_key| (object_key.namespace, object_key.name));
+        names.is_some_and(|(in_namespace, is_called)| {
+            let is_of = |wanted| in_namespace.is_none_or(|in_namespace| in_namespace == wanted);
             self.namespace.is_none_or(is_of) && self.name.is_none_or(|name| name == is_called)
         }) && directories.any(|directory| key.starts_with(directory.as_bytes()))
     }
 }
 
-/// The words of a command line, where `pod web` means `pod/web`. Keys stay what they are.
+/// Rewrites the arguments `pod web` to `pod/web`. Keys are left unchanged.
 pub fn joined<'w>(
     snapshot: &Snapshot,
     index: &Index,
@@ -120,17 +120,17 @@ pub fn joined<'w>(
     }
 }
 
-/// The kinds that the cluster's definitions add.
+/// Returns the resources that the cluster's CRDs define.
 fn custom_resources(snapshot: &Snapshot, index: &Index) -> Vec<Resource> {
     let ranges = ROOTS.map(|root| index.range(snapshot, format!("{root}{DEFINITIONS}").as_bytes()));
     let definitions = ranges.into_iter().flatten();
     definitions
-        .filter_map(|position| defined(index.read(snapshot, position)?.value))
+        .filter_map(|position| resource_of_crd(index.read(snapshot, position)?.value))
         .collect()
 }
 
-/// What a stored definition calls its resource.
-fn defined(definition: &[u8]) -> Option<Resource> {
+/// Reads the names of a resource from its stored CRD.
+fn resource_of_crd(definition: &[u8]) -> Option<Resource> {
     let definition: Value = serde_json::from_slice(definition).ok()?;
     let (spec, names) = (&definition["spec"], &definition["spec"]["names"]);
     let text = |value: &Value| value.as_str().map(str::to_owned);
@@ -146,14 +146,14 @@ fn defined(definition: &[u8]) -> Option<Resource> {
 }
 
 impl Resource {
-    /// Whether people call it so: plural, singular, kind or short name, in small or large letters,
-    /// with or without the group.
+    /// Returns true if `asked` is the plural, singular, kind or short name of the resource, in any
+    /// case, with or without the group.
     pub fn is_called(&self, asked: &str) -> bool {
         let (name, group) = match asked.split_once('.') {
             Some((name, group)) => (name, Some(group)),
             None => (asked, None),
         };
-        // A version can stand before the group.
+        // A version can precede the group.
         let is_group = |group: &str| {
             let after = group.split_once('.').map(|(_, after)| after);
             group == self.group || after == Some(&self.group)

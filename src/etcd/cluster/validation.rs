@@ -1,7 +1,7 @@
-//! What is wrong with a set of changes although each value is right by itself: kube-apiserver would
-//! not get ready on it, or a person may have meant something else.
+//! Validates changed objects in the context of the cluster. Finds changes that would keep
+//! kube-apiserver from becoming ready, and changes that the user probably did not intend.
 //!
-//! [`save`](crate::k8s::display::save) has looked at each object before.
+//! [`save`](crate::k8s::display::save) has already validated each object on its own.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -23,61 +23,62 @@ use crate::k8s::schema::Schema;
 use crate::k8s::verify::verify;
 use crate::k8s::{custom_resources, display, text_encoding};
 
-/// Something about one changed key.
+/// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObjectWarning {
-    /// etcd's key.
+    /// The etcd key.
     pub key: Vec<u8>,
-    /// What.
+    /// The problem.
     pub concern: Concern,
 }
 
-/// What can be wrong.
+/// A problem with a changed object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Concern {
-    /// The value is encrypted, and no earlier one of its key: its name may be another one.
+    /// The value is ciphertext that was never stored at this key, so its object may have another
+    /// name.
     EncryptedElsewhere,
-    /// The value is plain, and all others of its kind are encrypted.
+    /// The value is not encrypted, but all other objects of its resource are.
     NotEncrypted,
-    /// The value cannot be encrypted, or not be read again.
+    /// The value cannot be encrypted, or cannot be decrypted again.
     Undecryptable(DecryptError),
-    /// The value is no object that a server could read, where one must be; why.
+    /// The key must hold an object, but kube-apiserver could not decode the value for this reason.
     Unreadable(String),
-    /// The object is of another kind than those beside it.
+    /// The kind differs from that of the other objects in the directory.
     OtherKind {
-        /// What the object says.
+        /// The kind of the object.
         says: String,
-        /// What they are.
+        /// The kind of the other objects.
         others: String,
     },
     /// The object is of a version that the cluster does not know.
     OtherVersion {
-        /// What the object says.
+        /// The apiVersion of the object.
         says: String,
         /// The versions of its group, or of its kind, that are served.
         served: Vec<String>,
     },
-    /// The object has another name or namespace than its key.
+    /// The name or namespace of the object does not match its key.
     OtherName {
         /// `metadata.name` or `metadata.namespace`.
         field: &'static str,
-        /// What the object says.
+        /// The value of the field.
         says: String,
     },
-    /// The object had a name or a uid before, and has none.
+    /// The object has lost its name or UID.
     Lost(&'static str),
-    /// A new object without a uid.
+    /// A new object without a UID.
     NoUid,
     /// A new object that is marked for deletion.
     Terminating,
-    /// A new service without an address.
+    /// A new service without a cluster IP.
     NoAddress,
     /// A pod that is being deleted loses a finalizer: its containers may still run.
     Finalizer,
 }
 
 impl Concern {
-    /// Whether kube-apiserver would fail on it. The others are for a person to look at.
+    /// Returns true if kube-apiserver would fail on the object. Other concerns are only warnings.
     pub fn is_fatal(&self) -> bool {
         matches!(
             self,
@@ -95,44 +96,45 @@ impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Concern::EncryptedElsewhere => f.write_str(
-                "the value is encrypted, and was never at this key: nobody can tell whether \
-                 kube-apiserver reads it here; give the cluster's key file, and copy it again: \
+                "the value is encrypted and was never at this key, so kube-apiserver may not be \
+                 able to read it here; give the cluster's key file, and copy it again: \
+                 \
                  --encryption-config FILE",
             ),
             Concern::NotEncrypted => f.write_str(
-                "the value is not encrypted, as all others beside it are: kube-apiserver may not \
-                 read it; give the cluster's key file: --encryption-config FILE",
+                "the value is not encrypted, but all others next to it are, so kube-apiserver may \
+                 not read it; give the cluster's key file: --encryption-config FILE",
             ),
-            Concern::Undecryptable(closed) => closed.fmt(f),
+            Concern::Undecryptable(error) => error.fmt(f),
             Concern::Unreadable(why) => f.write_str(why),
             Concern::OtherKind { says, others } => {
                 write!(
                     f,
-                    "its kind is {says:?}, and those beside it are {others:?}: correct the kind, \
-                     or move it to where others of its kind are"
+                    "its kind is {says:?}, but the objects next to it are {others:?}: correct the \
+                     kind, or move it to the directory of its kind"
                 )
             }
             Concern::OtherVersion { says, served } => {
                 write!(f, "the cluster does not know the apiVersion {says}; ")?;
                 match &served[..] {
-                    [] => f.write_str("nor any other one of its group"),
+                    [] => f.write_str("it knows no version of that group"),
                     served => write!(f, "it knows {}", served.join(", ")),
                 }
             }
             Concern::OtherName { field, says } => {
-                write!(f, "{field} is {says:?}, which is not what the key says")
+                write!(f, "{field} is {says:?}, which does not match the key")
             }
-            Concern::Lost(field) => write!(f, "{field} is gone: take it from .boltfs/base"),
+            Concern::Lost(field) => write!(f, "{field} was removed: copy it from .boltfs/base"),
             Concern::NoUid => f.write_str(
-                "the new object has no metadata.uid: controllers cannot tell it from another one",
+                "the new object has no metadata.uid: controllers need one to identify it",
             ),
             Concern::Terminating => f.write_str(
-                "it has a metadata.deletionTimestamp: the cluster goes on deleting it, and what is \
-                 in it. Take that line out, or take the object from an earlier revision",
+                "it has a metadata.deletionTimestamp: the cluster will continue to delete it and \
+                 its contents. Remove that line, or copy the object from an earlier revision",
             ),
             Concern::NoAddress => f.write_str(
-                "a new service gets its spec.clusterIP from a running server alone: make it with \
-                 kubectl",
+                "only a running kube-apiserver can assign the spec.clusterIP of a new service: \
+                 create it with kubectl",
             ),
             Concern::Finalizer => f.write_str(
                 "the pod is being deleted and loses a finalizer: its containers may still run",
@@ -141,23 +143,24 @@ impl fmt::Display for Concern {
     }
 }
 
-/// Looks at `changes` of the base that `index`, the latest one, shows. In the order of keys.
+/// Validates `changes` against `index`, the latest revision of the base. Returns the warnings in
+/// key order.
 pub fn review(
     snapshot: &Snapshot,
     index: &Index,
     changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
 ) -> Vec<ObjectWarning> {
-    let mut look = Look {
+    let mut validator = Validator {
         siblings: Siblings {
             snapshot,
             index,
             known: HashMap::new(),
         },
-        own: own_values(snapshot, changes),
+        reverted: reverted_values(snapshot, changes),
         changes,
         api: None,
     };
-    let mut remarks = Vec::new();
+    let mut warnings = Vec::new();
     for (key, change) in changes {
         let KeyChange::Put(value) = *change else {
             continue;
@@ -167,41 +170,44 @@ pub fn review(
         let before = before.map(|kv| kv.value);
         if before != Some(value) {
             let stored = position.and_then(|position| index.get(snapshot, position));
-            let is_sealed = match look.seals(key, value, stored.map(|kv| kv.value)) {
-                Ok(is_sealed) => is_sealed,
+            let will_encrypt = match validator.will_encrypt(key, value, stored.map(|kv| kv.value)) {
+                Ok(will_encrypt) => will_encrypt,
                 Err(concern) => {
-                    remarks.extend(concern.map(|concern| ObjectWarning {
+                    warnings.extend(concern.map(|concern| ObjectWarning {
                         key: key.clone(),
                         concern,
                     }));
                     continue;
                 }
             };
-            let concerns = look.at(key, value, before, is_sealed).into_iter();
-            remarks.extend(concerns.map(|concern| ObjectWarning {
+            let concerns = validator
+                .check(key, value, before, will_encrypt)
+                .into_iter();
+            warnings.extend(concerns.map(|concern| ObjectWarning {
                 key: key.clone(),
                 concern,
             }));
         }
     }
-    remarks
+    warnings
 }
 
-/// What is known while changes are looked at.
-struct Look<'a> {
+/// The state of one validation run.
+struct Validator<'a> {
     siblings: Siblings<'a>,
-    own: HashMap<&'a [u8], &'a [u8]>,
+    reverted: HashMap<&'a [u8], &'a [u8]>,
     changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
-    /// What the cluster serves, once it was asked for.
+    /// The APIs that the cluster serves, loaded on first use.
     api: Option<Discovery>,
 }
 
-impl Look<'_> {
-    /// Whether `value` is encrypted when it is stored over `stored`.
+impl Validator<'_> {
+    /// Returns true if `value` will be encrypted when it replaces `stored`.
     ///
     /// # Errors
-    /// It is encrypted already, and what is wrong with that; or it cannot be.
-    fn seals(
+    /// The value cannot be encrypted, or is already ciphertext. `None` means acceptable ciphertext,
+    /// which needs no further checks.
+    fn will_encrypt(
         &self,
         key: &[u8],
         value: &[u8],
@@ -209,33 +215,33 @@ impl Look<'_> {
     ) -> Result<bool, Option<Concern>> {
         let keys = self.siblings.index.keys();
         if !value.starts_with(ENCRYPTED) {
-            let sealed = keys.encrypt(key, value, stored);
-            let sealed = sealed.map_err(|closed| Some(Concern::Undecryptable(closed)))?;
-            return Ok(sealed.starts_with(ENCRYPTED));
+            let encrypted = keys.encrypt(key, value, stored);
+            let encrypted = encrypted.map_err(|error| Some(Concern::Undecryptable(error)))?;
+            return Ok(encrypted.starts_with(ENCRYPTED));
         }
         Err(match keys.decrypt(key, value) {
-            _ if self.own.contains_key(key) => None,
+            _ if self.reverted.contains_key(key) => None,
             Ok(_) => None,
             Err(_) if keys.is_empty() => Some(Concern::EncryptedElsewhere),
-            Err(closed) => Some(Concern::Undecryptable(closed)),
+            Err(error) => Some(Concern::Undecryptable(error)),
         })
     }
 
-    fn at(
+    fn check(
         &mut self,
         key: &[u8],
         value: &[u8],
         before: Option<&[u8]>,
-        is_sealed: bool,
+        will_encrypt: bool,
     ) -> Vec<Concern> {
         let was_encrypted = before.is_some_and(|value| value.starts_with(ENCRYPTED));
-        let beside = self.siblings.of(key);
-        if (was_encrypted || matches!(beside, Beside::Encrypted)) && !is_sealed {
+        let siblings = self.siblings.of(key);
+        if (was_encrypted || matches!(siblings, SiblingValues::Encrypted)) && !will_encrypt {
             return vec![Concern::NotEncrypted];
         }
-        let others = match (before, beside) {
+        let others = match (before, siblings) {
             (Some(before), _) => object::kind_of(before).map(|(_, kind)| kind),
-            (None, Beside::Objects(others)) => Some(others.clone()),
+            (None, SiblingValues::Objects(others)) => Some(others.clone()),
             _ => None,
         };
         if let Some(why) = unreadable(value, before, others.is_some()) {
@@ -250,7 +256,7 @@ impl Look<'_> {
         let mut concerns = Vec::new();
         concerns.extend(self.other_version(key, &api_version, &says, before));
         let metadata = object::metadata(value);
-        // Of an object that was there, the rest does not count.
+        // Skip the remaining checks if the metadata of an existing object is unchanged.
         let is_same = metadata.is_some() && before.and_then(object::metadata) == metadata;
         if !is_same && let Some(node) = object::read(value) {
             let before = before.and_then(object::read);
@@ -259,8 +265,8 @@ impl Look<'_> {
         concerns
     }
 
-    /// Whether the cluster does not know the version of an object. What is stored already tells
-    /// that it does.
+    /// Reports an apiVersion that the cluster does not know. A version that is already stored
+    /// counts as known.
     fn other_version(
         &mut self,
         key: &[u8],
@@ -268,7 +274,7 @@ impl Look<'_> {
         kind: &str,
         before: Option<&[u8]>,
     ) -> Option<Concern> {
-        let place = ObjectKey::of(key)?;
+        let object_key = ObjectKey::of(key)?;
         if before
             .and_then(object::kind_of)
             .is_some_and(|(before, _)| before == api_version)
@@ -278,7 +284,7 @@ impl Look<'_> {
         let Siblings {
             snapshot, index, ..
         } = self.siblings;
-        let mut stored = index.range(snapshot, place.resource);
+        let mut stored = index.range(snapshot, object_key.resource);
         let first = index.get(snapshot, stored.next()?).map(|kv| kv.value);
         if first
             .and_then(object::kind_of)
@@ -287,7 +293,7 @@ impl Look<'_> {
             return None;
         }
         let api = self.api.get_or_insert_with(|| {
-            let mut api = Discovery::read(snapshot, index, place.root.as_bytes());
+            let mut api = Discovery::read(snapshot, index, object_key.root.as_bytes());
             for (key, change) in self.changes {
                 if let KeyChange::Put(value) = *change {
                     api.add(key, value);
@@ -297,7 +303,7 @@ impl Look<'_> {
         });
         let (group, version) = split(api_version);
         let served = match api.definition(group, kind) {
-            // It need not be served.
+            // A CRD version is valid for storage even if it is not served.
             Some(found) => found
                 .versions
                 .iter()
@@ -312,35 +318,34 @@ impl Look<'_> {
     }
 }
 
-/// Why a server could not read `value`, over `before`. `must_be`: it must be an object there.
-fn unreadable(value: &[u8], before: Option<&[u8]>, must_be: bool) -> Option<String> {
+/// Returns the reason why kube-apiserver could not decode `value`, which replaces `before`.
+/// `must_be_object` also rejects values that are not objects at all.
+fn unreadable(value: &[u8], before: Option<&[u8]>, must_be_object: bool) -> Option<String> {
     if value.starts_with(MAGIC) || value.starts_with(cbor::MAGIC) {
         let unreadable = verify(Schema::get(), value).err()?;
         return Some(format!(
-            "kube-apiserver could not decode it: {unreadable}. Its lengths are part of it, and no \
-             editor of texts corrects them"
+            "kube-apiserver could not decode it: {unreadable}. The encoding contains length \
+             prefixes, which a text editor does not update"
         ));
     }
     if custom_resources::read(value).is_some() {
         return None;
     }
-    // It was stored as it was written.
+    // The value was stored as written, without encoding.
     match display::save(value, before) {
-        Err(refusal) => Some(refusal.to_string()),
-        Ok(_) if !must_be => None,
+        Err(error) => Some(error.to_string()),
+        Ok(_) if !must_be_object => None,
         Ok(_) => Some(
             match text_encoding::of(value).and_then(|text| display::read(&text)) {
-                Err(refusal) => refusal.to_string(),
-                Ok(_) => {
-                    "an object must stand here, with its apiVersion, kind and metadata".to_owned()
-                }
+                Err(error) => error.to_string(),
+                Ok(_) => "expected an object with apiVersion, kind and metadata".to_owned(),
             },
         ),
     }
 }
 
-/// The changed keys whose encrypted value is one that they had before, at whatever revision.
-fn own_values<'a>(
+/// Returns the changed keys whose new ciphertext is one that they had at an earlier revision.
+fn reverted_values<'a>(
     snapshot: &Snapshot,
     changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
 ) -> HashMap<&'a [u8], &'a [u8]> {
@@ -352,53 +357,53 @@ fn own_values<'a>(
     if wanted.is_empty() {
         return wanted;
     }
-    let mut own = HashMap::new();
+    let mut reverted = HashMap::new();
     let records = bucket(snapshot, KEY_BUCKET).ok().flatten();
     for element in records.iter().flat_map(|bucket| bucket.iter()).flatten() {
         if let Ok(record) = Record::read(&element)
             && let Some((&key, &value)) = wanted.get_key_value(record.kv.key)
             && record.kv.value == value
         {
-            own.insert(key, value);
+            reverted.insert(key, value);
         }
     }
-    own
+    reverted
 }
 
-/// What the values beside a key are.
-enum Beside {
+/// A summary of the values next to a key.
+enum SiblingValues {
     /// All of them are encrypted.
     Encrypted,
-    /// Objects of this kind, as far as the first and the last one tell.
+    /// Objects of this kind, judging by the first and the last one.
     Objects(String),
-    /// There are none, or they are not alike.
-    Others,
+    /// There are none, or they differ.
+    Mixed,
 }
 
-/// What lies beside the changed keys, by their directory.
+/// A cache of the summaries of the directories that contain changed keys.
 struct Siblings<'a> {
     snapshot: &'a Snapshot,
     index: &'a Index,
-    known: HashMap<Vec<u8>, Beside>,
+    known: HashMap<Vec<u8>, SiblingValues>,
 }
 
 impl Siblings<'_> {
-    fn of(&mut self, key: &[u8]) -> &Beside {
-        match self.beside(key) {
-            None => &Beside::Others,
+    fn of(&mut self, key: &[u8]) -> &SiblingValues {
+        match self.nearest_directory(key) {
+            None => &SiblingValues::Mixed,
             Some((prefix, range)) => {
-                let there = || look(self.snapshot, self.index, range);
-                self.known.entry(prefix.to_vec()).or_insert_with(there)
+                let summary = || summarize(self.snapshot, self.index, range);
+                self.known.entry(prefix.to_vec()).or_insert_with(summary)
             }
         }
     }
 
-    /// The nearest directory above `key` that has other keys, its namespace or its resource, and
-    /// where these are.
-    fn beside<'k>(&self, key: &'k [u8]) -> Option<(&'k [u8], Range<usize>)> {
+    /// Returns the nearest directory above `key` (its namespace or its resource) that has other
+    /// keys, and their positions in the index.
+    fn nearest_directory<'k>(&self, key: &'k [u8]) -> Option<(&'k [u8], Range<usize>)> {
         let mut directory = key;
-        // What lies above a resource are other kinds.
-        let resource = ObjectKey::of(key).map_or(0, |place| place.resource.len());
+        // Directories above the resource hold other kinds.
+        let resource = ObjectKey::of(key).map_or(0, |object_key| object_key.resource.len());
         while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
             let prefix = key.get(..=slash).unwrap_or_default();
             directory = key.get(..slash).unwrap_or_default();
@@ -416,21 +421,21 @@ impl Siblings<'_> {
     }
 }
 
-/// What the values at these positions are.
-fn look(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> Beside {
+/// Summarizes the values at these positions.
+fn summarize(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> SiblingValues {
     let value = |at| index.read(snapshot, at).map(|kv| kv.value);
     let mut values = range.clone().filter_map(value);
     if values.all(|value| value.starts_with(ENCRYPTED)) {
-        return Beside::Encrypted;
+        return SiblingValues::Encrypted;
     }
     let kind_at = |at| object::kind_of(value(at)?).map(|(_, kind)| kind);
     match (kind_at(range.start), kind_at(range.end.saturating_sub(1))) {
-        (Some(first), Some(last)) if first == last => Beside::Objects(first),
-        _ => Beside::Others,
+        (Some(first), Some(last)) if first == last => SiblingValues::Objects(first),
+        _ => SiblingValues::Mixed,
     }
 }
 
-/// What is to be said of a changed object. `before`: what it was.
+/// Checks the metadata of a changed object. `before` is the previous object.
 fn object_concerns(key: &[u8], node: &Node, before: Option<&Node>) -> Vec<Concern> {
     let text = |name| node.text_at(&["metadata", name]);
     let mut concerns = Vec::new();

@@ -1,12 +1,10 @@
-//! The files that hold a cluster's keys.
+//! Parses the files that hold a cluster's encryption keys.
 //!
-//! | who has it | file |
+//! | owner | file |
 //! | --- | --- |
-//! | kube-apiserver | `EncryptionConfiguration`, once `EncryptionConfig`, as YAML or JSON |
+//! | kube-apiserver | `EncryptionConfiguration` (formerly `EncryptionConfig`), YAML or JSON |
 //! | Talos | the machine configuration: a secret for each provider, or `KubeEtcdEncryptionConfig` |
-//! | talosctl | `keyring.yaml`, which machine configurations are made from |
-
-use std::fmt;
+//! | talosctl | `secrets.yaml`, from which machine configurations are generated |
 
 use base64::Engine as _;
 use base64::alphabet::STANDARD;
@@ -21,64 +19,52 @@ use crate::k8s::validation_error::ValidationError;
 
 /// The flag of kube-apiserver that names its key file.
 const FLAG: &str = "--encryption-provider-config=";
-/// Padding can be missing in what was copied by hand.
+/// Base64 with optional padding, which is easily lost when a secret is copied by hand.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Why a file gives no keys.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The reason why no keys can be read from a file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyFileError {
-    /// It is not text.
+    /// The file is not text.
+    #[error("it is not text")]
     NotText,
-    /// It is neither YAML nor JSON.
+    /// The file is neither YAML nor JSON.
+    #[error("{0}")]
     Syntax(ValidationError),
-    /// It is another file.
+    /// The file is not a key file.
+    #[error(
+        "it is not an EncryptionConfiguration of kube-apiserver, nor a Talos machine \
+         configuration with a key"
+    )]
     Other,
-    /// It is the manifest of kube-apiserver, and names the key file.
+    /// The file is the manifest of kube-apiserver, which names this key file.
+    #[error("it is the manifest of kube-apiserver, and names the key file: {0}")]
     Manifest(String),
-    /// Something in it is wrong.
+    /// An entry is invalid.
+    #[error("line {line}: {what}")]
     Wrong {
         /// The line.
         line: usize,
-        /// What.
+        /// The reason.
         what: String,
     },
 }
 
-impl fmt::Display for KeyFileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            KeyFileError::NotText => f.write_str("it is not text"),
-            KeyFileError::Syntax(refusal) => refusal.fmt(f),
-            KeyFileError::Other => f.write_str(
-                "it is no EncryptionConfiguration of kube-apiserver, and no machine configuration \
-                 of Talos with a key",
-            ),
-            KeyFileError::Manifest(path) => write!(
-                f,
-                "it is the manifest of kube-apiserver, and names the key file: {path}"
-            ),
-            KeyFileError::Wrong { line, what } => write!(f, "line {line}: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for KeyFileError {}
-
 type Result<T> = std::result::Result<T, KeyFileError>;
 
-fn wrong<T>(node: &Node, what: impl Into<String>) -> Result<T> {
+fn invalid<T>(node: &Node, what: impl Into<String>) -> Result<T> {
     let (line, what) = (node.line, what.into());
     Err(KeyFileError::Wrong { line, what })
 }
 
 impl EncryptionKeys {
-    /// The keys in a file.
+    /// Reads the keys from a key file.
     ///
     /// # Errors
-    /// Why it gives none.
+    /// The file is not a key file, or has an invalid entry.
     pub fn read(file: &[u8]) -> Result<EncryptionKeys> {
         let text = text(file).ok_or(KeyFileError::NotText)?;
         if let Some((_, path)) = text.split_once(FLAG) {
@@ -91,13 +77,13 @@ impl EncryptionKeys {
         for (line, document) in documents(&text) {
             let node = match read_object(document) {
                 Ok(node) => node,
-                Err(mut refusal) => {
-                    refusal.line += line;
-                    broken = broken.or(Some(KeyFileError::Syntax(refusal)));
+                Err(mut error) => {
+                    error.line += line;
+                    broken = broken.or(Some(KeyFileError::Syntax(error)));
                     continue;
                 }
             };
-            let found = entries(&node).map_err(|e| moved(e, line))?;
+            let found = entries(&node).map_err(|e| with_file_line(e, line))?;
             is_found |= found.is_some();
             keys.add(EncryptionKeys::new(found.unwrap_or_default()));
         }
@@ -109,8 +95,8 @@ impl EncryptionKeys {
     }
 }
 
-/// The error with the line of the file, where the document starts after `before` lines.
-fn moved(e: KeyFileError, before: usize) -> KeyFileError {
+/// Converts the line of an error from a document to its file, in which `before` lines precede it.
+fn with_file_line(e: KeyFileError, before: usize) -> KeyFileError {
     match e {
         KeyFileError::Wrong { line, what } => {
             let line = line + before;
@@ -120,7 +106,7 @@ fn moved(e: KeyFileError, before: usize) -> KeyFileError {
     }
 }
 
-/// The text of a file, as editors save it.
+/// Decodes UTF-8, or UTF-16 with a byte order mark.
 fn text(file: &[u8]) -> Option<String> {
     let units = |of: fn([u8; 2]) -> u16| {
         let pairs = file.get(2..).unwrap_or_default().chunks_exact(2);
@@ -135,16 +121,16 @@ fn text(file: &[u8]) -> Option<String> {
     }
 }
 
-/// The documents in a file of YAML, and the number of lines before each. A line that starts with
-/// three dashes divides them, wherever it stands.
+/// Splits a YAML file into documents, each with the number of lines before it. Every `---` line is
+/// a separator, whatever its context.
 fn documents(text: &str) -> Vec<(usize, &str)> {
     let mut documents = Vec::new();
     let (mut start, mut at, mut before) = (0, 0, 0);
     for (number, line) in text.split_inclusive('\n').enumerate() {
-        let is_divided = line
+        let is_separator = line
             .strip_prefix("---")
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
-        if is_divided {
+        if is_separator {
             documents.push((before, text.get(start..at).unwrap_or_default()));
             (start, before) = (at, number);
         }
@@ -159,7 +145,7 @@ fn documents(text: &str) -> Vec<(usize, &str)> {
     documents
 }
 
-/// What a document says of keys; `None` if it is about something else.
+/// Reads the resource entries of a document. Returns `None` if it is not about encryption.
 fn entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
     let kind = document.get("kind").and_then(Node::as_text);
     match (kind, document.get("config")) {
@@ -169,47 +155,53 @@ fn entries(document: &Node) -> Result<Option<Vec<ResourceConfig>>> {
         (Some("KubeEtcdEncryptionConfig"), Some(config)) => return configuration(config).map(Some),
         _ => {}
     }
-    let ways = ["cluster", "secrets"]
+    let providers = ["cluster", "secrets"]
         .into_iter()
         .filter_map(|name| document.get(name));
-    let ways = ways.map(of_talos).collect::<Result<Vec<_>>>()?.concat();
-    Ok((!ways.is_empty()).then(|| {
+    let providers = providers
+        .map(talos_providers)
+        .collect::<Result<Vec<_>>>()?
+        .concat();
+    Ok((!providers.is_empty()).then(|| {
         let resources = vec!["secrets".to_owned()];
-        vec![ResourceConfig { resources, ways }]
+        vec![ResourceConfig {
+            resources,
+            providers,
+        }]
     }))
 }
 
-/// The ways of Talos, from its secrets. They have these names and this order there.
-fn of_talos(keyring: &Node) -> Result<Vec<ProviderConfig>> {
-    let mut ways = Vec::new();
+/// Returns the providers that Talos configures for its secrets, with its key names and order.
+fn talos_providers(secrets: &Node) -> Result<Vec<ProviderConfig>> {
+    let mut providers = Vec::new();
     for (provider, secret, name) in [
         (Provider::SecretBox, "secretboxEncryptionSecret", "key2"),
         (Provider::AesCbc, "aescbcEncryptionSecret", "key1"),
     ] {
-        let members = keyring.members().unwrap_or_default().iter();
+        let members = secrets.members().unwrap_or_default().iter();
         let found = members.filter(|member| member.name.eq_ignore_ascii_case(secret));
         for member in found.filter(|member| member.node.as_text() != Some("")) {
             let name = name.to_owned();
             let secret = read_secret(provider, &member.node)?;
-            ways.push(ProviderConfig::Key(EncryptionKey {
+            providers.push(ProviderConfig::Key(EncryptionKey {
                 provider,
                 name,
                 secret,
             }));
         }
     }
-    if !ways.is_empty() {
-        ways.push(ProviderConfig::Identity);
+    if !providers.is_empty() {
+        providers.push(ProviderConfig::Identity);
     }
-    Ok(ways)
+    Ok(providers)
 }
 
-/// The items of a list in `node`; none if there is no such member.
+/// Returns the items of the list `name`, or an empty slice if the member is missing.
 fn items<'n>(node: &'n Node, name: &str) -> Result<&'n [Node]> {
     match node.get(name).map(|list| (list, &list.value)) {
         None => Ok(&[]),
         Some((_, Value::List(items))) => Ok(items),
-        Some((list, _)) => wrong(list, format!("{name} must be a list")),
+        Some((list, _)) => invalid(list, format!("{name} must be a list")),
     }
 }
 
@@ -221,41 +213,44 @@ fn configuration(node: &Node) -> Result<Vec<ResourceConfig>> {
             .filter_map(Node::as_text)
             .map(str::to_owned)
             .collect();
-        let mut ways = Vec::new();
+        let mut providers = Vec::new();
         for provider in items(entry, "providers")? {
             for member in provider.members().unwrap_or_default() {
-                way(&member.name, &member.node, &mut ways)?;
+                add_provider(&member.name, &member.node, &mut providers)?;
             }
         }
-        entries.push(ResourceConfig { resources, ways });
+        entries.push(ResourceConfig {
+            resources,
+            providers,
+        });
     }
     if entries.is_empty() {
-        return wrong(node, "it lists no resources");
+        return invalid(node, "it lists no resources");
     }
     Ok(entries)
 }
 
-/// Adds the ways of the provider called `name`.
-fn way(name: &str, node: &Node, ways: &mut Vec<ProviderConfig>) -> Result<()> {
+/// Adds the provider `name`, with one entry for each of its keys.
+fn add_provider(name: &str, node: &Node, providers: &mut Vec<ProviderConfig>) -> Result<()> {
     let provider = Provider::ALL.into_iter().find(|known| known.name() == name);
     let Some(provider) = provider else {
         let plugin = node.get("name").and_then(Node::as_text).unwrap_or_default();
-        ways.push(match name {
+        providers.push(match name {
             "identity" => ProviderConfig::Identity,
             "kms" => ProviderConfig::Plugin(plugin.to_owned()),
-            _ => return wrong(node, format!("there is no provider {name:?}")),
+            _ => return invalid(node, format!("there is no provider {name:?}")),
         });
         return Ok(());
     };
     for key in items(node, "keys")? {
         let (Some(name), Some(secret)) = (key.get("name"), key.get("secret")) else {
-            return wrong(key, "a key must have a name and a secret");
+            return invalid(key, "a key must have a name and a secret");
         };
         let secret = read_secret(provider, secret)?;
         let Some(name) = name.as_text().map(str::to_owned) else {
-            return wrong(name, "the name of a key must be text");
+            return invalid(name, "the name of a key must be text");
         };
-        ways.push(ProviderConfig::Key(EncryptionKey {
+        providers.push(ProviderConfig::Key(EncryptionKey {
             provider,
             name,
             secret,
@@ -268,18 +263,18 @@ fn read_secret(provider: Provider, node: &Node) -> Result<Vec<u8>> {
     let text = node.as_text().unwrap_or_default();
     let text: String = text.split_whitespace().collect();
     let Ok(secret) = BASE64.decode(&text) else {
-        return wrong(node, "the secret is not base64");
+        return invalid(node, "the secret is not base64");
     };
     let lengths = provider.secret_lengths();
     if !lengths.contains(&secret.len()) {
         let lengths: Vec<String> = lengths.iter().map(usize::to_string).collect();
         let what = format!(
-            "the secret has {} bytes; one of {} has {}",
+            "the secret has {} bytes; {} needs {}",
             secret.len(),
             provider.name(),
             lengths.join(" or ")
         );
-        return wrong(node, what);
+        return invalid(node, what);
     }
     Ok(secret)
 }

@@ -1,72 +1,70 @@
-//! Why a value stays closed, and where its key is.
+//! Decryption errors, with advice on where to find the key file.
 
 use std::fmt;
 
 use super::cipher::Provider;
 
-/// Why an encrypted value cannot be read, or one cannot be encrypted.
+/// The reason why a value cannot be decrypted, or cannot be encrypted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DecryptError {
-    /// It ends before its text begins.
+    /// The value is truncated before its ciphertext.
     Cut,
     /// No key of this provider and name was given.
     NoKey {
-        /// What it was encrypted with.
+        /// The provider that encrypted the value.
         provider: Provider,
         /// The name of the key.
         name: String,
         /// The keys that were given: provider and name.
         given: Vec<String>,
     },
-    /// The key of this name has another secret.
+    /// The key with this name has a different secret.
     OtherSecret {
-        /// What it was encrypted with.
+        /// The provider that encrypted the value.
         provider: Provider,
         /// The name of the key.
         name: String,
     },
-    /// The key is right, and the value is not whole.
+    /// The key is correct, but the ciphertext is damaged or truncated.
     Damaged,
-    /// The value was copied from this key of etcd, and counts only there.
+    /// The value was copied from this etcd key, and is valid only there.
     Elsewhere(String),
-    /// Only this plugin can open or seal it.
+    /// Only this KMS plugin can decrypt or encrypt the value.
     Plugin(String),
-    /// The key file has no way for it that is known.
+    /// The value names an unknown provider.
     Provider(String),
 }
 
-/// Where clusters have the key file. The names of keys tell who made them.
-fn where_it_is(provider: Provider, name: &str) -> &'static str {
-    const OF_RANCHER: &str = "k3s and RKE2 have it on each server node: \
-         /var/lib/rancher/k3s/server/cred/encryption-config.json, or rke2 in the place of k3s";
-    const OF_TALOS: &str = "Talos has it in the machine configuration of a control plane node: \
-         give that, or the secrets.yaml of talosctl";
-    const OF_OTHERS: &str = "A control plane node has it where --encryption-provider-config in \
-         /etc/kubernetes/manifests/kube-apiserver.yaml says; Talos in the machine configuration; \
-         k3s and RKE2 in /var/lib/rancher/*/server/cred/encryption-config.json";
+/// Returns the usual location of the key file. The key name hints at the distribution.
+fn key_file_location(provider: Provider, name: &str) -> &'static str {
+    const RANCHER: &str = "k3s and RKE2 keep it on each server node: \
+         /var/lib/rancher/k3s/server/cred/encryption-config.json (for RKE2, replace k3s with rke2)";
+    const TALOS: &str = "On Talos, give the machine configuration of a control plane node, \
+         or the secrets.yaml of talosctl";
+    const OTHERS: &str = "On a control plane node, --encryption-provider-config in \
+         /etc/kubernetes/manifests/kube-apiserver.yaml names it. Talos keeps it in the machine \
+         configuration, k3s and RKE2 in /var/lib/rancher/*/server/cred/encryption-config.json";
     match (provider, name) {
-        (_, name) if name.starts_with("aescbckey") || name.starts_with("secretboxkey") => {
-            OF_RANCHER
-        }
-        (Provider::SecretBox, "key2") => OF_TALOS,
-        _ => OF_OTHERS,
+        (_, name) if name.starts_with("aescbckey") || name.starts_with("secretboxkey") => RANCHER,
+        (Provider::SecretBox, "key2") => TALOS,
+        _ => OTHERS,
     }
 }
 
 impl DecryptError {
-    /// What to do about it, in whole sentences; `None` if it is not known.
+    /// Returns advice for the user in whole sentences, if there is any.
     pub fn advice(&self) -> Option<String> {
         match self {
             DecryptError::NoKey { provider, name, .. }
             | DecryptError::OtherSecret { provider, name } => {
-                let place = where_it_is(*provider, name);
+                let location = key_file_location(*provider, name);
                 Some(format!(
-                    "Give the cluster's key file: --encryption-config FILE. {place}."
+                    "Give the cluster's key file: --encryption-config FILE. {location}."
                 ))
             }
             DecryptError::Plugin(_) => Some(
-                "Read it with kube-apiserver. Or replace it by an object that is not encrypted, \
-                 which is served where the key file lists identity."
+                "Read it with kube-apiserver, or replace it with an unencrypted object, which is \
+                 served if the key file lists the identity provider."
                     .to_owned(),
             ),
             _ => None,
@@ -77,7 +75,7 @@ impl DecryptError {
 impl fmt::Display for DecryptError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DecryptError::Cut => f.write_str("encrypted, and cut off before its text begins"),
+            DecryptError::Cut => f.write_str("encrypted, but truncated before its ciphertext"),
             DecryptError::NoKey {
                 provider,
                 name,
@@ -92,20 +90,22 @@ impl fmt::Display for DecryptError {
             }
             DecryptError::OtherSecret { provider, name } => write!(
                 f,
-                "encrypted with another secret than that of the {} key {name:?} in the key file",
+                "encrypted with the {} key {name:?}, which has a different secret in the key file",
                 provider.name()
             ),
             DecryptError::Damaged => {
-                f.write_str("encrypted, and damaged or cut off: the key is the right one")
+                f.write_str("encrypted, but damaged or truncated (the key is correct)")
             }
             DecryptError::Elsewhere(key) => {
                 write!(f, "encrypted for the key {key}, from which it was copied")
             }
             DecryptError::Plugin(name) => write!(
                 f,
-                "encrypted by the KMS plugin {name:?}, which alone has the key"
+                "encrypted by the KMS plugin {name:?}, and only that plugin has the key"
             ),
-            DecryptError::Provider(name) => write!(f, "encrypted in an unknown way, {name:?}"),
+            DecryptError::Provider(name) => {
+                write!(f, "encrypted with the unknown provider {name:?}")
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which key opens a value, and which one seals it.
+//! The keyring: chooses the key that decrypts or encrypts a value.
 
 use std::borrow::Cow;
 
@@ -9,33 +9,33 @@ use super::{ENCRYPTED, resource};
 use crate::k8s::format::cbor;
 use crate::k8s::object::MAGIC;
 
-/// Between the name of a provider and that of a key.
+/// The separator between the provider name and the key name.
 const VERSION: &[u8] = b":v1:";
-/// Longest name of a key that is told, in bytes.
+/// The maximum length of a key name in a message, in bytes.
 const LONGEST_NAME: usize = 100;
 
-/// The keys of a cluster.
+/// The encryption keys of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EncryptionKeys {
     keys: Vec<EncryptionKey>,
-    /// What the first key file says of new objects.
+    /// The providers for new objects, from the first key file.
     entries: Vec<ResourceConfig>,
 }
 
-/// A stored value that is encrypted, in its parts.
-struct Sealed<'a> {
+/// The parts of an encrypted value.
+struct EncryptedValue<'a> {
     provider: Provider,
-    /// The name of the key, a colon, and data. The name can have colons.
+    /// The key name, a colon, and the ciphertext. The name can contain colons.
     rest: &'a [u8],
 }
 
 impl EncryptionKeys {
-    /// The keys of one key file.
+    /// Collects the keys of one key file.
     pub fn new(entries: Vec<ResourceConfig>) -> EncryptionKeys {
-        let ways = entries.iter().flat_map(|entry| &entry.ways);
+        let providers = entries.iter().flat_map(|entry| &entry.providers);
         let mut keys: Vec<EncryptionKey> = Vec::new();
-        for way in ways {
-            if let ProviderConfig::Key(key) = way
+        for provider in providers {
+            if let ProviderConfig::Key(key) = provider
                 && !keys.contains(key)
             {
                 keys.push(key.clone());
@@ -44,7 +44,7 @@ impl EncryptionKeys {
         EncryptionKeys { keys, entries }
     }
 
-    /// Adds the keys of another file: a cluster can have one for each of its servers. The first one
+    /// Adds the keys of another file: each API server of a cluster can have its own. The first file
     /// decides how new objects are stored.
     pub fn add(&mut self, other: EncryptionKeys) {
         if self.entries.is_empty() {
@@ -57,20 +57,21 @@ impl EncryptionKeys {
         }
     }
 
-    /// Whether nothing is known of the cluster: no key, and no other way for its objects.
+    /// Returns true if neither a key nor another provider is configured.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.entries.is_empty()
     }
 
-    /// The keys, in the order of the files.
+    /// Returns the keys, in the order of the files.
     pub fn all(&self) -> &[EncryptionKey] {
         &self.keys
     }
 
-    /// The text of a value that is stored at `etcd_key`: the value itself if it is not encrypted.
+    /// Returns the plaintext of a value that is stored at `etcd_key`, or the value itself if it is
+    /// not encrypted.
     ///
     /// # Errors
-    /// Why it cannot be read.
+    /// The key is missing or wrong, or the value is damaged or was copied from another etcd key.
     pub fn decrypt<'a>(
         &self,
         etcd_key: &[u8],
@@ -79,102 +80,107 @@ impl EncryptionKeys {
         if !stored.starts_with(ENCRYPTED) {
             return Ok(Cow::Borrowed(stored));
         }
-        self.opened(etcd_key, stored)
-            .map(|(text, _)| Cow::Owned(text))
+        self.decrypt_with_key(etcd_key, stored)
+            .map(|(plaintext, _)| Cow::Owned(plaintext))
     }
 
-    /// The text of a value of which nobody knows where it is stored: the object in it tells.
+    /// Decrypts a value whose etcd key is unknown. That key is derived from the object's metadata.
     ///
     /// # Errors
     /// As [`decrypt`](Self::decrypt).
     pub fn decrypt_anywhere<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>, DecryptError> {
         match self.decrypt(b"/registry/-/-", stored) {
             Err(DecryptError::Elsewhere(key)) => self.decrypt(key.as_bytes(), stored),
-            opened => opened,
+            result => result,
         }
     }
 
-    fn opened(
+    fn decrypt_with_key(
         &self,
         etcd_key: &[u8],
         stored: &[u8],
     ) -> Result<(Vec<u8>, &EncryptionKey), DecryptError> {
-        let sealed = Sealed::read(stored)?;
-        let fits = |key: &&EncryptionKey| key.provider == sealed.provider;
+        let encrypted = EncryptedValue::read(stored)?;
+        let fits = |key: &&EncryptionKey| key.provider == encrypted.provider;
         let mut named = None;
         for key in self.keys.iter().filter(fits) {
-            let Some(data) = sealed.data(key) else {
+            let Some(data) = encrypted.data(key) else {
                 continue;
             };
-            // The padding of aescbc is right by chance now and then.
-            let text = cipher::decrypt(key.provider, &key.secret, etcd_key, data);
-            if let Some(text) = text.filter(|text| is_object(text)) {
-                return Ok((text, key));
+            // A wrong aescbc key sometimes yields valid padding by chance.
+            let plaintext = cipher::decrypt(key.provider, &key.secret, etcd_key, data);
+            if let Some(plaintext) = plaintext.filter(|plaintext| is_object(plaintext)) {
+                return Ok((plaintext, key));
             }
-            let is_right = is_started(key, data);
-            // Two keys may have one name.
+            let is_right = decrypts_start(key, data);
+            // Two keys can have the same name.
             if named.is_none() || is_right {
                 named = Some((key, data, is_right));
             }
         }
         Err(match named {
-            None => sealed.no_key(&self.keys),
-            Some((_, data, _)) if data.len() < sealed.provider.least() => DecryptError::Cut,
+            None => encrypted.no_key(&self.keys),
+            Some((_, data, _)) if data.len() < encrypted.provider.min_data_len() => {
+                DecryptError::Cut
+            }
             Some((key, _, false)) => DecryptError::OtherSecret {
                 provider: key.provider,
                 name: key.name.clone(),
             },
-            Some((key, data, true)) => match resource::of_copy(etcd_key, key, data) {
+            Some((key, data, true)) => match resource::original_key(etcd_key, key, data) {
                 Some(other) => DecryptError::Elsewhere(other),
                 None => DecryptError::Damaged,
             },
         })
     }
 
-    /// The value to store for `text` at `etcd_key`, where `before` is stored: that one if it has
-    /// this text; otherwise encrypted as `before` was, and for a new key as the server would do it.
+    /// Returns the value to store for `plaintext` at `etcd_key`, whose current value is `before`.
+    /// That is `before` itself if the plaintext is unchanged. Otherwise the plaintext is encrypted
+    /// as `before` was, or for a new etcd key as kube-apiserver would encrypt it.
     ///
     /// # Errors
-    /// Only a plugin could encrypt it.
+    /// Only a KMS plugin could encrypt the value.
     pub fn encrypt<'a>(
         &self,
         etcd_key: &[u8],
-        text: &'a [u8],
+        plaintext: &'a [u8],
         before: Option<&'a [u8]>,
     ) -> Result<Cow<'a, [u8]>, DecryptError> {
         let key = match before {
-            Some(before) if before.starts_with(ENCRYPTED) => match self.opened(etcd_key, before) {
-                Ok((known, _)) if known == text => return Ok(Cow::Borrowed(before)),
-                Ok((_, key)) => Some(key),
-                Err(_) => self.for_new(etcd_key, text)?,
-            },
+            Some(before) if before.starts_with(ENCRYPTED) => {
+                match self.decrypt_with_key(etcd_key, before) {
+                    Ok((known, _)) if known == plaintext => return Ok(Cow::Borrowed(before)),
+                    Ok((_, key)) => Some(key),
+                    Err(_) => self.key_for_new(etcd_key, plaintext)?,
+                }
+            }
             Some(_) => None,
-            None => self.for_new(etcd_key, text)?,
+            None => self.key_for_new(etcd_key, plaintext)?,
         };
-        // What was copied as it is stored.
-        let key = key.filter(|_| !text.starts_with(ENCRYPTED));
-        let sealed = key.and_then(|key| {
-            let data = cipher::encrypt(key.provider, &key.secret, etcd_key, text)?;
+        // Copied ciphertext is not encrypted a second time.
+        let key = key.filter(|_| !plaintext.starts_with(ENCRYPTED));
+        let encrypted = key.and_then(|key| {
+            let data = cipher::encrypt(key.provider, &key.secret, etcd_key, plaintext)?;
             let provider = key.provider.name().as_bytes();
             let name = key.name.as_bytes();
             Some([ENCRYPTED, provider, VERSION, name, b":", &data].concat())
         });
-        Ok(sealed.map_or(Cow::Borrowed(text), Cow::Owned))
+        Ok(encrypted.map_or(Cow::Borrowed(plaintext), Cow::Owned))
     }
 
-    /// The key that a new object gets; `None` for one that is stored in the clear.
-    fn for_new(
+    /// Returns the key for a new object, or `None` if the object is stored unencrypted.
+    fn key_for_new(
         &self,
         etcd_key: &[u8],
-        text: &[u8],
+        plaintext: &[u8],
     ) -> Result<Option<&EncryptionKey>, DecryptError> {
-        let Some(entry) = resource::entry(&self.entries, etcd_key, text) else {
+        let Some(entry) = resource::entry(&self.entries, etcd_key, plaintext) else {
             return Ok(None);
         };
-        // The server reads what any of the ways has made.
+        // kube-apiserver reads the values of every listed provider, so a KMS plugin can be skipped.
         let mut plugin = None;
-        for way in &entry.ways {
-            match way {
+        for provider in &entry.providers {
+            match provider {
                 ProviderConfig::Identity => return Ok(None),
                 ProviderConfig::Key(key) => return Ok(Some(key)),
                 ProviderConfig::Plugin(name) => plugin = plugin.or(Some(name)),
@@ -184,8 +190,8 @@ impl EncryptionKeys {
     }
 }
 
-impl<'a> Sealed<'a> {
-    fn read(stored: &'a [u8]) -> Result<Sealed<'a>, DecryptError> {
+impl<'a> EncryptedValue<'a> {
+    fn read(stored: &'a [u8]) -> Result<EncryptedValue<'a>, DecryptError> {
         let rest = stored.strip_prefix(ENCRYPTED).ok_or(DecryptError::Cut)?;
         let name = rest.split(|&byte| byte == b':').next().unwrap_or_default();
         let after = rest.get(name.len()..).unwrap_or_default();
@@ -204,7 +210,7 @@ impl<'a> Sealed<'a> {
         let mut all = Provider::ALL.into_iter();
         let provider = all.find(|provider| provider.name().as_bytes() == name);
         match (provider, after.strip_prefix(VERSION)) {
-            (Some(provider), Some(rest)) => Ok(Sealed { provider, rest }),
+            (Some(provider), Some(rest)) => Ok(EncryptedValue { provider, rest }),
             (Some(_), None) if VERSION.starts_with(after) => Err(DecryptError::Cut),
             (Some(_), None) => {
                 let end = after.iter().skip(1).position(|&byte| byte == b':');
@@ -215,43 +221,46 @@ impl<'a> Sealed<'a> {
         }
     }
 
-    /// What follows the name of `key`, if the value has it.
+    /// Returns the ciphertext if the value names `key`.
     fn data(&self, key: &EncryptionKey) -> Option<&'a [u8]> {
         let rest = self.rest.strip_prefix(key.name.as_bytes())?;
         rest.strip_prefix(b":")
     }
 
-    /// That none of `keys` has the name in the value. Where this ends is a guess: data follows it.
+    /// Creates the error for a key name that is not in `keys`. The end of the name is a guess,
+    /// because the ciphertext follows it.
     fn no_key(&self, keys: &[EncryptionKey]) -> DecryptError {
         let is_name = |&byte: &u8| byte.is_ascii_graphic();
-        let text = self
+        let printable = self
             .rest
             .iter()
             .take(LONGEST_NAME)
             .take_while(|b| is_name(b));
-        let text: Vec<u8> = text.copied().collect();
-        let Some(end) = text.iter().rposition(|&byte| byte == b':') else {
+        let printable: Vec<u8> = printable.copied().collect();
+        let Some(end) = printable.iter().rposition(|&byte| byte == b':') else {
             return DecryptError::Cut;
         };
         DecryptError::NoKey {
             provider: self.provider,
-            name: String::from_utf8_lossy(text.get(..end).unwrap_or_default()).into_owned(),
+            name: String::from_utf8_lossy(printable.get(..end).unwrap_or_default()).into_owned(),
             given: keys.iter().map(|key| format!("{key:?}")).collect(),
         }
     }
 }
 
-/// Whether this is what the server stores: protobuf, JSON or CBOR.
-fn is_object(text: &[u8]) -> bool {
-    text.starts_with(MAGIC) || text.starts_with(b"{") || text.starts_with(cbor::MAGIC)
+/// Returns true if `plaintext` starts like a stored object: protobuf, JSON or CBOR.
+fn is_object(plaintext: &[u8]) -> bool {
+    plaintext.starts_with(MAGIC)
+        || plaintext.starts_with(b"{")
+        || plaintext.starts_with(cbor::MAGIC)
 }
 
-/// Whether the secret of `key` gives the start of an object, whatever follows.
-fn is_started(key: &EncryptionKey, data: &[u8]) -> bool {
-    // Of the text, 16 bytes or a few more.
-    let first = data.get(..key.provider.least() + 15).unwrap_or(data);
-    let start = cipher::unproven(key.provider, &key.secret, first);
-    // Any secret makes a brace of one byte in 256: the names of its members follow it.
+/// Returns true if `key` decrypts the start of `data` to the start of an object.
+fn decrypts_start(key: &EncryptionKey, data: &[u8]) -> bool {
+    // About 16 bytes of plaintext.
+    let first = data.get(..key.provider.min_data_len() + 15).unwrap_or(data);
+    let start = cipher::decrypt_unverified(key.provider, &key.secret, first);
+    // A wrong secret yields `{` once in 256 times, so JSON must continue with printable ASCII.
     start.is_some_and(|start| {
         start.starts_with(MAGIC)
             || start.starts_with(cbor::MAGIC)

@@ -1,22 +1,21 @@
-//! Objects that kube-apiserver has encrypted, read and written with the cluster's own key file.
+//! Kubernetes encryption at rest: decrypts and encrypts objects with the cluster's key file.
 //!
 //! ```text
-//! "k8s:enc:" PROVIDER ":v1:" NAME OF THE KEY ":" data
+//! "k8s:enc:" PROVIDER ":v1:" KEY_NAME ":" ciphertext
 //! ```
 //!
-//! | module | owns |
+//! | module | contents |
 //! | --- | --- |
-//! | [`cipher`] | the data: encrypted text |
-//! | [`keyring`] | which key opens a value, and which one seals it |
-//! | [`provider_config`] | what a key file says |
-//! | [`config`] | kube-apiserver's key file, and a machine configuration of Talos |
-//! | [`crate::etcd::mvcc::plaintext_cache`] | the texts of the records that somebody looks at |
-//! | [`journal_edits`] | what is written to such objects, in the journal of a mount |
-//! | [`error`] | why a value stays closed, and where its key is |
+//! | [`cipher`] | the providers aescbc, aesgcm and secretbox |
+//! | [`keyring`] | chooses the key that decrypts or encrypts a value |
+//! | [`provider_config`] | the content of an `EncryptionConfiguration` |
+//! | [`config`] | parses kube-apiserver's key file, or a Talos machine configuration |
+//! | [`journal_edits`] | encrypts edits of encrypted objects in the journal of a mount |
+//! | [`error`] | decryption errors, with advice on where to find the key file |
 //!
-//! The text is what would be stored otherwise. A value that was not changed is never sealed anew,
-//! for it would be another one: [`EncryptionKeys::encrypt`] gives back the bytes that are stored. It
-//! takes no random numbers, so whoever asks twice gets the same answer.
+//! The plaintext is the value that would be stored without encryption. An unchanged value is never
+//! re-encrypted, because its ciphertext would change: [`EncryptionKeys::encrypt`] returns the
+//! stored bytes. Encryption uses no random numbers, so the same input always gives the same result.
 
 pub mod cipher;
 pub mod config;

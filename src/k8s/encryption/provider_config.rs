@@ -1,17 +1,17 @@
-//! What a key file says.
+//! The content of an `EncryptionConfiguration`.
 
 use std::fmt;
 
 use super::cipher::Provider;
 
-/// A key of the cluster.
+/// An encryption key of the cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptionKey {
-    /// What it is for.
+    /// The provider that uses the key.
     pub provider: Provider,
-    /// Its name, which stands in each value.
+    /// The name, which is stored in each encrypted value.
     pub name: String,
-    /// Its secret, of a [length](Provider::secret_lengths) that the provider has.
+    /// The secret, with a [length](Provider::secret_lengths) that the provider accepts.
     pub secret: Vec<u8>,
 }
 
@@ -22,22 +22,22 @@ impl fmt::Debug for EncryptionKey {
     }
 }
 
-/// A way to store objects that a key file lists.
+/// One provider of a key file. A provider with several keys has one entry for each key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProviderConfig {
-    /// In the clear.
+    /// `identity`: no encryption.
     Identity,
-    /// With this key.
+    /// Encryption with this key.
     Key(EncryptionKey),
-    /// By this plugin.
+    /// Encryption by the KMS plugin with this name.
     Plugin(String),
 }
 
-/// The ways for some resources, the first of which is for new objects.
+/// The providers for a set of resources. The first provider encrypts new objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourceConfig {
-    /// `keyring`, `*.apps`, `*.`, `*.*` …
+    /// Resource names or wildcards: `secrets`, `*.apps`, `*.`, `*.*`.
     pub resources: Vec<String>,
-    /// In the order of the key file.
-    pub ways: Vec<ProviderConfig>,
+    /// The providers, in the order of the key file.
+    pub providers: Vec<ProviderConfig>,
 }

@@ -1,4 +1,4 @@
-//! Which resource a key of etcd holds: a key file speaks of resources.
+//! Maps etcd keys to the resource names that an `EncryptionConfiguration` uses.
 
 use super::cipher;
 use super::provider_config::{EncryptionKey, ResourceConfig};
@@ -7,18 +7,18 @@ use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::{directory_of, full_name, group_of};
 
-/// The entry of a key file that counts for the object `text` at `etcd_key`, if any does.
+/// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
 pub(super) fn entry<'a>(
     entries: &'a [ResourceConfig],
     etcd_key: &[u8],
-    text: &[u8],
+    plaintext: &[u8],
 ) -> Option<&'a ResourceConfig> {
     let (name, group) = ObjectKey::split(etcd_key)?.plural_and_group();
     let group = match group {
         Some(group) => group.to_owned(),
-        None => group_of(&member(&apply_form::read(text)?, "apiVersion")?).to_owned(),
+        None => group_of(&member(&apply_form::read(plaintext)?, "apiVersion")?).to_owned(),
     };
-    // In whatever order they stand there.
+    // The most specific match wins, regardless of the order in the file.
     let wanted = [
         full_name(name, &group),
         format!("*.{group}"),
@@ -34,25 +34,29 @@ fn member(node: &Node, name: &str) -> Option<String> {
     node.get(name).and_then(Node::as_text).map(str::to_owned)
 }
 
-/// The key of etcd that `data`, which is stored at `etcd_key`, was encrypted for: the text says
-/// whose it is, and the tag proves it.
-pub(super) fn of_copy(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
-    let object = apply_form::read(&cipher::unproven(key.provider, &key.secret, data)?)?;
+/// Returns the etcd key for which `data`, now stored at `etcd_key`, was encrypted. The metadata in
+/// the plaintext suggests that key, and the authentication tag proves it.
+pub(super) fn original_key(etcd_key: &[u8], key: &EncryptionKey, data: &[u8]) -> Option<String> {
+    let object = apply_form::read(&cipher::decrypt_unverified(
+        key.provider,
+        &key.secret,
+        data,
+    )?)?;
     let metadata = object.get("metadata")?;
     let name = member(metadata, "name")?;
     let name = match member(metadata, "namespace") {
         Some(namespace) => format!("{namespace}/{name}"),
         None => name,
     };
-    let place = ObjectKey::split(etcd_key)?;
+    let object_key = ObjectKey::split(etcd_key)?;
     let api_version = member(&object, "apiVersion").unwrap_or_default();
     let kind = member(&object, "kind").unwrap_or_default();
     let mut keys = [
-        place.directory.to_owned(),
+        object_key.directory.to_owned(),
         directory_of(&api_version, &kind),
     ]
     .into_iter();
-    let key_in = |directory: String| format!("{}{directory}/{name}", place.root);
+    let key_in = |directory: String| format!("{}{directory}/{name}", object_key.root);
     let fits = |other: &String| {
         cipher::decrypt(key.provider, &key.secret, other.as_bytes(), data).is_some()
     };

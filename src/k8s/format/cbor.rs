@@ -1,7 +1,8 @@
 //! Custom resources in CBOR, as kube-apiserver 1.32 and newer store them behind a feature gate.
 //!
-//! It writes texts and names as byte strings, numbers without a fraction as integers of 64 bits,
-//! each item in its shortest form and with its length, and the shortest name of a map first.
+//! kube-apiserver writes strings and map keys as byte strings, and numbers without a fraction as
+//! 64-bit integers. Every item has its shortest form and a definite length. Map keys are sorted by
+//! length first.
 
 use ciborium_ll::{Decoder, Encoder, Header, simple};
 
@@ -11,22 +12,22 @@ use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::scalar;
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
-/// What every value starts with that is an object in CBOR.
+/// The prefix of every CBOR object: the self-described CBOR tag.
 pub const MAGIC: &[u8] = b"\xd9\xd9\xf7";
 
-/// Why there is no object to show.
+/// The reason why a CBOR value cannot be shown as an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CborError {
-    /// A server cannot decode it.
+    /// kube-apiserver cannot decode the value.
     Broken,
-    /// It has what no server writes, or is nested too deep for a text.
+    /// The value has items that kube-apiserver never writes, or is nested too deeply to be shown.
     Foreign,
 }
 
-/// Reads a stored value. The members of its maps come in the order of the alphabet.
+/// Decodes a stored value. Map members are sorted by name.
 ///
 /// # Errors
-/// It is none that kube-apiserver has written.
+/// The value is not CBOR as kube-apiserver writes it.
 pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     let rest = stored.strip_prefix(MAGIC).ok_or(CborError::Broken)?;
     let mut reader = Reader {
@@ -40,10 +41,10 @@ pub fn read(stored: &[u8]) -> Result<Node, CborError> {
     }
 }
 
-/// Every step returns `None` for what a server cannot decode.
+/// A CBOR reader. Its methods return `None` for input that kube-apiserver cannot decode.
 struct Reader<'a> {
     rest: &'a [u8],
-    /// Whether all that was read can be shown, and comes back the same.
+    /// True while everything read so far can be shown and survives a round trip.
     is_known: bool,
 }
 
@@ -108,12 +109,12 @@ impl<'a> Reader<'a> {
         }
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let is_double = |pair: &[Member]| matches!(pair, [one, other] if one.name == other.name);
-        // Names that are no text are all alike here.
+        // Keys that are not UTF-8 were all read as empty, so they would look like duplicates.
         let has_double = self.is_known && members.windows(2).any(is_double);
         (!has_double).then_some(members)
     }
 
-    /// Passes over one item, however deep it is.
+    /// Skips one item of any depth.
     fn skip(&mut self) -> Option<()> {
         let mut left: usize = 1;
         while left > 0 {
@@ -135,7 +136,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A number as Go writes it, and with a fraction where it would have none: it stays what it is.
+/// Formats a float as Go does, but adds `.0` to a whole number so that it stays a float.
 fn write_float(number: f64) -> String {
     if number != 0.0 && !(1e-6..1e21).contains(&number.abs()) {
         let text = format!("{number:e}");
@@ -151,17 +152,17 @@ fn write_float(number: f64) -> String {
     }
 }
 
-/// The stored bytes of an object.
+/// Encodes an object for storage.
 ///
 /// # Errors
-/// It has a number that no server can store.
+/// A number does not fit into 64 bits.
 pub fn write(node: &Node) -> Result<Vec<u8>, ValidationError> {
     let mut out = MAGIC.to_vec();
     put(&mut out, node, &FieldPath::Object)?;
     Ok(out)
 }
 
-fn put(out: &mut Vec<u8>, node: &Node, place: &FieldPath<'_>) -> Result<(), ValidationError> {
+fn put(out: &mut Vec<u8>, node: &Node, path: &FieldPath<'_>) -> Result<(), ValidationError> {
     match &node.value {
         Value::Null => put_head(out, Header::Simple(simple::NULL)),
         Value::Bool(true) => put_head(out, Header::Simple(simple::TRUE)),
@@ -169,15 +170,15 @@ fn put(out: &mut Vec<u8>, node: &Node, place: &FieldPath<'_>) -> Result<(), Vali
         Value::Number(number) => match read_number(number) {
             Some(head) => put_head(out, head),
             None => {
-                let (wanted, found) = ("a number of 64 bits", scalar::describe(node));
-                return Err(place.refuse(node.line, Reason::Wanted { wanted, found }));
+                let (wanted, found) = ("a 64-bit number", scalar::describe(node));
+                return Err(path.refuse(node.line, Reason::Wanted { wanted, found }));
             }
         },
         Value::Text(text) | Value::Plain(text) => put_text(out, text),
         Value::List(items) => {
             put_head(out, Header::Array(Some(items.len())));
             for (index, item) in items.iter().enumerate() {
-                put(out, item, &FieldPath::Item(place, index))?;
+                put(out, item, &FieldPath::Item(path, index))?;
             }
         }
         Value::Map(members) => {
@@ -186,14 +187,14 @@ fn put(out: &mut Vec<u8>, node: &Node, place: &FieldPath<'_>) -> Result<(), Vali
             members.sort_by_key(|member| (member.name.len(), &member.name));
             for member in members {
                 put_text(out, &member.name);
-                put(out, &member.node, &FieldPath::Field(place, &member.name))?;
+                put(out, &member.node, &FieldPath::Field(path, &member.name))?;
             }
         }
     }
     Ok(())
 }
 
-/// A number of JSON: what has neither a fraction nor an exponent is an integer, if it fits.
+/// Parses a JSON number. One without fraction and exponent becomes an integer if it fits.
 fn read_number(text: &str) -> Option<Header> {
     if let Ok(number) = text.parse::<i64>() {
         return Some(match u64::try_from(number) {
@@ -211,10 +212,10 @@ fn put_text(out: &mut Vec<u8>, text: &str) {
 }
 
 fn put_head(out: &mut Vec<u8>, head: Header) {
-    let mut buffer = [0; 9]; // the longest head
+    let mut buffer = [0; 9]; // the longest header
     let mut free = &mut buffer[..];
     let written = Encoder::from(&mut free).push(head);
-    debug_assert!(written.is_ok(), "a head is longer than any");
+    debug_assert!(written.is_ok(), "a CBOR header has at most 9 bytes");
     let used = 9 - free.len();
     out.extend_from_slice(buffer.get(..used).unwrap_or_default());
 }

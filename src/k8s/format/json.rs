@@ -1,16 +1,17 @@
-//! JSON, read with its lines and its numbers as they stand, and written as Go writes it.
+//! A JSON reader that keeps line numbers and number literals, and a writer that matches Go's
+//! `encoding/json`.
 
 use crate::codec::go_json;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
-/// Deepest nesting that is read, of JSON and YAML alike.
+/// The maximum nesting depth of JSON and YAML.
 pub const MAX_DEPTH: usize = 100;
 
-/// Reads one value of JSON.
+/// Parses one JSON value.
 ///
 /// # Errors
-/// Where it is none, or a name stands twice in one map.
+/// The text is not valid JSON, is nested too deeply, or has a duplicate key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut reader = Reader {
         text,
@@ -21,7 +22,7 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
     reader.skip_space();
     match reader.peek() {
         None => Ok(node),
-        Some(_) => Err(reader.fail(&FieldPath::Object, "more follows after its end")),
+        Some(_) => Err(reader.fail(&FieldPath::Object, "unexpected text after the value")),
     }
 }
 
@@ -32,8 +33,8 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn fail(&self, place: &FieldPath<'_>, what: &str) -> ValidationError {
-        place.refuse(self.line, Reason::Syntax(what.to_owned()))
+    fn fail(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {
+        path.refuse(self.line, Reason::Syntax(what.to_owned()))
     }
 
     fn peek(&self) -> Option<u8> {
@@ -47,49 +48,49 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether `byte` comes next; then it is taken.
-    fn takes(&mut self, byte: u8) -> bool {
+    /// Consumes `byte` if it comes next, and returns true if it did.
+    fn consume(&mut self, byte: u8) -> bool {
         self.skip_space();
-        let is_it = self.peek() == Some(byte);
-        self.at += usize::from(is_it);
-        is_it
+        let is_next = self.peek() == Some(byte);
+        self.at += usize::from(is_next);
+        is_next
     }
 
-    fn value(&mut self, place: &FieldPath<'_>) -> Result<Node, ValidationError> {
+    fn value(&mut self, path: &FieldPath<'_>) -> Result<Node, ValidationError> {
         self.skip_space();
         let line = self.line;
-        if place.depth() > MAX_DEPTH {
-            return Err(place.refuse(line, Reason::TooDeep));
+        if path.depth() > MAX_DEPTH {
+            return Err(path.refuse(line, Reason::TooDeep));
         }
         let value = match self.peek() {
-            Some(b'{') => self.map(place)?,
-            Some(b'[') => self.list(place)?,
-            Some(b'"') => Value::Text(self.string(place)?),
-            Some(_) => self.word(place)?,
-            None => return Err(self.fail(place, "it ends where a value must stand")),
+            Some(b'{') => self.map(path)?,
+            Some(b'[') => self.list(path)?,
+            Some(b'"') => Value::Text(self.string(path)?),
+            Some(_) => self.word(path)?,
+            None => return Err(self.fail(path, "unexpected end: expected a value")),
         };
         Ok(Node { line, value })
     }
 
-    fn map(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut members: Vec<Member> = Vec::new();
         let mut names = std::collections::HashMap::new();
-        while !self.takes(b'}') {
-            if !members.is_empty() && !self.takes(b',') {
-                return Err(self.fail(place, "a comma is missing in an object"));
+        while !self.consume(b'}') {
+            if !members.is_empty() && !self.consume(b',') {
+                return Err(self.fail(path, "a comma is missing in an object"));
             }
             self.skip_space();
             let line = self.line;
             if self.peek() != Some(b'"') {
-                return Err(self.fail(place, "a name in quotes must stand here"));
+                return Err(self.fail(path, "expected a quoted key"));
             }
-            let name = self.string(place)?;
-            let below = FieldPath::Field(place, &name);
+            let name = self.string(path)?;
+            let below = FieldPath::Field(path, &name);
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::Doubled { first }));
             }
-            if !self.takes(b':') {
+            if !self.consume(b':') {
                 return Err(self.fail(&below, "a colon is missing"));
             }
             let node = self.value(&below)?;
@@ -98,22 +99,22 @@ impl<'a> Reader<'a> {
         Ok(Value::Map(members))
     }
 
-    fn list(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         self.at += 1;
         let mut items = Vec::new();
-        while !self.takes(b']') {
-            if !items.is_empty() && !self.takes(b',') {
-                return Err(self.fail(place, "a comma is missing in a list"));
+        while !self.consume(b']') {
+            if !items.is_empty() && !self.consume(b',') {
+                return Err(self.fail(path, "a comma is missing in a list"));
             }
-            let below = FieldPath::Item(place, items.len());
+            let below = FieldPath::Item(path, items.len());
             items.push(self.value(&below)?);
         }
         Ok(Value::List(items))
     }
 
-    fn string(&mut self, place: &FieldPath<'_>) -> Result<String, ValidationError> {
+    fn string(&mut self, path: &FieldPath<'_>) -> Result<String, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
-        let mut escaped = true; // passes over the opening quote
+        let mut escaped = true; // skips the opening quote
         let end = rest.bytes().position(|byte| {
             let is_end = byte == b'"' && !escaped;
             escaped = byte == b'\\' && !escaped;
@@ -121,16 +122,16 @@ impl<'a> Reader<'a> {
         });
         let quoted = end.and_then(|end| rest.get(..=end));
         let Some(quoted) = quoted else {
-            return Err(self.fail(place, "a text has no closing quote"));
+            return Err(self.fail(path, "a string has no closing quote"));
         };
         let text = serde_json::from_str(quoted)
-            .map_err(|_| self.fail(place, "a text has an escape or a character that cannot be"))?;
+            .map_err(|_| self.fail(path, "a string has an invalid escape or character"))?;
         self.at += quoted.len();
         Ok(text)
     }
 
-    /// A number, or one of the three words.
-    fn word(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    /// Parses a number, `null`, `true` or `false`.
+    fn word(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
         let end = rest.bytes().position(|byte| !is_part(byte));
@@ -140,14 +141,14 @@ impl<'a> Reader<'a> {
             "true" => Value::Bool(true),
             "false" => Value::Bool(false),
             number if is_number(number) => Value::Number(number.to_owned()),
-            _ => return Err(self.fail(place, "a value must stand here")),
+            _ => return Err(self.fail(path, "expected a value")),
         };
         self.at += word.len();
         Ok(value)
     }
 }
 
-/// Sorts the names of each map, as Go's encoder does: the order in which they stand means nothing.
+/// Sorts the keys of each map, as Go's encoder does. Their order has no meaning.
 pub fn sort(node: &mut Node) {
     match &mut node.value {
         Value::List(items) => items.iter_mut().for_each(sort),
@@ -159,7 +160,7 @@ pub fn sort(node: &mut Node) {
     }
 }
 
-/// Whether the text is a number of JSON.
+/// Returns true if `text` is a JSON number.
 pub fn is_number(text: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let unsigned = text.strip_prefix('-').unwrap_or(text);
@@ -209,18 +210,6 @@ pub fn write(out: &mut String, node: &Node) {
             out.push('}');
         }
     }
-}
-
-/// The escape that JSON and YAML write for a character alike; `None` for all others.
-pub fn escape(c: char) -> Option<&'static str> {
-    Some(match c {
-        '"' => "\\\"",
-        '\\' => "\\\\",
-        '\n' => "\\n",
-        '\r' => "\\r",
-        '\t' => "\\t",
-        _ => return None,
-    })
 }
 
 /// Appends a quoted string.

@@ -1,9 +1,7 @@
-//! Stored bytes to an object, as Kubernetes' JSON shows it.
+//! Decodes a protobuf message into the object that Kubernetes' JSON shows.
 //!
-//! Only what comes back the same is shown. Whatever the table does not explain is an error, and
-//! the value is then shown as it is stored; but fields that it does not know are carried along.
-
-use std::fmt;
+//! Only objects that survive a round trip are decoded. Anything else is an error, and the value is
+//! then shown as stored. Unknown fields are the exception: they are preserved.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -14,74 +12,55 @@ use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::schema::{Field, FieldType, Message, MessageId, Schema, Shape, WellKnownType};
 use crate::k8s::well_known_types::{write_duration, write_time};
 
-/// The member that carries what the table does not know: the fields as stored, in base64.
+/// The member that preserves unknown fields: their wire bytes, in base64.
 pub const UNKNOWN: &str = "$unknown";
 
-/// Why stored bytes are not shown as an object.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The reason why a stored value is not shown as an object.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// It does not start as Kubernetes' protobuf does.
+    /// The value lacks the Kubernetes protobuf prefix.
+    #[error("it is not Kubernetes protobuf")]
     NotProtobuf,
-    /// The table has no such kind.
+    /// The schema has no such kind.
+    #[error("the kind {kind} of {api_version} is not known")]
     UnknownKind {
-        /// Its apiVersion.
+        /// The apiVersion.
         api_version: String,
-        /// Its kind.
+        /// The kind.
         kind: String,
     },
     /// A message is damaged.
-    Wire(WireError),
-    /// Something that would not come back the same.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// The value would not survive a round trip, for this reason.
+    #[error("it could not be written back unchanged: {0}")]
     Uncertain(&'static str),
-}
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DecodeError::NotProtobuf => f.write_str("it is no protobuf of Kubernetes"),
-            DecodeError::UnknownKind { api_version, kind } => {
-                write!(f, "the kind {kind} of {api_version} is not known")
-            }
-            DecodeError::Wire(e) => e.fmt(f),
-            DecodeError::Uncertain(what) => write!(f, "it could not be written back: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
-
-impl From<WireError> for DecodeError {
-    fn from(e: WireError) -> DecodeError {
-        DecodeError::Wire(e)
-    }
 }
 
 type Result<T> = std::result::Result<T, DecodeError>;
 
-/// Reads messages by a table.
+/// A schema-driven protobuf decoder.
 #[derive(Debug, Clone, Copy)]
 pub struct Decoder<'t> {
-    /// The types.
-    pub table: &'t Schema,
+    /// The schema.
+    pub schema: &'t Schema,
 }
 
 impl Decoder<'_> {
-    /// The members of a message.
+    /// Decodes a message.
     ///
     /// # Errors
-    /// Why it is not shown.
+    /// The message is damaged, or would not survive a round trip.
     pub fn message(&self, id: MessageId, bytes: &[u8], depth: usize) -> Result<Node> {
         if depth > MAX_DEPTH {
-            return Err(DecodeError::Uncertain("it is nested too deep"));
+            return Err(DecodeError::Uncertain("it is nested too deeply"));
         }
-        let message = self.table.message(id);
-        let message = message.ok_or(DecodeError::Uncertain("the table has a gap"))?;
+        let message = self.schema.message(id);
+        let message = message.ok_or(DecodeError::Uncertain("the schema is incomplete"))?;
         let (values, unknown) = self.split(message, bytes)?;
         if message.is_list {
             if !unknown.is_empty() {
-                return Err(DecodeError::Uncertain(
-                    "a list has fields that are not known",
-                ));
+                return Err(DecodeError::Uncertain("a list has unknown fields"));
             }
             let (Some(field), Some(values)) = (message.fields.first(), values.first()) else {
                 return Ok(Node::new(Value::Null));
@@ -98,7 +77,7 @@ impl Decoder<'_> {
         Ok(Node::new(Value::Map(members)))
     }
 
-    /// The payloads of each field of the message, and the bytes of those that it has not.
+    /// Returns the payloads of each known field, and the wire bytes of the unknown fields.
     fn split<'b>(
         &self,
         message: &Message,
@@ -124,7 +103,7 @@ impl Decoder<'_> {
         Ok((values, unknown))
     }
 
-    /// Adds a field to the members, unless JSON leaves it out.
+    /// Adds a field to `members`, unless JSON omits it.
     fn field(
         &self,
         field: &Field,
@@ -147,7 +126,7 @@ impl Decoder<'_> {
         if field.is_inline {
             return match node.value {
                 Value::Map(inner) if inner.iter().any(|member| member.name == UNKNOWN) => Err(
-                    DecodeError::Uncertain("a part has fields that are not known"),
+                    DecodeError::Uncertain("an inline message has unknown fields"),
                 ),
                 Value::Map(inner) => {
                     members.extend(inner);
@@ -156,13 +135,13 @@ impl Decoder<'_> {
                 _ => Ok(()),
             };
         }
-        if !is_left_out(field, &node) {
+        if !is_omitted(field, &node) {
             members.push(Member::new(&field.name, node));
         }
         Ok(())
     }
 
-    /// A list or map; null if it has no items.
+    /// Decodes a list or map. An empty one is null.
     fn many(&self, field: &Field, values: &[Payload<'_>], depth: usize) -> Result<Node> {
         if values.is_empty() {
             return Ok(Node::new(Value::Null));
@@ -186,9 +165,7 @@ impl Decoder<'_> {
                     1 => name = text(part.payload)?,
                     2 => node = Some(self.one(field.kind, part.payload, depth)?),
                     _ => {
-                        return Err(DecodeError::Uncertain(
-                            "a map has fields that are not known",
-                        ));
+                        return Err(DecodeError::Uncertain("a map has unknown fields"));
                     }
                 }
             }
@@ -204,12 +181,12 @@ impl Decoder<'_> {
             .windows(2)
             .any(|pair| matches!(pair, [a, b] if a.name == b.name))
         {
-            return Err(DecodeError::Uncertain("a name stands in a map twice"));
+            return Err(DecodeError::Uncertain("a map has a duplicate key"));
         }
         Ok(Node::new(Value::Map(members)))
     }
 
-    /// A value that is not stored because it is zero.
+    /// Returns the zero value of a field that is not stored.
     fn zero(&self, kind: FieldType, depth: usize) -> Result<Node> {
         Ok(Node::new(match kind {
             FieldType::Text => Value::Text(String::new()),
@@ -239,14 +216,14 @@ impl Decoder<'_> {
             },
             FieldType::Int { bits, signed } => Value::Number(int(number(payload)?, bits, signed)?),
             FieldType::Double => Value::Number(double(payload)?),
-            FieldType::Special(special) => special_value(special, bytes_of(payload)?)?,
+            FieldType::Special(special) => well_known_value(special, bytes_of(payload)?)?,
             FieldType::Message(id) => return self.message(id, bytes_of(payload)?, depth + 1),
         }))
     }
 }
 
-/// Whether JSON leaves a field out.
-fn is_left_out(field: &Field, node: &Node) -> bool {
+/// Returns true if Go's JSON encoder omits the field.
+fn is_omitted(field: &Field, node: &Node) -> bool {
     let is_zero = match &node.value {
         Value::Null => true,
         Value::Bool(value) => !value,
@@ -260,13 +237,13 @@ fn is_left_out(field: &Field, node: &Node) -> bool {
         _ => false,
     };
     if field.is_pointer {
-        // Nothing, or what JSON shows as nothing.
+        // A nil pointer, or a value that JSON shows as null.
         return node.value == Value::Null && (field.omit_empty || field.omit_zero);
     }
     if !is_structure {
         return is_zero && (field.omit_empty || field.omit_zero);
     }
-    // Only omitzero leaves out a structure.
+    // Only omitzero omits a struct.
     match (field.omit_zero, &node.value) {
         (true, Value::Null) => true,
         (true, Value::Map(members)) => members.is_empty(),
@@ -278,20 +255,20 @@ fn is_left_out(field: &Field, node: &Node) -> bool {
 fn bytes_of(payload: Payload<'_>) -> Result<&[u8]> {
     match payload {
         Payload::Bytes(bytes) => Ok(bytes),
-        _ => Err(DecodeError::Uncertain("a field has another type")),
+        _ => Err(DecodeError::Uncertain("a field has the wrong wire type")),
     }
 }
 
 fn number(payload: Payload<'_>) -> Result<u64> {
     match payload {
         Payload::Varint(number) => Ok(number),
-        _ => Err(DecodeError::Uncertain("a field has another type")),
+        _ => Err(DecodeError::Uncertain("a field has the wrong wire type")),
     }
 }
 
 fn text(payload: Payload<'_>) -> Result<String> {
     let text = std::str::from_utf8(bytes_of(payload)?);
-    let text = text.map_err(|_| DecodeError::Uncertain("a text is not UTF-8"))?;
+    let text = text.map_err(|_| DecodeError::Uncertain("a string is not UTF-8"))?;
     Ok(text.to_owned())
 }
 
@@ -309,11 +286,11 @@ fn int(number: u64, bits: u8, signed: bool) -> Result<String> {
 
 fn double(payload: Payload<'_>) -> Result<String> {
     let Payload::Fixed64(bits) = payload else {
-        return Err(DecodeError::Uncertain("a field has another type"));
+        return Err(DecodeError::Uncertain("a field has the wrong wire type"));
     };
     let value = f64::from_bits(bits);
     if !value.is_finite() || (value == 0.0 && value.is_sign_negative()) {
-        return Err(DecodeError::Uncertain("a number has no form in JSON"));
+        return Err(DecodeError::Uncertain("JSON cannot represent a number"));
     }
     // As Go writes it: with an exponent where it would have many zeros.
     let is_plain = value == 0.0 || (1e-6..1e21).contains(&value.abs());
@@ -324,7 +301,7 @@ fn double(payload: Payload<'_>) -> Result<String> {
     })
 }
 
-fn special_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
+fn well_known_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
     let uncertain = |what| Err(DecodeError::Uncertain(what));
     let (mut numbers, mut texts) = ([0_u64; 4], [None; 4]);
     for field in Fields::new(bytes) {
@@ -332,27 +309,27 @@ fn special_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
         let number = field.number as usize;
         match field.payload {
             Payload::Varint(value) => match numbers.get_mut(number) {
-                Some(place) => *place = value,
-                None => return uncertain("a special type has fields that are not known"),
+                Some(slot) => *slot = value,
+                None => return uncertain("a well-known type has unknown fields"),
             },
             Payload::Bytes(value) => match texts.get_mut(number) {
-                Some(place) => *place = Some(value),
-                None => return uncertain("a special type has fields that are not known"),
+                Some(slot) => *slot = Some(value),
+                None => return uncertain("a well-known type has unknown fields"),
             },
-            _ => return uncertain("a special type has fields that are not known"),
+            _ => return uncertain("a well-known type has unknown fields"),
         }
     }
     let [_, first, second, _] = numbers;
     let [_, content, _, last] = texts;
-    // What is stored must be all that would be stored again.
-    let written = special_bytes(special, first, second, content, last);
+    // Every stored field must be written again when the value is encoded.
+    let written = shown_fields(special, first, second, content, last);
     let value = match special {
         WellKnownType::Time | WellKnownType::MicroTime if bytes.is_empty() => Value::Null,
         WellKnownType::Time | WellKnownType::MicroTime => {
             let micros = special == WellKnownType::MicroTime;
             match write_time(first.cast_signed(), second.cast_signed(), micros) {
                 Some(time) => Value::Text(time),
-                None => return uncertain("a time cannot be written"),
+                None => return uncertain("RFC 3339 cannot represent a time"),
             }
         }
         WellKnownType::Duration => Value::Text(write_duration(first.cast_signed())),
@@ -369,21 +346,23 @@ fn special_value(special: WellKnownType, bytes: &[u8]) -> Result<Value> {
                         json::sort(&mut node);
                         node.value
                     }
-                    _ => return uncertain("JSON inside cannot be read"),
+                    _ => return uncertain("embedded JSON is invalid"),
                 }
             }
         },
     };
     match special {
-        WellKnownType::IntOrString if first > 1 => uncertain("a value is neither number nor text"),
-        // Fields may be left out if zero, and be in any order; but no other may be there.
-        _ if written < used(bytes) => uncertain("a special type holds more than it shows"),
+        WellKnownType::IntOrString if first > 1 => uncertain("an IntOrString has an unknown type"),
+        // Zero fields may be omitted and the order is free, but no other field may be set.
+        _ if written < nonzero_fields(bytes) => {
+            uncertain("a well-known type has unexpected fields")
+        }
         _ => Ok(value),
     }
 }
 
-/// How many of a special type's fields that are not zero are shown.
-fn special_bytes(
+/// Counts the non-zero fields of a well-known type that its text form represents.
+fn shown_fields(
     special: WellKnownType,
     first: u64,
     second: u64,
@@ -402,8 +381,8 @@ fn special_bytes(
     }
 }
 
-/// Fields that are not zero.
-fn used(bytes: &[u8]) -> usize {
+/// Counts the non-zero fields of a message.
+fn nonzero_fields(bytes: &[u8]) -> usize {
     let fields = Fields::new(bytes).flatten();
     let is_used = |field: &protobuf::Field<'_>| {
         !matches!(field.payload, Payload::Varint(0) | Payload::Bytes(b""))

@@ -1,7 +1,7 @@
-//! What people wrote to stored bytes: the type of every field is checked on the way.
+//! Encodes an edited object as protobuf, and checks the type of every field.
 //!
-//! A server that cannot decode one object of a kind does not get ready. So nothing is stored that
-//! Kubernetes' own reader would refuse, or read as something else than what is written.
+//! A single object that cannot be decoded keeps kube-apiserver from becoming ready. So the encoder
+//! rejects everything that Kubernetes would reject, or would read differently from what is written.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -17,66 +17,66 @@ use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
 
 type Result<T> = std::result::Result<T, ValidationError>;
 
-/// Writes messages by a table.
+/// A schema-driven protobuf encoder.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder<'t> {
-    /// The types.
-    pub table: &'t Schema,
+    /// The schema.
+    pub schema: &'t Schema,
 }
 
 impl Encoder<'_> {
-    /// The bytes of a message. `passed` are names of members that are not its own.
+    /// Encodes a message. `ignored` names members that do not belong to the message.
     ///
     /// # Errors
-    /// What a server would not read.
+    /// A field is unknown, or its value is invalid for its type.
     pub fn message(
         &self,
         id: MessageId,
         node: &Node,
-        place: &FieldPath<'_>,
-        passed: &[&str],
+        path: &FieldPath<'_>,
+        ignored: &[&str],
     ) -> Result<Vec<u8>> {
         let mut out = Vec::new();
-        let Some(message) = self.table.message(id) else {
+        let Some(message) = self.schema.message(id) else {
             return Ok(out);
         };
         if message.is_list {
             if let Some(field) = message.fields.first() {
-                self.many(&mut out, field, node, place)?;
+                self.many(&mut out, field, node, path)?;
             }
             return Ok(out);
         }
         let members = match &node.value {
             Value::Map(members) => members,
-            _ => return Err(wanted("an object", node, place)),
+            _ => return Err(wanted("an object", node, path)),
         };
         for member in members {
-            let is_known = passed.contains(&&*member.name)
+            let is_known = ignored.contains(&&*member.name)
                 || member.name == UNKNOWN
                 || self.knows(message, &member.name);
             if !is_known {
-                let below = FieldPath::Field(place, &member.name);
+                let below = FieldPath::Field(path, &member.name);
                 return Err(below.refuse(member.line, Reason::UnknownField));
             }
         }
-        self.fields(&mut out, message, members, place)?;
+        self.fields(&mut out, message, members, path)?;
         if let Some(unknown) = node.get(UNKNOWN) {
-            let below = FieldPath::Field(place, UNKNOWN);
+            let below = FieldPath::Field(path, UNKNOWN);
             let bytes = base64(unknown, &below)?;
             let is_message = |field: std::result::Result<_, _>| field.is_ok();
             if !Fields::new(&bytes).all(is_message) {
-                return Err(wanted("what stood here before", unknown, &below));
+                return Err(wanted("the unchanged original value", unknown, &below));
             }
             out.extend_from_slice(&bytes);
         }
         Ok(out)
     }
 
-    /// Whether JSON has a member of this name for the message.
+    /// Returns true if the message has a JSON member with this name.
     fn knows(&self, message: &Message, name: &str) -> bool {
         message.fields.iter().any(|field| match field.kind {
             FieldType::Message(id) if field.is_inline => {
-                let inner = self.table.message(id);
+                let inner = self.schema.message(id);
                 inner.is_some_and(|inner| self.knows(inner, name))
             }
             _ => !field.is_inline && field.name == name,
@@ -88,19 +88,19 @@ impl Encoder<'_> {
         out: &mut Vec<u8>,
         message: &Message,
         members: &[Member],
-        place: &FieldPath<'_>,
+        path: &FieldPath<'_>,
     ) -> Result<()> {
         let fields = message.by_number.iter();
         for field in fields.filter_map(|&index| message.fields.get(index)) {
             if field.is_inline {
-                self.inline(out, field, members, place)?;
+                self.inline(out, field, members, path)?;
                 continue;
             }
             let member = members.iter().find(|member| member.name == field.name);
             let node = member
                 .map(|member| &member.node)
                 .filter(|node| !scalar::is_null(node));
-            let below = FieldPath::Field(place, &field.name);
+            let below = FieldPath::Field(path, &field.name);
             match node {
                 Some(node) if field.shape == Shape::One => {
                     let mut bytes = Vec::new();
@@ -117,18 +117,18 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// A message whose members are among those of the message around it.
+    /// Encodes an inline message, whose members are among those of the enclosing message.
     fn inline(
         &self,
         out: &mut Vec<u8>,
         field: &Field,
         members: &[Member],
-        place: &FieldPath<'_>,
+        path: &FieldPath<'_>,
     ) -> Result<()> {
         let FieldType::Message(id) = field.kind else {
             return Ok(());
         };
-        let Some(message) = self.table.message(id) else {
+        let Some(message) = self.schema.message(id) else {
             return Ok(());
         };
         let is_there = members
@@ -136,14 +136,14 @@ impl Encoder<'_> {
             .any(|member| self.knows(message, &member.name));
         if is_there || !field.is_pointer {
             let mut bytes = Vec::new();
-            self.fields(&mut bytes, message, members, place)?;
+            self.fields(&mut bytes, message, members, path)?;
             put_bytes(out, field.number, &bytes);
         }
         Ok(())
     }
 
-    /// A field that is not written and that Kubernetes stores all the same.
-    fn zero(&self, out: &mut Vec<u8>, field: &Field, place: &FieldPath<'_>) -> Result<()> {
+    /// Encodes the zero value of an absent field, which Kubernetes stores anyway.
+    fn zero(&self, out: &mut Vec<u8>, field: &Field, path: &FieldPath<'_>) -> Result<()> {
         let nothing = Node::new(Value::Map(Vec::new()));
         match field.kind {
             FieldType::Bytes => {}
@@ -151,23 +151,23 @@ impl Encoder<'_> {
             FieldType::Bool | FieldType::Int { .. } => put_number(out, field.number, 0),
             FieldType::Double => put_double(out, field.number, 0.0),
             FieldType::Special(WellKnownType::Quantity) => {
-                self.one(out, field.number, field.kind, &Node::text("0"), place)?;
+                self.one(out, field.number, field.kind, &Node::text("0"), path)?;
             }
             FieldType::Special(WellKnownType::Duration) => {
-                self.one(out, field.number, field.kind, &Node::text("0s"), place)?;
+                self.one(out, field.number, field.kind, &Node::text("0s"), path)?;
             }
             FieldType::Special(WellKnownType::IntOrString) => {
                 let zero = Node::new(Value::Number("0".to_owned()));
-                self.one(out, field.number, field.kind, &zero, place)?;
+                self.one(out, field.number, field.kind, &zero, path)?;
             }
             FieldType::Special(_) => put_bytes(out, field.number, b""),
             FieldType::Message(id) => {
                 let is_list = self
-                    .table
+                    .schema
                     .message(id)
                     .is_some_and(|message| message.is_list);
                 if !is_list {
-                    let bytes = self.message(id, &nothing, place, &[])?;
+                    let bytes = self.message(id, &nothing, path, &[])?;
                     put_bytes(out, field.number, &bytes);
                 }
             }
@@ -175,19 +175,19 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// A list or a map.
+    /// Encodes a list or a map.
     fn many(
         &self,
         out: &mut Vec<u8>,
         field: &Field,
         node: &Node,
-        place: &FieldPath<'_>,
+        path: &FieldPath<'_>,
     ) -> Result<()> {
         match (&node.value, field.shape) {
             _ if scalar::is_null(node) => Ok(()),
             (Value::List(items), Shape::List) => {
                 for (index, item) in items.iter().enumerate() {
-                    let below = FieldPath::Item(place, index);
+                    let below = FieldPath::Item(path, index);
                     self.one(out, field.number, field.kind, item, &below)?;
                 }
                 Ok(())
@@ -196,7 +196,7 @@ impl Encoder<'_> {
                 let mut sorted: Vec<&Member> = members.iter().collect();
                 sorted.sort_by(|a, b| a.name.cmp(&b.name));
                 for member in sorted {
-                    let below = FieldPath::Field(place, &member.name);
+                    let below = FieldPath::Field(path, &member.name);
                     let mut entry = Vec::new();
                     put_bytes(&mut entry, 1, member.name.as_bytes());
                     if !scalar::is_null(&member.node) {
@@ -206,35 +206,35 @@ impl Encoder<'_> {
                 }
                 Ok(())
             }
-            (_, Shape::Map) => Err(wanted("an object", node, place)),
-            _ => Err(wanted("a list", node, place)),
+            (_, Shape::Map) => Err(wanted("an object", node, path)),
+            _ => Err(wanted("a list", node, path)),
         }
     }
 
-    /// One value, as the field `number`.
+    /// Encodes one value as the field `number`.
     fn one(
         &self,
         out: &mut Vec<u8>,
         number: u32,
         kind: FieldType,
         node: &Node,
-        place: &FieldPath<'_>,
+        path: &FieldPath<'_>,
     ) -> Result<()> {
         match kind {
-            FieldType::Text => put_bytes(out, number, scalar::text(node, place)?.as_bytes()),
-            FieldType::Bytes => put_bytes(out, number, &base64(node, place)?),
-            FieldType::Bool => put_number(out, number, u64::from(scalar::boolean(node, place)?)),
+            FieldType::Text => put_bytes(out, number, scalar::text(node, path)?.as_bytes()),
+            FieldType::Bytes => put_bytes(out, number, &base64(node, path)?),
+            FieldType::Bool => put_number(out, number, u64::from(scalar::boolean(node, path)?)),
             FieldType::Int { bits, signed } => {
-                let value = scalar::int(node, place, bits, signed)?;
+                let value = scalar::int(node, path, bits, signed)?;
                 put_number(out, number, value);
             }
-            FieldType::Double => put_double(out, number, scalar::double(node, place)?),
+            FieldType::Double => put_double(out, number, scalar::double(node, path)?),
             FieldType::Special(special) => {
-                let bytes = special_bytes(special, node, place)?;
+                let bytes = well_known_bytes(special, node, path)?;
                 put_bytes(out, number, &bytes);
             }
             FieldType::Message(id) => {
-                let bytes = self.message(id, node, place, &[])?;
+                let bytes = self.message(id, node, path, &[])?;
                 put_bytes(out, number, &bytes);
             }
         }
@@ -242,24 +242,24 @@ impl Encoder<'_> {
     }
 }
 
-/// The refusal of a value of another type.
-fn wanted(wanted: &'static str, node: &Node, place: &FieldPath<'_>) -> ValidationError {
+/// Creates the error for a value of the wrong type.
+fn wanted(wanted: &'static str, node: &Node, path: &FieldPath<'_>) -> ValidationError {
     let found = scalar::describe(node);
-    place.refuse(node.line, Reason::Wanted { wanted, found })
+    path.refuse(node.line, Reason::Wanted { wanted, found })
 }
 
-fn base64(node: &Node, place: &FieldPath<'_>) -> Result<Vec<u8>> {
-    const WANTED: &str = "base64, as `base64 -w0` prints it,";
+fn base64(node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
+    const WANTED: &str = "base64 (as `base64 -w0` prints it)";
     let Some(text) = node.as_text() else {
-        return Err(wanted(WANTED, node, place));
+        return Err(wanted(WANTED, node, path));
     };
-    // As Go does: line breaks are passed over.
+    // Like Go, ignore line breaks.
     let text: String = text.chars().filter(|c| !matches!(c, '\n' | '\r')).collect();
     let bytes = BASE64.decode(text);
-    bytes.map_err(|_| wanted(WANTED, node, place))
+    bytes.map_err(|_| wanted(WANTED, node, path))
 }
 
-fn special_bytes(special: WellKnownType, node: &Node, place: &FieldPath<'_>) -> Result<Vec<u8>> {
+fn well_known_bytes(special: WellKnownType, node: &Node, path: &FieldPath<'_>) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     match special {
         WellKnownType::Time | WellKnownType::MicroTime => {
@@ -271,14 +271,14 @@ fn special_bytes(special: WellKnownType, node: &Node, place: &FieldPath<'_>) -> 
                 } else {
                     "a time such as 2006-01-02T15:04:05Z"
                 };
-                return Err(wanted(what, node, place));
+                return Err(wanted(what, node, path));
             };
             put_number(&mut out, 1, seconds.cast_unsigned());
             put_number(&mut out, 2, nanos.cast_unsigned());
         }
         WellKnownType::Duration => {
             let Some(nanos) = node.as_text().and_then(read_duration) else {
-                return Err(wanted("a duration such as 1h30m0s", node, place));
+                return Err(wanted("a duration such as 1h30m0s", node, path));
             };
             put_number(&mut out, 1, nanos.cast_unsigned());
         }
@@ -286,20 +286,20 @@ fn special_bytes(special: WellKnownType, node: &Node, place: &FieldPath<'_>) -> 
             Value::Text(text) | Value::Plain(text) | Value::Number(text) if is_quantity(text) => {
                 put_bytes(&mut out, 1, text.as_bytes());
             }
-            _ => return Err(wanted("an amount such as 2, 100m or 1Gi", node, place)),
+            _ => return Err(wanted("a quantity such as 2, 100m or 1Gi", node, path)),
         },
         WellKnownType::IntOrString => {
             let (kind, number, text) = if scalar::is_number(node) {
-                (0, scalar::int(node, place, 32, true)?, "")
+                (0, scalar::int(node, path, 32, true)?, "")
             } else {
-                (1, 0, scalar::text(node, place)?)
+                (1, 0, scalar::text(node, path)?)
             };
             put_number(&mut out, 1, kind);
             put_number(&mut out, 2, number);
             put_bytes(&mut out, 3, text.as_bytes());
         }
         WellKnownType::Json => {
-            let mut node = scalar::resolve(node, place)?;
+            let mut node = scalar::resolve(node, path)?;
             json::sort(&mut node);
             let mut json = String::new();
             json::write(&mut json, &node);

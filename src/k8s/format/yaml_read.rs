@@ -1,7 +1,7 @@
-//! YAML, read with its lines and without deciding what a scalar without quotes means.
+//! A YAML reader that keeps line numbers and leaves unquoted scalars unresolved.
 //!
-//! Such a scalar stays [`Value::Plain`] until its type is known: `0644` and `yes` are a number
-//! and a boolean for Kubernetes' own reader (YAML 1.1), whatever was meant.
+//! Such a scalar stays [`Value::Plain`] until its type is known: Kubernetes' reader (YAML 1.1)
+//! reads `0644` as a number and `yes` as a boolean, whatever the user meant.
 
 use std::collections::HashMap;
 
@@ -11,10 +11,10 @@ use super::json::MAX_DEPTH;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
-/// Reads a text of one document.
+/// Parses a single YAML document.
 ///
 /// # Errors
-/// Where it is not YAML, or a form of it that objects do without.
+/// The text is not valid YAML, has several documents, or uses an unsupported feature.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
     let mut options = Options::default();
     options.emit_comments = false;
@@ -43,12 +43,12 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
 
 struct Reader<'a> {
     parser: Parser<'a, granit_parser::StrInput<'a>>,
-    /// The line of the event that came last.
+    /// The line of the last event.
     line: usize,
 }
 
 impl<'a> Reader<'a> {
-    fn next(&mut self, place: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
+    fn next(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
         match self.parser.next() {
             Some(Ok((event, span))) => {
                 self.line = line(&span);
@@ -56,16 +56,16 @@ impl<'a> Reader<'a> {
             }
             Some(Err(e)) => {
                 let reason = Reason::Syntax(e.info());
-                Err(place.refuse(e.marker().line(), reason))
+                Err(path.refuse(e.marker().line(), reason))
             }
             None => {
                 let reason = Reason::Syntax("the text ends too early".to_owned());
-                Err(place.refuse(self.line, reason))
+                Err(path.refuse(self.line, reason))
             }
         }
     }
 
-    /// After the document: nothing but its end, and documents without content.
+    /// Checks that only empty documents follow the first one.
     fn end(&mut self) -> Result<(), ValidationError> {
         loop {
             match self.next(&FieldPath::Object)? {
@@ -83,12 +83,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn node(&mut self, event: Event<'a>, place: &FieldPath<'_>) -> Result<Node, ValidationError> {
+    fn node(&mut self, event: Event<'a>, path: &FieldPath<'_>) -> Result<Node, ValidationError> {
         let line = self.line;
-        if place.depth() > MAX_DEPTH {
-            return Err(place.refuse(line, Reason::TooDeep));
+        if path.depth() > MAX_DEPTH {
+            return Err(path.refuse(line, Reason::TooDeep));
         }
-        let form = |what| Err(place.refuse(line, Reason::Form(what)));
+        let form = |what| Err(path.refuse(line, Reason::Form(what)));
         const ANCHOR: &str = "anchors and aliases cannot be stored; write the value out";
         let value = match event {
             Event::Scalar { anchor_id, .. }
@@ -106,40 +106,40 @@ impl<'a> Reader<'a> {
             } => match (tag, style) {
                 (None, ScalarStyle::Plain { .. }) if is_in_curly_quotes(&value) => {
                     let reason = Reason::CurlyQuotes(value.into_owned());
-                    return Err(place.refuse(line, reason));
+                    return Err(path.refuse(line, reason));
                 }
                 (None, ScalarStyle::Plain { .. }) => Value::Plain(value.into_owned()),
                 (None, _) => Value::Text(value.into_owned()),
                 (Some(tag), _) if is_text_tag(&tag) => Value::Text(value.into_owned()),
                 (Some(_), _) => return form("the tag cannot be stored; leave it out"),
             },
-            Event::SequenceStart { tag: None, .. } => self.list(place)?,
-            Event::MappingStart { tag: None, .. } => self.map(place)?,
+            Event::SequenceStart { tag: None, .. } => self.list(path)?,
+            Event::MappingStart { tag: None, .. } => self.map(path)?,
             Event::SequenceStart { .. } | Event::MappingStart { .. } => {
                 return form("the tag cannot be stored; leave it out");
             }
-            _ => return form("a value must stand here"),
+            _ => return form("expected a value"),
         };
         Ok(Node { line, value })
     }
 
-    fn list(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn list(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let mut items = Vec::new();
         loop {
-            match self.next(place)? {
+            match self.next(path)? {
                 Event::SequenceEnd { .. } => return Ok(Value::List(items)),
                 event => {
-                    let below = FieldPath::Item(place, items.len());
+                    let below = FieldPath::Item(path, items.len());
                     items.push(self.node(event, &below)?);
                 }
             }
         }
     }
 
-    fn map(&mut self, place: &FieldPath<'_>) -> Result<Value, ValidationError> {
+    fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let (mut members, mut names) = (Vec::new(), HashMap::new());
         loop {
-            let event = self.next(place)?;
+            let event = self.next(path)?;
             let line = self.line;
             let name = match event {
                 Event::MappingEnd { .. } => return Ok(Value::Map(members)),
@@ -149,13 +149,13 @@ impl<'a> Reader<'a> {
                     anchor_id: 0,
                     tag: None,
                     ..
-                } => name_of(&value, style).map_err(|reason| place.refuse(line, reason))?,
+                } => name_of(&value, style).map_err(|reason| path.refuse(line, reason))?,
                 _ => {
-                    let what = "the name of a field must be a text, without a tag or an anchor";
-                    return Err(place.refuse(line, Reason::Form(what)));
+                    let what = "a key must be a string, without a tag or an anchor";
+                    return Err(path.refuse(line, Reason::Form(what)));
                 }
             };
-            let below = FieldPath::Field(place, &name);
+            let below = FieldPath::Field(path, &name);
             if let Some(first) = names.insert(name.clone(), line) {
                 return Err(below.refuse(line, Reason::Doubled { first }));
             }
@@ -166,8 +166,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A name in a map. Kubernetes' reader makes text of a number or boolean, as it reads it: `0644:`
-/// would become `420`.
+/// Reads a map key. Kubernetes' reader resolves a number or boolean and then converts it to a
+/// string, so `0644:` would become `420`.
 fn name_of(name: &str, style: ScalarStyle) -> Result<String, Reason> {
     match (style, Plain::of(name)) {
         (ScalarStyle::Plain { .. }, _) if is_in_curly_quotes(name) => {
@@ -183,7 +183,7 @@ fn name_of(name: &str, style: ScalarStyle) -> Result<String, Reason> {
     }
 }
 
-/// Whether somebody meant quotes. What is written here never starts so without real ones.
+/// Returns true if `text` starts with a typographic quote. boltfs always quotes such strings.
 fn is_in_curly_quotes(text: &str) -> bool {
     text.starts_with(['“', '”', '„', '‟', '‘', '’', '‚', '‛', '«', '»'])
 }
@@ -196,21 +196,21 @@ fn is_text_tag(tag: &Tag) -> bool {
     tag.handle() == "tag:yaml.org,2002:" && tag.suffix() == "str"
 }
 
-/// What YAML 1.1 takes a scalar without quotes for, as Kubernetes' reader does.
+/// The type of an unquoted scalar in YAML 1.1, which Kubernetes' reader implements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plain {
-    /// No value.
+    /// Null.
     Null,
     /// True or false.
     Bool(bool),
-    /// A number, of whatever form.
+    /// A number in any notation.
     Number,
-    /// Text.
+    /// A string.
     Text,
 }
 
 impl Plain {
-    /// What `text` is.
+    /// Returns the type of `text`.
     pub fn of(text: &str) -> Plain {
         match text {
             "" | "~" | "null" | "Null" | "NULL" => Plain::Null,
@@ -225,8 +225,8 @@ impl Plain {
     }
 }
 
-/// Whether any YAML reader takes the text for a number: decimal, octal, hexadecimal, binary,
-/// with underscores, sexagesimal, infinite.
+/// Returns true if any YAML reader treats `text` as a number: decimal, octal, hexadecimal, binary,
+/// with underscores, sexagesimal, or infinite.
 fn is_number(text: &str) -> bool {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let lower = unsigned.to_ascii_lowercase();
@@ -261,7 +261,7 @@ fn is_number(text: &str) -> bool {
         && all(exponent, |byte| byte.is_ascii_digit())
 }
 
-/// The whole number that a plain scalar is for Kubernetes' reader: `0644` is 420.
+/// Parses an unquoted integer as Kubernetes' reader does: `0644` is 420.
 pub fn whole_number(text: &str) -> Option<i128> {
     if Plain::of(text) != Plain::Number {
         return None;

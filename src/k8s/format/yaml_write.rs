@@ -1,8 +1,8 @@
 //! YAML as `kubectl get -o yaml` writes it.
 //!
-//! Names are sorted, lists are not indented below their name, texts of several lines are blocks.
-//! A text is written without quotes only if every reader, of YAML 1.1 and of 1.2, takes it for
-//! just that text. No line is folded: `grep` and `sed` work on what they see.
+//! Keys are sorted, lists are not indented below their key, and multi-line strings are block
+//! scalars. A string is unquoted only if both YAML 1.1 and YAML 1.2 read it as that string. Lines
+//! are never folded, so that `grep` and `sed` work.
 
 use std::fmt::Write;
 
@@ -10,10 +10,10 @@ use super::json;
 use super::yaml_read::Plain;
 use crate::k8s::node::{Member, Node, Value};
 
-/// The longest name that may stand before a colon, in bytes; YAML allows 1024 characters.
+/// The maximum length of an implicit key, in bytes. YAML allows 1024 characters.
 const LONGEST_NAME: usize = 1000;
 
-/// The document of an object.
+/// Writes an object as a YAML document.
 pub fn write(node: &Node) -> String {
     let mut out = String::new();
     match &node.value {
@@ -33,7 +33,7 @@ fn indent(out: &mut String, depth: usize) {
     }
 }
 
-/// The members, each on lines of its own. The first is where the writer stands: after `- `, or at
+/// Writes each member on its own lines. The first starts at the current position: after `- `, or at
 /// the start of a line.
 fn map(out: &mut String, members: &[Member], depth: usize) {
     let mut sorted: Vec<&Member> = members.iter().collect();
@@ -55,7 +55,7 @@ fn map(out: &mut String, members: &[Member], depth: usize) {
     }
 }
 
-/// A value after `name:`, and the end of its line.
+/// Writes the value after `name:`, and ends its line.
 fn below(out: &mut String, node: &Node, depth: usize) {
     match &node.value {
         Value::Map(members) if !members.is_empty() => {
@@ -93,7 +93,7 @@ fn list(out: &mut String, items: &[Node], depth: usize) {
     }
 }
 
-/// A value on the line in hand. The further lines of a block are indented by `depth`.
+/// Writes a value on the current line. The lines of a block scalar are indented by `depth`.
 fn scalar(out: &mut String, node: &Node, depth: usize) {
     match &node.value {
         Value::Text(text) => {
@@ -108,8 +108,9 @@ fn scalar(out: &mut String, node: &Node, depth: usize) {
     }
 }
 
-/// Writes a text of several lines as a block, if it can be one. Tabs, and spaces at the end of a
-/// line, cannot be seen, and editors change them: they stand in quotes, as kubectl writes them.
+/// Writes a multi-line string as a block scalar, and returns false if that is not possible. Tabs
+/// and trailing spaces are invisible and editors change them, so such strings are quoted, as
+/// kubectl does.
 fn block(out: &mut String, text: &str, depth: usize) -> bool {
     if text.ends_with(' ') || text.contains(" \n") {
         return false;
@@ -143,13 +144,13 @@ fn block(out: &mut String, text: &str, depth: usize) -> bool {
     true
 }
 
-/// A text on one line, in quotes where it needs them.
+/// Writes a string on one line, quoted if necessary.
 fn name(out: &mut String, text: &str) {
     if is_safe(text) {
         return out.push_str(text);
     }
     let is_one_line = text.chars().all(is_printable);
-    // As kubectl does: what would be another type in double quotes, other signs in single ones.
+    // Like kubectl: double quotes if the string resembles another type, otherwise single quotes.
     if !is_one_line || Plain::of(text) != Plain::Text || is_date(text) || text.contains('\'') {
         return quoted(out, text);
     }
@@ -158,15 +159,16 @@ fn name(out: &mut String, text: &str) {
     out.push('\'');
 }
 
-/// A text in double quotes, which can hold any character.
+/// Writes a string in double quotes, which can hold any character.
 fn quoted(out: &mut String, text: &str) {
     out.push('"');
     for c in text.chars() {
-        if let Some(escape) = json::escape(c) {
-            out.push_str(escape);
-            continue;
-        }
         match c {
+            '"' => out.push_str("\\\""),
+            '\\' => out.push_str("\\\\"),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
             c if is_printable(c) => out.push(c),
             c => {
                 let code = u32::from(c);
@@ -182,8 +184,8 @@ fn quoted(out: &mut String, text: &str) {
     out.push('"');
 }
 
-/// Whether a character can stand in a text as it is: no control character, no line break of
-/// Unicode's, no mark of byte order, none that Unicode does not have.
+/// Returns true if `c` needs no escape: it is not a control character, a Unicode line break, a byte
+/// order mark or a noncharacter.
 fn is_printable(c: char) -> bool {
     !c.is_control()
         && !matches!(
@@ -192,7 +194,7 @@ fn is_printable(c: char) -> bool {
         )
 }
 
-/// Whether every reader takes a text without quotes for this text.
+/// Returns true if every YAML reader reads the unquoted `text` as this string.
 fn is_safe(text: &str) -> bool {
     let Some(first) = text.chars().next() else {
         return false;
@@ -207,12 +209,12 @@ fn is_safe(text: &str) -> bool {
         && !text.contains(" #")
         && Plain::of(text) == Plain::Text
         && !is_date(text)
-        // The marks of an item and of the ends of a document.
+        // The sequence indicator and the document markers.
         && !["- ", "---", "..."].iter().any(|mark| text.starts_with(mark))
         && !matches!(text, "-" | "<<")
 }
 
-/// Whether YAML 1.1 takes the text for a date.
+/// Returns true if YAML 1.1 reads `text` as a timestamp.
 fn is_date(text: &str) -> bool {
     let mut parts = text.splitn(3, '-');
     let (Some(year), Some(month), Some(rest)) = (parts.next(), parts.next(), parts.next()) else {

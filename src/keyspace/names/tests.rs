@@ -27,7 +27,7 @@ fn table_of_paths() {
 }
 
 #[test]
-fn a_key_that_is_also_a_directory_lies_beside_it() {
+fn a_key_that_is_also_a_directory_is_next_to_it() {
     assert_eq!(path(b"/a", true), b"a%");
     assert_eq!(path(b"/a/", true), b"a/%%");
     assert_eq!(path(b"a/b", true), b"%noslash/a/b%");
@@ -40,7 +40,7 @@ fn a_key_that_is_also_a_directory_lies_beside_it() {
 }
 
 #[test]
-fn what_is_no_path_of_a_key_is_refused() {
+fn invalid_paths_are_rejected() {
     for bad in [
         "",
         "/a",
@@ -62,7 +62,7 @@ fn what_is_no_path_of_a_key_is_refused() {
 }
 
 #[test]
-fn random_keys_come_back_from_their_paths() {
+fn random_keys_round_trip_through_their_paths() {
     let mut rng = Rng::new(1);
     for _ in 0..200_000 {
         let len = 1 + rng.below(12);

@@ -11,13 +11,13 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "pods/default/pod-1",
         "cpu: 1500m",
         "cpu: 1.5x",
-        "spec.containers[0].resources.limits.cpu: an amount",
+        "spec.containers[0].resources.limits.cpu: expected a quantity",
     ),
     (
         "pods/default/pod-1",
         "containerPort: 80",
         "containerPort: \"80\"",
-        "spec.containers[0].ports[0].containerPort: a whole number",
+        "spec.containers[0].ports[0].containerPort: expected an integer",
     ),
     (
         "pods/default/pod-1",
@@ -29,7 +29,7 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "pods/default/pod-1",
         "value: \"1\"",
         "value: 1",
-        "spec.containers[0].env[0].value: text must stand here; without quotes 1",
+        "spec.containers[0].env[0].value: expected a string, but YAML reads unquoted 1",
     ),
     (
         "pods/default/pod-1",
@@ -47,7 +47,7 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "pods/default/pod-1",
         "privileged: false",
         "privileged: \"false\"",
-        "true or false must stand here",
+        "expected true or false",
     ),
     (
         "pods/default/pod-1",
@@ -59,13 +59,13 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "pods/default/pod-1",
         "image: nginx:1.2",
         "image: a\n    image: b",
-        "this stands here twice",
+        "duplicate key",
     ),
     (
         "pods/default/pod-1",
         "image: nginx:1.2",
         "image: [a]",
-        "text must stand here, not a list",
+        "expected a string, found a list",
     ),
     (
         "pods/default/pod-1",
@@ -77,13 +77,13 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "secrets/default/s1",
         "aHVudGVyMg==",
         "hunter2!",
-        "data.password: base64",
+        "data.password: expected base64",
     ),
     (
         "secrets/default/s1",
         "creationTimestamp: \"2026-",
         "creationTimestamp: \"26-",
-        "metadata.creationTimestamp: a time",
+        "metadata.creationTimestamp: expected a time",
     ),
     (
         "secrets/default/s1",
@@ -113,25 +113,25 @@ const REFUSED: &[(&str, &str, &str, &str)] = &[
         "configmaps/default/cm-1",
         "octal: \"0123\"",
         "octal: 0123",
-        "data.octal: text must stand here",
+        "data.octal: expected a string",
     ),
     (
         "configmaps/default/cm-1",
         "apiVersion: v1",
         "apiVersion: v1\ndata:\n  a: b",
-        "data: this stands here twice",
+        "data: duplicate key",
     ),
     (
         "leases/kube-node-lease/node-1",
         "leaseDurationSeconds: 40",
         "leaseDurationSeconds: 1.5",
-        "a whole number",
+        "expected an integer",
     ),
     (
         "leases/kube-node-lease/node-1",
         "acquireTime: \"2026-11-28T11:00:00.123456Z\"",
         "acquireTime: soon",
-        "spec.acquireTime: a time",
+        "spec.acquireTime: expected a time",
     ),
 ];
 
@@ -150,7 +150,7 @@ fn what_a_server_would_not_read_is_refused_with_line_and_field() {
         let first = yaml[..yaml.find(from).unwrap()].lines().count();
         if refusal.line > 0 {
             let near = first..=first + 3;
-            let elsewhere = ["twice", "kind", "second document"]
+            let elsewhere = ["duplicate", "kind", "second document"]
                 .iter()
                 .any(|w| words.contains(w));
             assert!(

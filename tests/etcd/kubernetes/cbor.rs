@@ -205,10 +205,7 @@ fn what_no_server_could_decode_is_found() {
     }
     let number = Node::new(Value::Number("1e999".to_owned()));
     let refusal = cbor::write(&number).unwrap_err();
-    assert_eq!(
-        refusal.to_string(),
-        "a number of 64 bits must stand here, not 1e999"
-    );
+    assert_eq!(refusal.to_string(), "expected a 64-bit number, found 1e999");
 }
 
 fn random_node(rng: &mut Rng, depth: usize) -> Node {

@@ -92,8 +92,8 @@ fn a_file_without_keys_says_what_it_is() {
         Err(KeyFileError::Manifest(path))
     );
     for (text, expected) in [
-        ("", "no EncryptionConfiguration"),
-        ("kind: Pod\n", "no EncryptionConfiguration"),
+        ("", "not an EncryptionConfiguration"),
+        ("kind: Pod\n", "not an EncryptionConfiguration"),
         ("a: [\n", "line 1: a: this is not YAML"),
         (
             "kind: EncryptionConfiguration\n",

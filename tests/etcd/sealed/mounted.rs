@@ -262,8 +262,8 @@ fn check_finds_what_the_server_cannot_decrypt() {
             "configmaps/shop/copied",
             "encrypted for the key /registry/configmaps/shop/app",
         ),
-        ("secrets/shop/cut16", "damaged or cut off"),
-        ("secrets/shop/other", "another secret"),
+        ("secrets/shop/cut16", "damaged or truncated"),
+        ("secrets/shop/other", "a different secret"),
         ("secrets/shop/noname", "the aescbc key \"gone\""),
     ] {
         let mut lines = text.lines();
