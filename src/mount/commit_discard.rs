@@ -76,7 +76,7 @@ impl CommitDiscardHandler {
                 " Your edits are still to be seen{journal}. No more are taken: unmount."
             );
         }
-        format!(" Your edits are still pending{journal}; write commit again when that is mended.")
+        format!(" Your edits are still pending{journal}; fix the cause, then commit again.")
     }
 
     /// Carries out an order that came over the control socket. `listener` is told how far that has

@@ -22,7 +22,7 @@ use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
 use crate::store::advice::{COPY_AGAIN, look};
 use crate::store::commit::destination::Destination;
-use crate::store::commit::lost_commit::refuse_overwriting;
+use crate::store::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::copy::snapshot_hash;
 use crate::store::open_store::Store;
@@ -56,9 +56,12 @@ impl Store {
     pub(crate) fn refuse_overwriting_lost_commit(&self) -> Result<()> {
         let overwrites = self.destination == Destination::Database { backup: None }
             && self.commit_target.is_none();
-        match overwrites && self.vfs.committed_txid().is_none() {
-            true => refuse_overwriting(self.path(), self.vfs.snapshot()),
-            false => Ok(()),
+        if !overwrites || self.vfs.committed_txid().is_some() {
+            return Ok(());
+        }
+        match self.vfs.options().about.mountpoint.as_str() {
+            "" => refuse_overwriting(self.path(), self.vfs.snapshot()),
+            point => refuse_overwriting_mounted(self.path(), self.vfs.snapshot(), point),
         }
     }
 }

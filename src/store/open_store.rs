@@ -283,9 +283,8 @@ impl Store {
         &self.destination
     }
 
-    /// Whether the file at the database's path still has the state that was mounted, as far as it
-    /// can be read.
-    fn has_base(&self) -> bool {
+    /// Returns true unless the file at the database's path is known to have lost the mounted state.
+    pub(super) fn has_base(&self) -> bool {
         let map = DbFile::open(self.path(), false).and_then(|file| file.map());
         let metas = map.ok().and_then(|map| Metas::find(&map).ok());
         let base = Some(*self.vfs.snapshot().meta());

@@ -98,6 +98,10 @@ fn a_mount_warns_at_once_and_keeps_its_edits() {
     case.sh("printf new > mnt/notes/new").expect_success();
     case.refuses(&["commit", "mnt"]);
     case.refuses(&["umount", "mnt"]);
+    // The advice must work while the mount holds the lock.
+    assert!(said.contains(" COPY; boltfs salvage COPY OUT"), "{said}");
+    case.sh("cp db copy").expect_success();
+    assert_salvaged(&case, "copy");
     case.boltfs(&["umount", "--force", "mnt"]).expect_success();
     assert_eq!(case.value("notes", "new").as_deref(), Some("new"));
 }

@@ -45,12 +45,14 @@ impl Store {
         let shown = self.path().maybe_quote();
         let (bucket, next) = match why {
             Error::LostEdit { .. } => (String::new(), WRITE_AGAIN.to_owned()),
-            // A command without a mount has none.
+            // A command without a mount has no journal, and can be run again with another option.
             Error::Io { source, .. }
                 if self.needs_other_disk(source) && self.vfs.journal_path().is_none() =>
             {
-                let next =
-                    "Make room on its disk, or have a copy made on another one: --output FILE.";
+                let next = match self.vfs.options().about.mountpoint.is_empty() {
+                    true => "Make room on its disk, or write a copy to another one: --output FILE.",
+                    false => "Make room on its disk.",
+                };
                 (String::new(), next.to_owned())
             }
             Error::Io { source, .. } if self.needs_other_disk(source) => {

@@ -160,14 +160,16 @@ fn what_is_safe(store: &Store) -> String {
     }
     let mut safe = match catch_panic(|| store.rescue()) {
         Ok(Some(Rescued { path, without })) if without.is_empty() => format!(
-            "Your edits are safe: {} is the database as it was mounted, with them.",
-            path.maybe_quote()
+            "Your edits are safe: {} is the database as it was mounted, plus your edits. {}",
+            path.maybe_quote(),
+            how_to_use_rescued(store, &path)
         ),
         Ok(Some(Rescued { path, without })) => format!(
-            "{} is the database as it was mounted, with your edits but for what was written to {}, \
-             which is lost.",
+            "{} is the database as it was mounted, plus your edits, except the content written to \
+             {}, which is lost. {}",
             path.maybe_quote(),
-            plural::names(&without)
+            plural::names(&without),
+            how_to_use_rescued(store, &path)
         ),
         _ if journal.is_none() => "What was staged is lost with this mount.".to_owned(),
         _ => String::new(),
@@ -194,7 +196,20 @@ fn what_is_safe(store: &Store) -> String {
     safe
 }
 
-/// Says that the target is as it was, or as the last commit left it.
+/// Returns the step that puts a rescued file to use. The mount is gone, so no commit can follow.
+fn how_to_use_rescued(store: &Store, rescued: &Path) -> String {
+    let (rescued, target) = (rescued.maybe_quote(), store.target().maybe_quote());
+    if store.commit_target.is_some() {
+        return format!("To start etcd from that file: boltfs etcd restore {rescued} DIR.");
+    }
+    let warning = match store.has_base() {
+        true => "",
+        false => " (keep a copy of the current file: it has changed since it was mounted)",
+    };
+    format!("Fix the cause, then put that file in place of {target}{warning}.")
+}
+
+/// Describes the state of the target: unchanged, or as the last commit left it.
 fn unchanged(store: &Store) -> String {
     let target = store.target().maybe_quote();
     if store.written.lock().unknown.is_some() {

@@ -22,21 +22,39 @@ const CHECKSUM: usize = 56;
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
 pub fn refuse_overwriting(path: &Path, base: &Snapshot) -> Result<()> {
+    let shown = path.maybe_quote();
+    let next = format!(
+        "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give up \
+         that commit by adding --force."
+    );
+    refuse(path, base, next)
+}
+
+/// Like [`refuse_overwriting`], for a mount. The mount holds the lock that `salvage` needs, so the
+/// advice is to salvage a copy.
+///
+/// # Errors
+/// The other meta page is damaged, and may have been the newer one.
+pub fn refuse_overwriting_mounted(path: &Path, base: &Snapshot, point: &str) -> Result<()> {
+    let (shown, point) = (path.maybe_quote(), point.maybe_quote());
+    let next = format!(
+        "Save them first: cp {shown} COPY; boltfs salvage COPY OUT (see its bucket lost+found). \
+         Then give up that commit: boltfs umount --force {point}"
+    );
+    refuse(path, base, next)
+}
+
+fn refuse(path: &Path, base: &Snapshot, next: String) -> Result<()> {
     let Some(slot) = damaged_newer_meta(base) else {
         return Ok(());
     };
-    let shown = path.maybe_quote();
-    Err(Failure::new(
-        format!(
-            "meta page {slot} of {shown} is damaged and may belong to a commit after transaction \
-             {}; a write would destroy the pages of that commit",
-            base.meta().txid
-        ),
-        format!(
-            "Save them first: boltfs salvage {shown} OUT (see its bucket lost+found). Then give \
-             that commit up: in a mount with boltfs umount --force, otherwise by adding --force."
-        ),
-    ))
+    let what = format!(
+        "meta page {slot} of {} is damaged and may belong to a commit after transaction {}; a \
+         write would destroy the pages of that commit",
+        path.maybe_quote(),
+        base.meta().txid
+    );
+    Err(Failure::new(what, next))
 }
 
 /// Returns the slot of the other meta page if that page is damaged and is not known to be older

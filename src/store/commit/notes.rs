@@ -16,17 +16,44 @@ use crate::view::info::MountInfo;
 use crate::view::remark::Remark;
 use crate::view::{name, plural};
 
-/// Collects the remarks on staged changes.
+/// Collects the warnings about staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
-    /// One line for each of the first changes with a remark.
-    remarks: Vec<String>,
-    /// Number of further changes with a remark.
+    /// One line for each change that is shown: the gravest first, otherwise in the order of `add`.
+    warnings: Vec<(Gravity, String)>,
+    /// Number of further changes with a warning.
     more: u64,
-    /// A value was in a format that its program reads, and is not any more.
+    /// An edit has broken the format of a value.
     breaks: bool,
     /// The highest new ID above the sequence, by the path of its bucket.
     sequences: BTreeMap<Vec<Vec<u8>>, u64>,
+}
+
+/// The rank of a warning in a report. The gravest sorts first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Gravity {
+    /// The edit can crash or mislead the application.
+    Harmful,
+    /// The stored value may differ slightly from the intended one.
+    Minor,
+    /// The key looks like an editor's leftover.
+    Leftover,
+}
+
+impl Gravity {
+    fn of(remark: &Remark) -> Gravity {
+        match remark {
+            Remark::Leftover => Gravity::Leftover,
+            Remark::NewlineLeftOff
+            | Remark::EncodingKept
+            | Remark::LineEndsKept
+            | Remark::EndsInNewline
+            | Remark::StoredCompact
+            | Remark::OnlyLineEnds
+            | Remark::OnlyEscapes => Gravity::Minor,
+            _ => Gravity::Harmful,
+        }
+    }
 }
 
 /// What is to be said of a commit.
@@ -45,7 +72,8 @@ impl NoteCollector {
 
     /// Adds one change.
     pub fn add(&mut self, change: &Change<'_>) {
-        let Some(remark) = change.pending.note() else {
+        let gravity = change.pending.remarks.iter().map(Gravity::of).min();
+        let (Some(gravity), Some(line)) = (gravity, change.pending.note()) else {
             return;
         };
         self.breaks |= change.pending.remarks.iter().any(Remark::is_break);
@@ -57,9 +85,12 @@ impl NoteCollector {
                 *highest = (*highest).max(*id);
             }
         }
-        if self.remarks.len() < Self::MAX_SHOWN {
-            self.remarks.push(remark);
-        } else {
+        let at = self
+            .warnings
+            .partition_point(|(other, _)| *other <= gravity);
+        self.warnings.insert(at, (gravity, line));
+        if self.warnings.len() > Self::MAX_SHOWN {
+            self.warnings.pop();
             self.more += 1;
         }
     }
@@ -75,9 +106,10 @@ impl NoteCollector {
 
     /// What the person should look at.
     fn notes(self, about: &MountInfo) -> Vec<String> {
-        let mut notes = self.remarks;
+        let mut notes: Vec<_> = self.warnings.into_iter().map(|(_, line)| line).collect();
         if self.more > 0 {
-            notes.push(format!("and {} more of this kind", self.more));
+            let more = plural::count(self.more, "more change");
+            notes.push(format!("and {more} with a warning"));
         }
         let sequences = self.sequences.iter();
         notes.extend(sequences.map(|(bucket, id)| raise_sequence(about, bucket, *id)));
@@ -127,7 +159,7 @@ pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failu
                 vfs.options().about.database
             ),
         )),
-        Ok(()) if !refused.remarks.is_empty() => Some(Failure::new(
+        Ok(()) if !refused.warnings.is_empty() => Some(Failure::new(
             format!(
                 "the database's program could not read these edits:\n  {}",
                 refused.notes(&vfs.options().about).join("\n  ")
@@ -135,7 +167,7 @@ pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failu
             "\nChange that.\nOr store it all the same: boltfs umount, put, mv, rm and apply have \
              the option --force.",
         )),
-        Ok(()) if strict && !all.remarks.is_empty() => Some(Failure::new(
+        Ok(()) if strict && !all.warnings.is_empty() => Some(Failure::new(
             format!(
                 "--strict commits nothing with a remark on it:\n  {}",
                 all.notes(&vfs.options().about).join("\n  ")

@@ -26,7 +26,7 @@ use journal_state::{JournalDamage, JournalRelation, state};
 use os_display::Quotable;
 use prompt::{Decision, ask};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
-use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan};
+use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 
 pub use uncommitted::{refuse_beside_journal, warn_of_edits};
 
@@ -83,7 +83,11 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
     match relation {
         Relation::Own => {}
         _ if stays => return None,
-        _ if wants_edits(decision) => {}
+        _ if wants_edits(decision) => {
+            if store.destination().writes_database() {
+                warn_of_orphan_recovery(store.path(), &journal);
+            }
+        }
         _ => {
             warn_of_orphan(store.path(), &journal);
             return None;

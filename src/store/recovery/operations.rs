@@ -56,7 +56,15 @@ pub fn misfits(
             continue;
         };
         let edits: Vec<_> = record.iter().filter_map(|op| words.describe(op)).collect();
-        lines.push(format!("{} ({why})", edits.join(", ")));
+        let is_rmdir = record.iter().any(|op| matches!(op, Op::Rmdir { .. }));
+        let effect = match why {
+            vfs::Error::NotEmpty if is_rmdir => {
+                ": the bucket stays with its new or changed keys; the removal of its other keys is \
+                 still recovered"
+            }
+            _ => "",
+        };
+        lines.push(format!("{} ({why}){effect}", edits.join(", ")));
     }
     lines
 }

@@ -57,13 +57,13 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     let (which, with) = match base.newer() {
         Some(_) => (
             "its current state",
-            "To take them up, mount without --meta and with --recover.".to_owned(),
+            format!("To recover them, mount without --meta and with --recover. {PARTIAL}"),
         ),
         None => (
             "its older state: it was changed since, or mounted with --meta then",
             format!(
-                "To take them up over the older state, mount with --meta {} and with --recover; a \
-                 commit then gives transaction {txid} up.",
+                "{PARTIAL} To recover all of them on top of the older state, mount with --meta {} \
+                 and with --recover; a commit then discards transaction {txid}.",
                 1 - base.slot().min(1)
             ),
         ),
@@ -75,8 +75,8 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. {}{with} {PARTIAL} To drop them, add --discard. See them with: \
-             boltfs journal {journal}",
+            "They cannot be combined automatically. {}{with} To drop them, add --discard. See \
+             them with: boltfs journal {journal}",
             same_wal(store)
         ),
     )

@@ -116,10 +116,13 @@ pub fn recover_partial(
         log::warn!("not recovered: the end of the journal, which is {damage}");
     }
     report(store, own, &replayed)?;
+    let left_out = match misfits.len() {
+        0 => "the database has changed since, but the edits still fit".to_owned(),
+        n => format!("{} left out", plural::subject(n as u64, "edit")),
+    };
     log::warn!(
-        "{} left out. The whole journal is kept as {kept}. To save its content as files: boltfs \
-         journal {kept} --save DIR",
-        plural::subject(misfits.len() as u64, "edit")
+        "{left_out}. The whole journal is kept as {kept}. To save its content as files: boltfs \
+         journal {kept} --save DIR"
     );
     resume(own, disk, reader.valid_len(), replayed)
 }

@@ -6,7 +6,7 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
-use crate::journal::path_of;
+use crate::journal::{database_of, path_of};
 use crate::store::recovery::journal_file::{is_in_use, others};
 use crate::store::recovery::journal_state::{JournalRelation, look, state};
 use crate::store::recovery::journal_xattr::{self, RecordedJournal};
@@ -78,11 +78,36 @@ pub fn warn_of_edits(database: &Path) {
 
 /// Warns of a journal that fits `database` and is named after a file that does not exist.
 pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
-    let (database, journal) = (database.maybe_quote(), journal.maybe_quote());
     log::warn!(
-        "{journal} holds edits of an earlier mount that fit {database}: if {database} was renamed \
-         since, take them up with --recover. See them with: boltfs journal {journal}"
+        "{0} holds edits of an earlier mount that fit {1}. {2}. See them with: boltfs journal {0}",
+        journal.maybe_quote(),
+        database.maybe_quote(),
+        both_recoveries(database, journal)
     );
+}
+
+/// Warns that `--recover` takes such a journal for that of `database` itself.
+pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
+    let other = database_of(journal).unwrap_or_default();
+    let (database, other) = (database.maybe_quote(), other.maybe_quote());
+    log::warn!(
+        "the edits in {0} will be committed to {database} itself, which is right if {other} was \
+         renamed to {database}. If they were meant for a copy, run: cp {0} SAVED; boltfs umount \
+         --discard MOUNTPOINT; mv SAVED {0}; boltfs --output {other} --recover {database} \
+         MOUNTPOINT",
+        journal.maybe_quote()
+    );
+}
+
+/// Returns both ways to recover a journal that is named after a missing file. Only the user
+/// knows whether that file is the old name of `database` or an output that was never created.
+fn both_recoveries(database: &Path, journal: &Path) -> String {
+    let other = database_of(journal).unwrap_or_default();
+    let (database, other) = (database.maybe_quote(), other.maybe_quote());
+    format!(
+        "If they were meant for a copy: boltfs --output {other} --recover {database} MOUNTPOINT. \
+         If {other} was renamed to {database}: boltfs --recover {database} MOUNTPOINT"
+    )
 }
 
 /// Warns that the edits in `journal` are not shown, unless `snapshot` has all of them.
@@ -134,8 +159,8 @@ pub fn refuse_beside_journal(database: &Path) -> Result<()> {
              unmount it."
         ),
         Relation::Renamed => format!(
-            "If {target} was renamed since, commit them first: mount it with --recover, and \
-             unmount it. Otherwise move the journal to another directory."
+            "Commit them first, or move the journal to another directory. {}",
+            both_recoveries(database, &journal)
         ),
         Relation::Unsure => {
             warn_of_orphan(database, &journal);

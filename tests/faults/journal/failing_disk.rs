@@ -59,6 +59,7 @@ fn edits_are_rescued_to_another_disk_if_their_own_fails_as_root() {
     assert_failed(&output, 1, "NOT COMMITTED: ");
     let rescued = format!("Your edits are safe: {}/db", case.join("spare").display());
     assert_failed(&output, 1, &rescued);
+    assert_failed(&output, 1, "put that file in place of ");
     case.sh("mv spare/db.rescued-* db").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("synced"));
 }

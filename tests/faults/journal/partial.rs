@@ -65,6 +65,53 @@ fn a_journal_that_fits_is_recovered_whole_and_not_kept() {
     assert_eq!(case.value("b", "k").as_deref(), Some("mine"));
 }
 
+#[test]
+fn a_recovery_after_a_change_explains_its_choices() {
+    let case = Case::with(crate::database);
+    case.sh("printf 1 | boltfs put -p db config/old; boltfs db mnt; rm -r mnt/config")
+        .expect_success();
+    case.kill();
+    let refused = case.sh(
+        "mv db.boltfs-journal away; cp db before; printf 2 | boltfs put db config/new
+         cp away db.boltfs-journal; boltfs --recover db -- true",
+    );
+    let find = |option| refused.stderr.find(option).expect(option);
+    assert!(find("--recover-partial") < find("--meta "), "{refused}");
+
+    let output = case.sh("boltfs --recover-partial db -- true; boltfs ls db config");
+    let output = output.expect_success();
+    assert_eq!(output.text(), "new\n");
+    assert!(output.stderr.contains("is still recovered"), "{output}");
+
+    let output = case.sh(
+        "printf 3 | boltfs put before b/other; cp away before.boltfs-journal
+         boltfs --recover-partial before -- true",
+    );
+    let output = output.expect_success();
+    assert!(output.stderr.contains("the edits still fit"), "{output}");
+}
+
+#[test]
+fn edits_for_a_copy_are_not_recovered_into_the_original_in_silence() {
+    let case = Case::with(crate::database);
+    case.sh("boltfs --output out db mnt; printf mine > mnt/b/k")
+        .expect_success();
+    case.kill();
+    let for_copy = format!("boltfs --output {} --recover ", case.join("out").display());
+    for line in ["boltfs check db", "boltfs --recover db mnt"] {
+        let said = case.sh(line).expect_success().stderr;
+        assert!(said.contains(&for_copy), "{said}");
+        assert!(said.contains("was renamed to"), "{said}");
+    }
+    case.sh(
+        "cp out.boltfs-journal saved; boltfs umount --discard mnt; mv saved out.boltfs-journal",
+    )
+    .expect_success();
+    let output = case.sh("boltfs --output out --recover db -- true; boltfs cat out b/k");
+    assert_eq!(output.expect_success().text(), "mine");
+    assert_ne!(case.value("b", "k").as_deref(), Some("mine"));
+}
+
 // Proves T41.
 #[test]
 fn saved_files_have_their_last_path_and_content() {

@@ -73,3 +73,16 @@ fn an_emptied_database_has_a_way_back() {
     case.sh(&format!("{command}; boltfs cat db b/text | grep -q text"))
         .expect_success();
 }
+
+#[test]
+fn a_grave_warning_is_shown_before_editor_leftovers() {
+    let case = Case::rich();
+    let output = case.sh(
+        "boltfs db mnt; for n in $(seq 10); do touch mnt/b/.$n.swp; done
+         printf '{broken' > mnt/b/json; boltfs umount mnt",
+    );
+    let said = output.expect_success().stderr;
+    let find = |word| said.find(word).expect(word);
+    assert!(find("b/json") < find(".swp"), "{said}");
+    assert!(said.contains("and 1 more change with a warning"), "{said}");
+}
