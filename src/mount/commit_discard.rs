@@ -1,5 +1,5 @@
-//! `commit` and `discard` while the database stays mounted: by a word written to `.boltfs/control`,
-//! or by the commands of that name.
+//! Runs `commit` and `discard` while the database stays mounted. A request is a word written to
+//! `.boltfs/control`, or comes from the command of that name.
 
 use std::sync::{Arc, OnceLock};
 
@@ -18,52 +18,57 @@ use crate::store::commit::finish;
 use crate::store::open_store::Store;
 use crate::vfs::Error;
 
-/// Carries out orders for one mount.
+/// Handles the commit and discard requests of one mount.
 pub struct CommitDiscardHandler {
     store: Arc<Store>,
-    ours: Arc<OwnMount>,
-    /// Held while an order is carried out. True once there are to be no more.
+    own_mount: Arc<OwnMount>,
+    /// Held while a request runs. True once further requests are refused.
     is_over: Mutex<bool>,
-    /// Tells the kernel what has changed, once the mount is there.
+    /// Sends cache invalidations to the kernel, once the mount is established.
     kernel: OnceLock<Notifier>,
     /// Proves to commands that they talk to this mount.
     secret: Secret,
 }
 
 impl CommitDiscardHandler {
-    /// For `ours`, the mount of `store`. [`live`](Self::live) must follow once it is there.
-    pub fn new(store: Arc<Store>, ours: Arc<OwnMount>, secret: Secret) -> CommitDiscardHandler {
+    /// Creates the handler for `own_mount`, the mount of `store`. Call [`live`](Self::live) once the
+    /// mount is established.
+    pub fn new(
+        store: Arc<Store>,
+        own_mount: Arc<OwnMount>,
+        secret: Secret,
+    ) -> CommitDiscardHandler {
         CommitDiscardHandler {
             store,
-            ours,
+            own_mount,
             is_over: Mutex::default(),
             kernel: OnceLock::new(),
             secret,
         }
     }
 
-    /// The mount is there. `kernel` gets notices of what has changed.
+    /// Sets the channel for cache invalidations.
     pub fn live(&self, kernel: Notifier) {
         let _ = self.kernel.set(kernel);
     }
 
-    /// Has the kernel hand over what programs have written to mapped files. Not for a thread that
-    /// answers the kernel.
-    pub fn hand_over(&self) {
+    /// Makes the kernel write back the dirty pages of memory-mapped files. Must not be called from
+    /// a thread that serves FUSE requests.
+    pub fn write_back_mappings(&self) {
         if let Some(kernel) = self.kernel.get() {
             // This waits until the content has arrived.
-            fuse::write_out(kernel, self.ours.mapped());
+            fuse::write_out(kernel, self.own_mount.mapped());
         }
-        self.ours.flush();
+        self.own_mount.flush();
     }
 
-    /// Waits for the order that is being carried out, and refuses all others. What becomes of the
-    /// edits now is for the end of the mount to decide.
+    /// Waits for the running request, and refuses all later ones. From now on the shutdown of the
+    /// mount decides about the edits.
     pub fn end(&self) {
         *self.is_over.lock() = true;
     }
 
-    /// Says where the edits are after a commit that failed.
+    /// Returns a sentence on where the edits are after a failed commit.
     fn still_pending(&self) -> String {
         let journal = match self.store.journal() {
             Some(path) if self.store.vfs().has_safe_journal() => {
@@ -73,33 +78,32 @@ impl CommitDiscardHandler {
         };
         if self.store.vfs().is_sealed() {
             return format!(
-                " Your edits are still to be seen{journal}. No more are taken: unmount."
+                " Your edits are still visible{journal}. No more edits are accepted: unmount."
             );
         }
         format!(" Your edits are still pending{journal}; fix the cause, then commit again.")
     }
 
-    /// Carries out an order that came over the control socket. `listener` is told how far that has
-    /// come.
-    pub fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
-        let done = self.carry_out(order, Some(listener));
+    /// Runs a request from the control socket, and reports progress to `listener`.
+    pub fn obey(&self, request: ControlRequest, listener: Listener) -> Report {
+        let done = self.run_request(request, Some(listener));
         match done {
             Ok(message) => Report::done(message),
             Err((_, why)) => Report::failed(why),
         }
     }
 
-    /// Returns the outcome. Reading the control file shows the same.
-    fn carry_out(
+    /// Runs a request and returns its outcome, which the control file then shows too.
+    fn run_request(
         &self,
-        order: ControlRequest,
+        request: ControlRequest,
         listener: Option<Listener>,
     ) -> Result<Message, (Error, Message)> {
         let is_over = self.is_over.lock();
         if *is_over {
             return Err((Error::Sealed, "the mount has ended".to_owned().into()));
         }
-        let work = || match order {
+        let work = || match request {
             ControlRequest::Commit => self.commit(),
             ControlRequest::Discard => self.discard().map(Message::from).map_err(|e| {
                 let why = format!("nothing was discarded: {e}");
@@ -116,7 +120,7 @@ impl CommitDiscardHandler {
     }
 
     fn commit(&self) -> Result<Message, (Error, Message)> {
-        self.hand_over();
+        self.write_back_mappings();
         let mut report = finish::commit(&self.store, false);
         if let Some(kernel) = self.kernel.get() {
             fuse::forget(kernel, &self.store.vfs().take_removed_by_commit());
@@ -137,8 +141,8 @@ impl CommitDiscardHandler {
         let count = self.store.staged();
         let vfs = self.store.vfs();
         if let Some(kernel) = self.kernel.get() {
-            // The kernel first hands over what was written to mapped files, so that it is dropped,
-            // too.
+            // Invalidation first writes back the dirty pages of mapped files, so those edits are
+            // discarded too.
             fuse::forget_content(kernel, &vfs.to_forget());
         }
         let forgotten = vfs.discard()?;
@@ -154,7 +158,10 @@ impl Control for CommitDiscardHandler {
     fn command(&self, command: &[u8]) -> Result<(), Error> {
         let word = String::from_utf8_lossy(command.trim_ascii());
         match ControlRequest::of(&word) {
-            Some(order) => self.carry_out(order, None).map(drop).map_err(|(e, _)| e),
+            Some(request) => self
+                .run_request(request, None)
+                .map(drop)
+                .map_err(|(e, _)| e),
             None => {
                 let outcome = format!("unknown command {word:?}: write commit or discard");
                 self.store.vfs().set_outcome(&outcome);

@@ -1,5 +1,5 @@
-//! The answers of the process that serves a mount to `boltfs status`, `diff`, `umount` and the
-//! like.
+//! The mount daemon's handler for control socket requests: `boltfs status`, `diff`, `umount` and
+//! others.
 
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
@@ -24,35 +24,35 @@ use crate::overlay::{Change, Selection};
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
-/// Answers for one mount.
+/// Handles the control requests of one mount.
 pub struct ControlHandler {
     /// The database that is mounted.
     pub store: Arc<Store>,
-    /// What is mounted.
+    /// The mounted file system.
     pub vfs: Arc<Vfs>,
     /// The mount.
-    pub ours: Arc<OwnMount>,
-    /// Carries out `commit` and `discard`.
-    pub orders: Arc<CommitDiscardHandler>,
-    /// For the mount of a command: the command's process number, once it runs.
+    pub own_mount: Arc<OwnMount>,
+    /// Runs `commit` and `discard`.
+    pub commits: Arc<CommitDiscardHandler>,
+    /// Set if the mount runs a command: the command's PID, once it has started.
     pub command: Option<Arc<OnceLock<u32>>>,
-    /// Why small files are not read ahead, if they are not.
+    /// The reason why prefetching is off, if it is.
     pub no_prefetch: Option<String>,
-    /// Takes whatever concerns the end of the mount.
+    /// Receives the events that end the mount.
     pub events: Sender<Event>,
 }
 
-/// How often to try again if a mount is busy but no program is seen that uses it, and how long to
-/// wait in between.
+/// Number of unmount attempts if the mount is busy but no process is seen to use it, and the delay
+/// between them.
 const ATTEMPTS: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 impl ControlHandler {
-    /// Gets what programs have written to mapped files, unless the disk hangs: what is asked for is
-    /// known without it.
-    fn hand_over(&self) {
-        let orders = Arc::clone(&self.orders);
-        timeout::within(A_WHILE, move || orders.hand_over());
+    /// Writes back the dirty pages of mapped files. Gives up if the disk hangs, since the request
+    /// can be answered without them.
+    fn write_back_mappings(&self) {
+        let commits = Arc::clone(&self.commits);
+        timeout::within(A_WHILE, move || commits.write_back_mappings());
     }
 
     fn unmount_at(&self, place: &Mount, lazy: bool) -> Attempt {
@@ -66,9 +66,9 @@ impl ControlHandler {
         };
         match self.unmount_unless_used(place) {
             Ok(()) => Attempt::Unmounted,
-            Err((Refused::NotMounted, _)) if !self.ours.is_alive() => Attempt::Ended,
+            Err((Refused::NotMounted, _)) if !self.own_mount.is_alive() => Attempt::Ended,
             Err((Refused::NotMounted, _)) => Attempt::NotHere,
-            Err((Refused::Busy, users)) if lazy => match self.ours.detach(place) {
+            Err((Refused::Busy, users)) if lazy => match self.own_mount.detach(place) {
                 Ok(()) | Err(Refused::NotMounted) => Attempt::Detached(users),
                 Err(other) => refused(other),
             },
@@ -77,11 +77,11 @@ impl ControlHandler {
         }
     }
 
-    /// Unmounts if nothing uses the mount. A program that only looks at the mount point, such as
-    /// `ls` of the directory around it, makes it busy for a moment.
+    /// Unmounts if no process uses the mount. Retries, because a mere `stat` of the mount point (as
+    /// by `ls` of its parent) makes it busy for a moment.
     fn unmount_unless_used(&self, place: &Mount) -> Result<(), (Refused, Vec<String>)> {
         for _ in 0..ATTEMPTS {
-            match self.ours.unmount(place) {
+            match self.own_mount.unmount(place) {
                 Err(Refused::Busy) => {}
                 other => return other.map_err(|refused| (refused, Vec::new())),
             }
@@ -94,7 +94,7 @@ impl ControlHandler {
             }
             thread::sleep(RETRY_AFTER);
         }
-        self.ours
+        self.own_mount
             .unmount(place)
             .map_err(|refused| (refused, Vec::new()))
     }
@@ -112,11 +112,11 @@ impl Respond for ControlHandler {
     }
 
     fn is_alive(&self) -> bool {
-        self.ours.is_alive()
+        self.own_mount.is_alive()
     }
 
     fn unmount(&self, point: &str, lazy: bool) -> Attempt {
-        let places = match self.ours.places() {
+        let places = match self.own_mount.places() {
             Ok(places) => places,
             Err(e) => {
                 let why = format!("/proc/self/mountinfo cannot be read: {}", e.kind());
@@ -125,7 +125,7 @@ impl Respond for ControlHandler {
         };
         let asked = |place: &Mount| place.point.display().to_string() == point;
         let place = match &places[..] {
-            [] if self.ours.is_alive() => return Attempt::NotHere,
+            [] if self.own_mount.is_alive() => return Attempt::NotHere,
             [] => return Attempt::Ended,
             [place] => place,
             [place, ..] => {
@@ -141,12 +141,12 @@ impl Respond for ControlHandler {
         let _ = self.events.send(Event::Unmounted);
     }
 
-    fn obey(&self, order: ControlRequest, listener: Listener) -> Report {
-        self.orders.obey(order, listener)
+    fn obey(&self, request: ControlRequest, listener: Listener) -> Report {
+        self.commits.obey(request, listener)
     }
 
     fn status(&self, most: usize) -> Result<Value, String> {
-        self.hand_over();
+        self.write_back_mappings();
         self.vfs.look_back();
         let info = self.vfs.info().map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
@@ -176,8 +176,8 @@ impl Respond for ControlHandler {
                 broken = each(told, values.each_ref().map(Option::as_deref)).err();
             }
         };
-        self.hand_over();
-        // The reader may be slow. A moment does not keep edits waiting.
+        self.write_back_mappings();
+        // The client may be slow. A snapshot of the staged tree does not block edits.
         let moment = self.vfs.moment();
         let all = self.vfs.pending_at(&moment, Selection::All, &mut tell);
         match broken {

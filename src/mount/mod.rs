@@ -1,10 +1,10 @@
-//! The life of one mount: lock, mount, background, signals, unmount, commit, report.
+//! The lifecycle of one mount: lock, mount, daemonize, handle signals, unmount, commit, report.
 //!
 //! The order matters:
 //!
-//! 1. What can be refused is refused before anything is mounted.
-//! 2. The commit starts when no more edits can come: the session with the kernel has ended, or the
-//!    store refuses them.
+//! 1. All checks that can refuse the mount run before anything is mounted.
+//! 2. The commit starts when no more edits can arrive: the FUSE session has ended, or the store
+//!    refuses them.
 //! 3. The database stays locked until the commit is done.
 //! 4. Commands that wait for the outcome get it after the lock is released.
 

@@ -1,4 +1,4 @@
-//! Decides about the edits of a command when it has ended.
+//! Decides whether to commit, discard or keep the edits when the command of a mount exits.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -16,16 +16,16 @@ use crate::store::commit::finish::{self, FinalAction};
 use crate::store::open_store::Store;
 use crate::view::visible::visible;
 
-/// How often to look whether an answer was typed.
+/// Interval at which the prompt checks for an answer.
 const POLL: Duration = Duration::from_millis(100);
 
-/// Decides by how the command has ended. If it failed, the person is asked, but only if `can_ask`:
-/// the standard input is a terminal. `None`: nothing speaks against a commit.
+/// Chooses the action from the command's exit status. After a failure, prompts the user if
+/// `can_ask` (standard input is a terminal). Returns `None` for an ordinary commit.
 pub fn decide(
     exit: Exit,
     can_ask: bool,
     store: &Store,
-    happened: &Receiver<Event>,
+    event_rx: &Receiver<Event>,
 ) -> Option<FinalAction> {
     if exit.hung_up {
         return Some(FinalAction::Keep);
@@ -48,11 +48,11 @@ pub fn decide(
         exit.status,
         finish::names(store)
     );
-    Some(ask(&question, happened))
+    Some(ask(&question, event_rx))
 }
 
-/// Asks on the terminal. Without an answer the edits are kept.
-fn ask(question: &str, happened: &Receiver<Event>) -> FinalAction {
+/// Prompts on the terminal. Without an answer the edits are kept.
+fn ask(question: &str, event_rx: &Receiver<Event>) -> FinalAction {
     let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
         return FinalAction::Keep;
     };
@@ -81,7 +81,7 @@ fn ask(question: &str, happened: &Receiver<Event>) -> FinalAction {
             Err(TryRecvError::Disconnected) => return FinalAction::Keep,
             Err(TryRecvError::Empty) => {}
         }
-        match happened.recv_timeout(POLL) {
+        match event_rx.recv_timeout(POLL) {
             Ok(Event::Signal(_)) => return FinalAction::Keep,
             Ok(_) | Err(RecvTimeoutError::Timeout) => {}
             // No more events, but the answer may still come.
@@ -95,7 +95,7 @@ fn ask(question: &str, happened: &Receiver<Event>) -> FinalAction {
 fn take_terminal(terminal: impl AsFd) {
     let stop = SigSet::from(Signal::SIGTTOU);
     if stop.thread_block().is_ok() {
-        // If this fails, reading fails and says why.
+        // If this fails, the read fails and reports the cause.
         let _ = nix::unistd::tcsetpgrp(terminal, nix::unistd::getpgrp());
         let _ = stop.thread_unblock();
     }

@@ -1,11 +1,10 @@
-//! The options after `-o`: our own, and those that mount(8) and /etc/fstab pass to every file
-//! system.
+//! Parses the `-o` options: boltfs's own, and the generic ones that mount(8) and /etc/fstab pass to
+//! every file system.
 //!
 //! Options are separated by commas. A comma in a value is written `\,`, as for fusermount3, or the
 //! whole value is put in double quotes, as for mount(8). `\\` is a backslash.
 
 use std::ffi::{OsStr, OsString};
-use std::fmt;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
@@ -15,10 +14,10 @@ use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::ViewOptions;
 use crate::view::name::Style;
 
-/// Our own options, for an error message.
-const OURS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
-                    noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
-                    encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, umask=MODE";
+/// The list of boltfs's own options, for an error message.
+const OWN_OPTIONS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
+                           noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
+                           encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, umask=MODE";
 
 /// The options of a mount after `-o`. A later one overrides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,57 +30,38 @@ pub struct MountOptions {
     pub allow: Allow,
     /// `meta=0`, `meta=1`: mount the state of this meta page.
     pub meta: Option<u8>,
-    /// `salvage`: look at all that can be saved of a damaged database.
+    /// `salvage`: mount a salvaged copy of a damaged database.
     pub salvage: bool,
-    /// `noprefetch`: do not put files into the kernel's cache before they are read.
+    /// `noprefetch`: do not load files into the page cache before they are read.
     pub no_prefetch: bool,
     /// `backup=FILE`: keep a copy of the database from before the commit.
     pub backup: Option<PathBuf>,
 }
 
-/// Why an option is refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// An invalid mount option.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OptionError {
     /// There is no such option.
+    #[error("unknown mount option '{0}'; there are {OWN_OPTIONS}, and those of mount(8)")]
     Unknown(String),
-    /// It has a value that it cannot have.
+    /// The option has an invalid value.
+    #[error("mount option '{option}': {wanted}")]
     Value {
         /// The option with its value.
         option: String,
-        /// What it should be.
+        /// A description of the valid values.
         wanted: &'static str,
     },
     /// `remount`, which is not supported.
+    #[error("remount is not supported: unmount (which commits) and mount again")]
     Remount,
 }
-
-impl fmt::Display for OptionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            OptionError::Unknown(option) => {
-                write!(
-                    f,
-                    "unknown mount option '{option}'; there are {OURS}, and those of mount(8)"
-                )
-            }
-            OptionError::Value { option, wanted } => {
-                write!(f, "mount option '{option}': {wanted}")
-            }
-            OptionError::Remount => f.write_str(
-                "a mount cannot be changed while it is mounted: unmount it (which commits) and \
-                 mount it again",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for OptionError {}
 
 impl MountOptions {
     /// Adds the options of one `-o`.
     ///
     /// # Errors
-    /// The first option that is refused.
+    /// An option is unknown or invalid. The first such option is returned.
     pub fn add(&mut self, list: &OsStr) -> Result<(), OptionError> {
         split(list.as_bytes())
             .into_iter()
@@ -170,7 +150,7 @@ impl MountOptions {
         Ok(())
     }
 
-    /// Sets `uid`, `gid` or `umask`. The error says what the value should be.
+    /// Sets `uid`, `gid` or `umask`. The error describes the valid values.
     fn set_owner(&mut self, name: &[u8], value: Option<&str>) -> Result<(), &'static str> {
         let owner = &mut self.view.owner;
         match name {
@@ -207,8 +187,8 @@ fn split(list: &[u8]) -> Vec<Vec<u8>> {
     options
 }
 
-/// Options that mean something to mount(8), systemd or the kernel, but not to us. Whatever they
-/// say, our mounts are `nosuid` and `nodev`, and permissions are checked.
+/// Options for mount(8), systemd or the kernel, which boltfs ignores. Its mounts are always
+/// `nosuid` and `nodev`, and permissions are always checked.
 const FOR_MOUNT: &str = "\
     defaults dev nodev suid nosuid default_permissions sync async dirsync atime noatime diratime \
     nodiratime relatime norelatime strictatime nostrictatime lazytime nolazytime auto noauto \
@@ -231,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_mount_passes_is_taken() {
+    fn generic_mount_options_are_accepted() {
         let options = parse("ro,allow_other,dev,suid,nofail,_netdev,x-systemd.automount,user=bob");
         let wanted = MountOptions {
             view: ViewOptions {
@@ -301,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_is_refused() {
+    fn unknown_options_are_refused() {
         assert_eq!(
             parse("ro,alow_other"),
             Err(OptionError::Unknown("alow_other".to_owned()))

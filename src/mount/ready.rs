@@ -1,7 +1,7 @@
-//! Waits until a mount is ready: each thread that answers the kernel has answered a request through
-//! the mount. So each has started, and has its buffers.
+//! Waits until a mount is ready: every FUSE thread has served one request, so it has started and
+//! allocated its buffers.
 //!
-//! If we said earlier that the mount is there, a person could edit the plain directory below it.
+//! If the mount were reported earlier and then failed, a user could edit the plain directory below.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -23,40 +23,43 @@ use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::procfs;
 use crate::mount::watch::{Event, SessionEnd};
 
-/// How long they may take to answer for the first time.
+/// Time limit for the first reply of all FUSE threads.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often to look whether the session has ended meanwhile.
-const LOOK: Duration = Duration::from_millis(20);
+/// Interval at which to check whether the session has ended.
+const POLL: Duration = Duration::from_millis(20);
 
-/// Open files that a mount needs at its end and not yet when it begins: the journal, the connection
-/// of a command that waits, and the pipes of `fusermount3`.
-const FILES_FOR_THE_END: usize = 8;
+/// Number of file descriptors that a mount needs only later: for the journal, the connection of a
+/// waiting command, and the pipes of `fusermount3`.
+const SPARE_FILES: usize = 8;
 
-/// The hidden first argument of the process that asks. After it come the mount point and the number
-/// of the mount there.
+/// The hidden first argument of the probe process. The mount point and the mount ID follow.
 pub const ASK: &str = "--ask";
 
-/// Opens as many files as a mount needs at its end, to keep them back.
+/// Reserves the file descriptors that a mount needs to shut down.
 ///
 /// # Errors
-/// There are not so many to be had.
+/// The limit on open files is too low.
 pub fn spare_files() -> io::Result<Vec<File>> {
-    let files = (0..FILES_FOR_THE_END).map(|_| File::open("/dev/null"));
+    let files = (0..SPARE_FILES).map(|_| File::open("/dev/null"));
     files.collect()
 }
 
-/// Lets each thread that answers the kernel answer a request through the mount.
+/// Probes the mount until every FUSE thread has served a request.
 ///
-/// Another process asks. If we asked ourselves and failed for lack of memory, we could not end: the
-/// kernel has a process wait for the answer to its request, which is itself.
+/// The requests come from a child process. If the mount daemon sent them and then ran out of
+/// memory, it could not exit: the kernel would make it wait for its own reply.
 ///
 /// # Errors
-/// Why one of them does not answer.
-pub fn call(roll: &ReadyBarrier, mount: &Mount, happened: &Receiver<Event>) -> io::Result<()> {
-    // They are open until this returns. A mount that has no room for them could not be unmounted.
+/// The probe cannot be started, the session has ended, or a thread does not reply in time.
+pub fn probe_threads(
+    barrier: &ReadyBarrier,
+    mount: &Mount,
+    event_rx: &Receiver<Event>,
+) -> io::Result<()> {
+    // Held until this function returns. A mount that lacks them could not be unmounted.
     let _reserved = spare_files()?;
-    let mut asking = Command::new("/proc/self/exe")
+    let mut probe = Command::new("/proc/self/exe")
         .arg0("boltfs")
         .arg(ASK)
         .arg(&mount.point)
@@ -65,40 +68,40 @@ pub fn call(roll: &ReadyBarrier, mount: &Mount, happened: &Receiver<Event>) -> i
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()?;
-    let answered = await_answers(roll, &mut asking, happened);
-    // Nobody is kept waiting any more.
-    roll.end();
+    let answered = await_answers(barrier, &mut probe, event_rx);
+    // Releases the threads that still wait at the barrier.
+    barrier.end();
     if let Err(e) = answered {
-        let _ = asking.kill();
+        let _ = probe.kill();
         return Err(e);
     }
-    // It holds the mount, which would keep it from being unmounted.
-    failure_of(asking.wait_with_output()?)
+    // Wait for the probe: while it runs, the mount is busy.
+    failure_of(probe.wait_with_output()?)
 }
 
 fn await_answers(
-    roll: &ReadyBarrier,
-    asking: &mut Child,
-    happened: &Receiver<Event>,
+    barrier: &ReadyBarrier,
+    probe: &mut Child,
+    event_rx: &Receiver<Event>,
 ) -> io::Result<()> {
     let started = Instant::now();
-    while !roll.await_all(LOOK) {
-        match happened.try_recv() {
+    while !barrier.await_all(POLL) {
+        match event_rx.try_recv() {
             Ok(Event::Ended(SessionEnd::Failed(e))) => return Err(e),
             Ok(_) | Err(TryRecvError::Disconnected) => {
-                return Err(io::Error::other("it was unmounted before it was there"));
+                return Err(io::Error::other("it was unmounted before it was ready"));
             }
             Err(TryRecvError::Empty) => {}
         }
-        // The other process has its answers, and not from all of our threads; or it could not ask.
-        let is_over = asking.try_wait()?.is_some() && !roll.await_all(LOOK);
-        if is_over && let Some(mut said) = asking.stderr.take() {
+        // The probe has failed, or has exited without a reply from every thread.
+        let is_over = probe.try_wait()?.is_some() && !barrier.await_all(POLL);
+        if is_over && let Some(mut said) = probe.stderr.take() {
             let mut text = String::new();
             said.read_to_string(&mut text)?;
             return Err(io::Error::other(text.trim().to_owned()));
         }
         if is_over || started.elapsed() > ANSWER_TIMEOUT {
-            let e = "not all threads that are to serve it have begun to";
+            let e = "not all FUSE threads have started";
             return Err(io::Error::other(e));
         }
     }
@@ -115,8 +118,8 @@ fn failure_of(asked: Output) -> io::Result<()> {
     }
 }
 
-/// Asks as many questions through a mount, at the same time, as there are threads to answer.
-/// Returns the exit status, and says why it is not 0.
+/// Runs the probe process: sends one concurrent `statfs` request for each FUSE thread. Prints any
+/// error, and returns the exit status.
 pub fn ask(args: &[OsString]) -> u8 {
     let [point, number] = args else {
         return 2;
@@ -124,7 +127,7 @@ pub fn ask(args: &[OsString]) -> u8 {
     match ask_at(Path::new(point), &number.to_string_lossy()) {
         Ok(()) => 0,
         Err(e) => {
-            let _ = writeln!(io::stderr(), "{}", in_words(&e));
+            let _ = writeln!(io::stderr(), "{}", describe_error(&e));
             1
         }
     }
@@ -140,8 +143,8 @@ fn ask_at(point: &Path, number: &str) -> io::Result<()> {
             let ask = || rustix::fs::fstatfs(&place).map(drop);
             thread::Builder::new().spawn_scoped(scope, ask)
         };
-        // If a thread cannot be started, this ends before the last question: none is answered
-        // before all are asked.
+        // If a thread cannot be started, return before the last request: no request is answered
+        // until all have arrived.
         let questions: io::Result<Vec<_>> = (1..EVENT_LOOPS).map(|_| question()).collect();
         let questions = questions?;
         rustix::fs::fstatfs(&place)?;
@@ -153,18 +156,18 @@ fn ask_at(point: &Path, number: &str) -> io::Result<()> {
     })
 }
 
-/// Takes away a mount that cannot go live, and looks whether it is gone. Returns what is then to be
-/// said.
+/// Removes a mount that failed to start, and verifies that it is gone. Returns the advice for the
+/// error message.
 ///
-/// Where not even `fusermount3` can be started it stays. `in_background`: whoever started us sees
-/// to it when our threads have ended, and says so.
-pub fn undone(mount: &Mount, in_background: bool) -> String {
+/// The mount stays if not even `fusermount3` can be started. With `in_background`, the parent
+/// process removes it after the daemon has exited, and reports that.
+pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
     let refused = match mountpoint::open_place(&mount.point) {
         Ok(place) => match procfs::mount_of(&place) {
             Some(id) if id != mount.id => Err(Refused::Covered(None)),
             _ => syscall::detach(place.as_fd(), &mount.point),
         },
-        // No more files may be open.
+        // No file descriptor is left.
         Err(_) => syscall::unmount(&mount.point, UnmountMode::Lazy),
     };
     if !mountinfo::is_there(mount) {
@@ -175,20 +178,20 @@ pub fn undone(mount: &Mount, in_background: bool) -> String {
     }
     let why = refused.map_or_else(|why| format!(" ({why})"), |()| String::new());
     format!(
-        "{} stays mounted{why}, and nobody answers there: unmount it with {}. The \
+        "{} stays mounted{why} without a mount daemon: unmount it with {}. The \
          database is unchanged.",
         mount.point.maybe_quote(),
         mountpoint::unmount_command(&mount.point)
     )
 }
 
-/// This process, or the machine, may have no more open files.
+/// Returns true if the process or the system has run out of file descriptors.
 pub fn is_out_of_files(e: &io::Error) -> bool {
     matches!(e.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
-/// An error in words, without its number. Names the limit that it comes from.
-pub fn in_words(e: &io::Error) -> String {
+/// Describes an error without its errno. If a resource limit caused it, names the limit.
+pub fn describe_error(e: &io::Error) -> String {
     if is_out_of_files(e) {
         return "no more open files are allowed (ulimit -n)".to_owned();
     }

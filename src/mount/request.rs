@@ -1,5 +1,5 @@
-//! What a person asks for when they mount a database, and how it is carried out: everything that
-//! can be refused is refused here, before anything is mounted.
+//! A mount request and its preparation. All checks that can refuse the mount run here, before
+//! anything is mounted.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::store::database::{self, Created};
 use crate::store::recovery;
 use crate::store::recovery::prompt::Decision;
 
-/// What `boltfs [OPTIONS] DB MOUNTPOINT` asks for.
+/// The arguments of `boltfs [OPTIONS] DB MOUNTPOINT`.
 #[derive(Debug, Clone)]
 pub struct MountRequest {
     /// The database, as given.
@@ -33,34 +33,34 @@ pub struct MountRequest {
     pub point: Option<PathBuf>,
     /// The meta page (0 or 1) whose state is mounted, in place of the current one.
     pub meta: Option<u8>,
-    /// How it is shown. If that is read-only, the lock is shared.
+    /// How the database is presented. A read-only mount takes a shared lock.
     pub view: ViewOptions,
-    /// Make a new database first. It must not exist.
+    /// Create the database first. The file must not exist.
     pub create: bool,
-    /// Mount a copy, which is made now, of a database that may be in use. Only with `read_only`.
+    /// Mount a fresh copy of a database that may be in use. Only with `read_only`.
     pub snapshot: bool,
     /// Salvage the database, and mount what was saved. Only with `read_only`.
     pub salvage: bool,
     /// Where commits go. Nothing is committed if `read_only`.
     pub destination: Destination,
-    /// Let no file of the mount be executed.
+    /// Forbid executing the files of the mount.
     pub no_exec: bool,
     /// Who may use the mount.
     pub allow: Allow,
-    /// Put small files into the kernel's cache before they are read.
+    /// Load small files into the page cache before they are read.
     pub prefetch: bool,
     /// How long to wait for the database's lock.
     pub wait: Duration,
-    /// What to do with the edits of an earlier mount that was killed; `None`: ask.
+    /// The action for the edits of a killed mount; `None` prompts the user.
     pub earlier_edits: Option<Decision>,
     /// Which process serves the mount, and until when.
     pub mode: Mode,
 }
 
-/// Mounts a database and serves it to its end.
+/// Mounts a database and serves it until it is unmounted.
 ///
 /// # Errors
-/// Nothing was mounted.
+/// The request was refused or the mount failed. Nothing was mounted.
 pub fn run(request: &MountRequest) -> Result<Ended> {
     signals::survive_limits();
     root_fs::check()?;
@@ -89,7 +89,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
             private.path()
         }
     };
-    take_away_dead(given);
+    remove_stale_mount(given);
     let point = mountpoint::check(given, &source)?;
     let destination = if request.view.read_only {
         Destination::DryRun
@@ -111,16 +111,16 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     view.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
     let store = Arc::new(opened.into_store(view, destination, plan.point.path())?);
     match &lost {
-        Some(lost) => damage::tell_of_lost(&store, lost),
+        Some(lost) => damage::report_losses(&store, lost),
         None => damage::look_at_once(&store),
     }
     recovery::prepare(&store, request.earlier_edits)?;
     serve(&request.mode, &plan, &store)
 }
 
-/// Takes a mount of ours away whose process is gone: nobody can use it, and its edits are in the
-/// journal.
-fn take_away_dead(given: &Path) {
+/// Removes a stale boltfs mount, whose daemon has died. The mount is unusable, and its edits are in
+/// the journal.
+fn remove_stale_mount(given: &Path) {
     if let Ok(point) = mountinfo::resolve(given)
         && let Ok(Some(dead)) = mountinfo::at(&point)
         && dead.is_ours()
@@ -128,11 +128,11 @@ fn take_away_dead(given: &Path) {
         && syscall::unmount(&point, UnmountMode::Lazy).is_ok()
     {
         let shown = given.maybe_quote();
-        log::warn!("took a mount away from {shown} whose process had died");
+        log::warn!("removed a stale mount from {shown}");
     }
 }
 
-/// Opens the state to mount. Returns what could not be salvaged, too, if that was asked for.
+/// Opens the state to mount. With `salvage`, also returns the losses.
 fn open(
     request: &MountRequest,
     created: Option<&Created>,
@@ -142,7 +142,7 @@ fn open(
     let options = open::Options {
         state: OpenOptions {
             meta: request.meta,
-            // Edits of a file that was cut off could not be committed.
+            // Edits of a truncated file could not be committed.
             allow_truncated: request.view.read_only,
         },
         wait: request.wait,
@@ -150,7 +150,7 @@ fn open(
         ..open::Options::default()
     };
     if request.salvage {
-        let _patience = say_if_it_takes_long(source);
+        let _patience = notice_if_slow(source);
         let (opened, lost) = open::salvaged(source, &options)?;
         return Ok((opened, Some(lost)));
     }
@@ -165,13 +165,13 @@ fn open(
     Ok((opened, None))
 }
 
-/// Says why there is no mount yet, until what this returns is dropped.
-fn say_if_it_takes_long(source: &Path) -> SlowNotice {
+/// Explains the delay if salvaging is slow, until the returned guard is dropped.
+fn notice_if_slow(source: &Path) -> SlowNotice {
     let waiting = SlowNotice::new();
     let shown = source.maybe_quote().to_string();
     waiting.wait_for(move || {
         Some(format!(
-            "still at work on {shown}: all that can be read is copied before it is mounted"
+            "still at work on {shown}: all readable data is copied before it is mounted"
         ))
     });
     waiting

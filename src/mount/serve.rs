@@ -1,4 +1,4 @@
-//! Serves one mount from the moment that it is there until its end, commits, and reports.
+//! Serves one mount until it ends, then commits and reports.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -34,42 +34,42 @@ use crate::store::open_store::Store;
 /// Which process serves a mount, and until when.
 #[derive(Debug, Clone)]
 pub enum Mode {
-    /// This process, until somebody unmounts or types Ctrl-C.
+    /// This process, until an unmount or Ctrl-C.
     Foreground,
-    /// This process, which leaves the terminal once the mount is there.
+    /// This process, which detaches from the terminal once the mount is ready.
     Background,
     /// This process, until the command ends: 0 commits the edits, anything else discards them.
     Command(Vec<OsString>),
 }
 
-/// How a mount has ended.
+/// The outcome of a mount.
 #[derive(Debug, Clone)]
 pub struct Ended {
-    /// What became of the edits.
+    /// The report on the edits.
     pub report: Report,
     /// Exit status of the command, if there was one.
     pub command: Option<u8>,
 }
 
-/// A mount that is there.
+/// An established mount.
 struct Live {
-    happened: Receiver<Event>,
-    ours: Arc<OwnMount>,
-    orders: Arc<CommitDiscardHandler>,
-    /// `None` if it could not be started: commands then do not reach this mount.
+    event_rx: Receiver<Event>,
+    own_mount: Arc<OwnMount>,
+    commits: Arc<CommitDiscardHandler>,
+    /// `None` if the control server could not be started. Commands then cannot reach this mount.
     server: Option<Server>,
     command: Option<Running>,
     looked_at: Arc<AtomicBool>,
 }
 
-/// Mounts `store` as planned, and serves it until somebody unmounts it, a signal comes, or its
-/// command ends. Then commits and reports.
+/// Mounts `store` as planned, and serves it until an unmount, a signal, or the exit of its command.
+/// Then commits and reports.
 ///
 /// # Errors
-/// Nothing was mounted.
+/// The mount could not be established. Nothing is mounted.
 pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended> {
     let in_background = matches!(mode, Mode::Background);
-    // Found out now: the terminal may be closed later.
+    // Checked now, because the terminal may be closed later.
     let can_ask = matches!(mode, Mode::Command(_)) && io::stdin().is_terminal();
     let blocked = signals::block().map_err(|e| {
         let next = "Nothing is mounted; the database is unchanged.";
@@ -84,14 +84,14 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     let checking = damage::check_in_background(store);
 
     let (end, exit) = until_end(
-        &live.happened,
+        &live.event_rx,
         &mount,
-        &live.ours,
+        &live.own_mount,
         store,
         live.command.take(),
     );
     drop(checking);
-    // A shell that finds its terminal closed can end as if it was told to.
+    // A shell whose terminal was closed can exit as if the user had typed `exit`.
     let is_gone = can_ask && !io::stdin().is_terminal();
     let exit = exit.map(|exit| Exit {
         hung_up: exit.hung_up || is_gone,
@@ -104,10 +104,10 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
         && exit.status < command::NOT_RUN
         && !live.looked_at.load(Ordering::Relaxed)
     {
-        say(&not_looked_at(store));
+        say(&not_accessed_note(store));
     }
     let decided =
-        exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.happened));
+        exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.event_rx));
     let report = conclude(end, live, store, decided, in_background);
     Ok(Ended {
         report,
@@ -115,7 +115,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     })
 }
 
-/// Tells the person, and whoever waits, that the mount is there, and starts the command.
+/// Reports the mount as ready to the user and to the waiting parent, and starts the command.
 fn go_live(
     mode: &Mode,
     plan: &MountPlan,
@@ -125,20 +125,20 @@ fn go_live(
     undo: &Undo<'_>,
 ) -> Result<Live> {
     let Session {
-        ours,
-        orders,
+        own_mount,
+        commits,
         socket,
         looked_at,
         no_prefetch,
         events,
-        happened,
+        event_rx,
     } = session;
     let command_pid = matches!(mode, Mode::Command(_)).then(Arc::<OnceLock<u32>>::default);
     let answers = ControlHandler {
         vfs: store.vfs(),
         store: Arc::clone(store),
-        ours: Arc::clone(&ours),
-        orders: Arc::clone(&orders),
+        own_mount: Arc::clone(&own_mount),
+        commits: Arc::clone(&commits),
         command: command_pid.clone(),
         no_prefetch,
         events: events.clone(),
@@ -152,8 +152,8 @@ fn go_live(
         .map_err(undo.after("cannot start a thread"))?;
     let command = match mode {
         Mode::Background => {
-            tell_of_keys(plan, store);
-            background::is_live().map_err(undo.after("whoever started this is gone"))?;
+            print_keys_location(plan, store);
+            background::is_live().map_err(undo.after("the parent process has exited"))?;
             logging::start_syslog();
             logging::record_event(&mounted_on(plan));
             None
@@ -163,7 +163,7 @@ fn go_live(
                 let mounted = mounted_on(plan);
                 say(&format!("{mounted}; Ctrl-C unmounts and commits"));
             }
-            tell_of_keys(plan, store);
+            print_keys_location(plan, store);
             None
         }
         Mode::Command(command) => {
@@ -177,17 +177,17 @@ fn go_live(
         }
     };
     Ok(Live {
-        happened,
-        ours,
-        orders,
+        event_rx,
+        own_mount,
+        commits,
         server,
         command,
         looked_at,
     })
 }
 
-/// Says on a terminal where etcd's keys are, if the database has them.
-fn tell_of_keys(plan: &MountPlan, store: &Store) {
+/// Prints the directory of etcd's keys, if the database has them and stderr is a terminal.
+fn print_keys_location(plan: &MountPlan, store: &Store) {
     if !io::stderr().is_terminal() {
         return;
     }
@@ -209,7 +209,8 @@ fn mounted_on(plan: &MountPlan) -> String {
     format!("{source} is mounted on {point}")
 }
 
-/// Answers commands. A mount can do without, unless open files are too few: its end needs some.
+/// Starts the control server. A mount can run without one, unless the cause is a lack of file
+/// descriptors: the shutdown needs some too.
 fn listen(
     plan: &MountPlan,
     socket: io::Result<Socket>,
@@ -229,8 +230,9 @@ fn listen(
     }
 }
 
-/// People expect that the command runs in the mount, as the shell of `--shell` does.
-fn not_looked_at(store: &Store) -> String {
+/// Returns the note for a command that never accessed the mount. Users expect the command to run
+/// inside the mount, as the shell of `--shell` does.
+fn not_accessed_note(store: &Store) -> String {
     let database = store.path().maybe_quote();
     format!(
         "note: the command has not looked into {database}. It ran in your directory, and the \
@@ -239,8 +241,7 @@ fn not_looked_at(store: &Store) -> String {
     )
 }
 
-/// Does with the edits what was decided, and tells the outcome to the person and to commands that
-/// wait.
+/// Runs the final action on the edits, and reports the outcome to the user and to waiting commands.
 fn conclude(
     end: SessionEnd,
     live: Live,
@@ -249,14 +250,14 @@ fn conclude(
     in_background: bool,
 ) -> Report {
     if let SessionEnd::Failed(e) = &end {
-        log::error!("the conversation with the kernel ended early: {e}");
+        log::error!("the FUSE session ended early: {e}");
         store.seal();
-        live.ours.take_away();
+        live.own_mount.take_away();
     }
-    // Once the kernel has no connection to us, it answers every request itself with an error. So
-    // nobody waits for this mount while it commits.
-    live.ours.let_go();
-    live.orders.end();
+    // Once the FUSE connection is closed, the kernel fails every request itself. So no process
+    // blocks on this mount during the commit.
+    live.own_mount.let_go();
+    live.commits.end();
     let waiters = live.server.map(Server::end);
     let wish = waiters.as_ref().map(Waiters::wish).unwrap_or_default();
     let end = match decided {

@@ -1,4 +1,4 @@
-//! The session with the kernel: the threads that answer its requests for one mount.
+//! The FUSE session of one mount: mounts, and starts the threads that serve the kernel's requests.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -25,42 +25,42 @@ use crate::store::open_store::Store;
 
 /// A session whose threads have all answered a request.
 pub struct Session {
-    pub ours: Arc<OwnMount>,
-    pub orders: Arc<CommitDiscardHandler>,
-    /// Where commands reach this mount. It is there before anybody can ask for the secret.
+    pub own_mount: Arc<OwnMount>,
+    pub commits: Arc<CommitDiscardHandler>,
+    /// The control socket. It is bound before any process can read the secret.
     pub socket: io::Result<Socket>,
-    /// Whether anybody has asked for what is in it.
+    /// True once a process has accessed the content of the mount.
     pub looked_at: Arc<AtomicBool>,
-    /// Why small files are not read ahead, if they are not.
+    /// The reason why prefetching is off, if it is.
     pub no_prefetch: Option<String>,
-    /// Takes whatever concerns the end of the mount.
+    /// Sends the events that end the mount.
     pub events: Sender<Event>,
-    /// Where these events arrive.
-    pub happened: Receiver<Event>,
+    /// Receives these events.
+    pub event_rx: Receiver<Event>,
 }
 
-/// Takes a mount away again if it cannot be served.
+/// Removes a mount that cannot be served.
 pub struct Undo<'a> {
     pub mount: &'a Mount,
     pub in_background: bool,
 }
 
 impl Undo<'_> {
-    /// Returns a function that takes the mount away because of an error, and says so. `what` is the
-    /// step that failed.
+    /// Returns a function that removes the mount after an error, and builds the message. `what`
+    /// names the step that failed.
     pub fn after(&self, what: &str) -> impl Fn(io::Error) -> Failure {
         move |e| {
-            let what = format!("{what}: {}", ready::in_words(&e));
-            Failure::new(what, ready::undone(self.mount, self.in_background))
+            let what = format!("{what}: {}", ready::describe_error(&e));
+            Failure::new(what, ready::undo_mount(self.mount, self.in_background))
         }
     }
 }
 
-/// Why there is no session. The mount was taken away.
+/// The reason why a session did not start. The mount was removed.
 pub enum NotServed {
-    /// The kernel gives only one queue of requests.
+    /// The kernel cannot clone the FUSE device (`FUSE_DEV_IOC_CLONE`).
     OneQueue,
-    /// Another reason.
+    /// Any other failure.
     Failed(Failure),
 }
 
@@ -73,17 +73,17 @@ impl From<Failure> for NotServed {
 /// Mounts as planned, and starts to serve.
 ///
 /// # Errors
-/// Nothing is mounted.
+/// The mount or its session could not be started. Nothing is mounted.
 pub fn begin(
     plan: &MountPlan,
     store: &Arc<Store>,
     in_background: bool,
 ) -> Result<(Mount, Session)> {
     let _turn = plan.point.take_turn()?;
-    // Without them a mount could be made, and not be looked at or taken away.
+    // Without spare descriptors the mount could succeed, but could not be inspected or removed.
     drop(ready::spare_files().map_err(|e| {
-        let what = format!("cannot mount: {}", ready::in_words(&e));
-        Failure::new(what, "Allow more of them: ulimit -n 1024")
+        let what = format!("cannot mount: {}", ready::describe_error(&e));
+        Failure::new(what, "Raise the limit: ulimit -n 1024")
     })?);
     let mut own_queues = syscall::device_opens();
     loop {
@@ -100,8 +100,8 @@ pub fn begin(
     }
 }
 
-/// Starts the threads that answer the kernel over the connection `device`, with a queue of its own
-/// for each if `own_queues`. Returns once all of them have answered.
+/// Starts the FUSE threads on the connection `device`. With `own_queues`, each thread gets a clone
+/// of the device. Returns once every thread has served a request.
 fn start(
     device: OwnedFd,
     undo: &Undo<'_>,
@@ -110,33 +110,33 @@ fn start(
     own_queues: bool,
 ) -> std::result::Result<Session, NotServed> {
     let mount = undo.mount;
-    // One for everything beside the session: open files may be few.
+    // One duplicate is shared by everything outside the session: descriptors may be scarce.
     let connection = device
         .try_clone()
         .map(Arc::new)
-        .map_err(undo.after("cannot double a descriptor"))?;
-    let ours = Arc::new(OwnMount::new(Arc::clone(&connection), mount));
-    let secret = Secret::new().map_err(undo.after("the kernel has no random numbers"))?;
-    let orders = Arc::new(CommitDiscardHandler::new(
+        .map_err(undo.after("cannot duplicate a file descriptor"))?;
+    let own_mount = Arc::new(OwnMount::new(Arc::clone(&connection), mount));
+    let secret = Secret::new().map_err(undo.after("cannot get random numbers"))?;
+    let commits = Arc::new(CommitDiscardHandler::new(
         Arc::clone(store),
-        Arc::clone(&ours),
+        Arc::clone(&own_mount),
         secret.clone(),
     ));
     let socket = Socket::bind(secret);
     let poll = BusyPoll::new(Some(Arc::clone(&connection)));
-    let fuse = Fuse::new(store.vfs(), orders.clone(), Arc::clone(&connection))
+    let fuse = Fuse::new(store.vfs(), commits.clone(), Arc::clone(&connection))
         .map_err(undo.after("cannot start a thread"))?;
     let looked_at = fuse.looked_at();
-    let roll = ReadyBarrier::new(EVENT_LOOPS);
-    let filesystem = Guarded::new(fuse, poll, Arc::clone(&roll));
+    let barrier = ReadyBarrier::new(EVENT_LOOPS);
+    let filesystem = Guarded::new(fuse, poll, Arc::clone(&barrier));
     let prefetch = filesystem.prefetch();
     let config = config(plan, own_queues);
     let session = fuser::Session::from_fd(filesystem, device, config.acl, config)
-        .map_err(undo.after("the kernel's FUSE does not talk to us"))?;
+        .map_err(undo.after("the FUSE handshake with the kernel failed"))?;
     syscall::read_ahead(mount.device, MAX_TRANSFER);
-    orders.live(session.notifier());
+    commits.live(session.notifier());
 
-    let (events, happened) = mpsc::channel();
+    let (events, event_rx) = mpsc::channel();
     let ended = events.clone();
     thread::Builder::new()
         .name("session".to_owned())
@@ -148,9 +148,9 @@ fn start(
             let _ = ended.send(Event::Ended(end));
         })
         .map_err(undo.after("cannot start a thread"))?;
-    if let Err(e) = ready::call(&roll, mount, &happened) {
-        let has_one_queue = own_queues && is_unknown(&e);
-        // Takes the mount away in either case.
+    if let Err(e) = ready::probe_threads(&barrier, mount, &event_rx) {
+        let has_one_queue = own_queues && is_unsupported(&e);
+        // Removes the mount in either case.
         let failure = undo.after("cannot serve the mount")(e);
         return Err(match has_one_queue {
             true => NotServed::OneQueue,
@@ -159,16 +159,16 @@ fn start(
     }
     Ok(Session {
         no_prefetch: no_prefetch(plan, &prefetch, connection),
-        ours,
-        orders,
+        own_mount,
+        commits,
         socket,
         looked_at,
         events,
-        happened,
+        event_rx,
     })
 }
 
-/// Starts to read small files ahead, or returns why not.
+/// Starts prefetching small files, or returns the reason why it is off.
 fn no_prefetch(
     plan: &MountPlan,
     prefetch: &Arc<Prefetch>,
@@ -198,8 +198,8 @@ fn config(plan: &MountPlan, own_queues: bool) -> fuser::Config {
     config
 }
 
-/// Whether the kernel does not know a request. Linux before 4.5 gives no second queue.
-fn is_unknown(e: &io::Error) -> bool {
+/// Returns true if the kernel does not support an ioctl. Linux before 4.5 cannot clone the device.
+fn is_unsupported(e: &io::Error) -> bool {
     matches!(
         e.raw_os_error().map(Errno::from_raw),
         Some(Errno::ENOSYS | Errno::ENOTTY | Errno::EINVAL)

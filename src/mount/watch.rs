@@ -15,36 +15,36 @@ use crate::host::mount::syscall::Refused;
 use crate::host::process::command::{Exit, Running};
 use crate::store::open_store::Store;
 
-/// How long the kernel may take to end the session after an unmount. It takes longer only if
-/// another mount namespace still has the mount.
+/// Time limit for the kernel to end the session after an unmount. It takes longer only if another
+/// mount namespace still has the mount.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What concerns the end of a mount.
+/// An event that can end a mount.
 pub enum Event {
     /// The kernel has ended the session.
     Ended(SessionEnd),
-    /// A signal asks us to end.
+    /// A termination signal has arrived.
     Signal(Signal),
     /// `boltfs umount` has unmounted; the kernel is about to end the session.
     Unmounted,
-    /// The command that the mount was made for has ended.
+    /// The mount's command has exited.
     Command(ExitStatus),
 }
 
-/// How the session with the kernel ended.
+/// How the FUSE session ended.
 pub enum SessionEnd {
-    /// By an unmount. If something still uses the mount the session goes on, but no edit is taken.
+    /// By an unmount. If the mount is still in use, the session continues but refuses edits.
     Unmounted,
-    /// By an error on our side. The mount may still be there.
+    /// By an error in the mount daemon. The mount may still exist.
     Failed(io::Error),
 }
 
-/// Waits until no more edits can come, and until the command has ended, if there is one. Returns
-/// how both ended.
+/// Waits until no more edits can arrive and the command, if any, has exited. Returns how the
+/// session and the command ended.
 pub fn until_end(
-    happened: &Receiver<Event>,
+    event_rx: &Receiver<Event>,
     mount: &Mount,
-    ours: &OwnMount,
+    own_mount: &OwnMount,
     store: &Store,
     command: Option<Running>,
 ) -> (SessionEnd, Option<Exit>) {
@@ -54,14 +54,13 @@ pub fn until_end(
     let mut ended = None;
     let mut timeout = Duration::MAX;
     loop {
-        match happened.recv_timeout(timeout) {
+        match event_rx.recv_timeout(timeout) {
             Ok(Event::Ended(end)) if command.is_none() => return (end, exit),
             Ok(Event::Ended(end)) => {
-                // Somebody unmounted while the command runs. Its exit status will decide about the
-                // edits.
+                // Unmounted while the command runs. Its exit status still decides about the edits.
                 log::warn!(
-                    "{} was unmounted while the command runs: what that does there from now on is \
-                     not in the database. Its exit status decides about the edits before",
+                    "{} was unmounted while the command runs: its later writes there do not reach \
+                     the database. Its exit status decides about the earlier edits",
                     mount.point.maybe_quote()
                 );
                 ended = Some(end);
@@ -84,7 +83,7 @@ pub fn until_end(
                 if let Some(end) = ended.take() {
                     return (end, exit);
                 }
-                if unmount_everywhere(ours, store) {
+                if unmount_everywhere(own_mount, store) {
                     return (SessionEnd::Unmounted, exit);
                 }
                 timeout = END_TIMEOUT;
@@ -93,7 +92,7 @@ pub fn until_end(
             Err(RecvTimeoutError::Timeout) => {
                 log::warn!(
                     "{} is still used, or mounted in another mount namespace; no more changes \
-                     are taken",
+                     are accepted",
                     mount.point.maybe_quote()
                 );
                 store.seal();
@@ -107,18 +106,18 @@ pub fn until_end(
     }
 }
 
-/// Unmounts every mount point of our mount. One that is in use is taken out of the directory tree,
-/// after the kernel has handed over what was written there; no edit is taken from then on.
+/// Unmounts every mount point of this mount. A busy one is detached lazily after its dirty pages
+/// are written back; from then on edits are refused.
 ///
-/// Returns true if one was in use: the session may then go on.
-fn unmount_everywhere(ours: &OwnMount, store: &Store) -> bool {
-    let places = ours.places().unwrap_or_else(|e| {
+/// Returns true if a mount point was busy: the session may then continue.
+fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
+    let places = own_mount.places().unwrap_or_else(|e| {
         log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
         Vec::new()
     });
     let mut sealed = false;
     for place in &places {
-        match ours.unmount(place) {
+        match own_mount.unmount(place) {
             Ok(()) | Err(Refused::NotMounted) => continue,
             Err(Refused::Busy) => {
                 for user in users(place) {
@@ -132,10 +131,10 @@ fn unmount_everywhere(ours: &OwnMount, store: &Store) -> bool {
                 );
             }
         }
-        ours.flush();
+        own_mount.flush();
         store.seal();
         sealed = true;
-        ours.take_away_from(place);
+        own_mount.take_away_from(place);
     }
     sealed
 }

@@ -1,4 +1,4 @@
-//! Says what to do about a database that is damaged or cannot be opened.
+//! Advice for the user about a database that is damaged or cannot be opened.
 
 use std::path::Path;
 
@@ -8,20 +8,19 @@ use crate::bolt::{Error, Map, OpenError, OpenOptions, Snapshot};
 use crate::host::failure::Failure;
 use crate::store::file_type;
 
-/// Advice for a file whose copy was not finished.
+/// Advice for an incomplete copy of a database.
 pub const COPY_AGAIN: &str =
     "Copy it again while nothing writes to it, or take a snapshot (etcdctl snapshot save).";
 const ANOTHER: &str = "Take another copy or a backup of the database.";
 
-/// Returns the command line that mounts the state of meta page `meta`, or the current one, to look
-/// only.
+/// Returns the command that mounts the state of meta page `meta`, or the current state, read-only.
 pub fn look(path: &Path, meta: Option<u8>) -> String {
     let meta = meta.map_or(String::new(), |slot| format!("--meta {slot} "));
     format!("boltfs {meta}-r {} MOUNTPOINT", path.maybe_quote())
 }
 
-/// Explains why the database in `map` cannot be opened. `meta` is the meta page that the person
-/// asked for, if any.
+/// Explains why the database in `map` cannot be opened. `meta` is the meta page that the user
+/// chose, if any.
 pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     if let Error::Open(OpenError::NotBolt) = e
@@ -39,8 +38,8 @@ pub fn unusable(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure 
 
 fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
     let shown = path.maybe_quote();
-    // The state of the other meta page may be better. If the file was cut off, that state counts
-    // only if it is complete.
+    // The state of the other meta page may be usable. In a truncated file it counts only if it is
+    // complete.
     let allow_truncated = !matches!(e, OpenError::Truncated { .. });
     let can_open = |&slot: &u8| {
         let options = OpenOptions {
@@ -57,15 +56,15 @@ fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
              --create."
         ),
         OpenError::MetasLost { .. } => format!(
-            "Keep this file as it is. {ANOTHER} What lies behind can be saved: boltfs salvage \
+            "Keep this file as it is. {ANOTHER} The data pages can be saved: boltfs salvage \
              {shown} OUT"
         ),
         OpenError::NotBolt => {
             "Check the path: bbolt databases start with the bytes ED DA 0C ED at \
-                               offset 16. (etcd keeps its own at member/snap/db.)"
+             offset 16. (etcd keeps its own at member/snap/db.)"
                 .to_owned()
         }
-        OpenError::BigEndian => "Mount it on a machine of the kind that wrote it.".to_owned(),
+        OpenError::BigEndian => "Mount it on a big-endian machine.".to_owned(),
         OpenError::Version(_) => {
             "No released bbolt writes that: the file is damaged, or not a bbolt database."
                 .to_owned()
@@ -73,19 +72,19 @@ fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
         OpenError::Truncated { other_fits, .. } => {
             let other = match other.filter(|_| other_fits) {
                 Some(slot) => format!(
-                    ". The other state of the file, of meta page {slot}, lies wholly in it: {}",
+                    ". The other state of the file, of meta page {slot}, is complete: {}",
                     look(path, Some(slot))
                 ),
                 None => String::new(),
             };
             format!(
-                "{COPY_AGAIN} It cannot be edited as it is. What is left can be saved: boltfs \
-                 salvage {shown} OUT; and looked at: {}{other}",
+                "{COPY_AGAIN} It cannot be edited as it is. To save the remaining data: boltfs \
+                 salvage {shown} OUT. To browse it: {}{other}",
                 look(path, meta)
             )
         }
         OpenError::Checksum => {
-            format!("{ANOTHER} What lies behind can be saved: boltfs salvage {shown} OUT")
+            format!("{ANOTHER} The data pages can be saved: boltfs salvage {shown} OUT")
         }
         OpenError::PageSize(_)
         | OpenError::PageSizeConflict(..)
@@ -93,12 +92,12 @@ fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
         | OpenError::Root { .. }
         | OpenError::NoSuchMeta(_) => match other {
             Some(slot) => format!(
-                "The other meta page leads to a tree. See what that is worth with: boltfs check \
-                 --meta {slot} {shown}, and look at it with: {}",
+                "The other meta page leads to a tree. Check it with: boltfs check --meta {slot} \
+                 {shown}, and browse it with: {}",
                 look(path, Some(slot))
             ),
             None => format!(
-                "Neither meta page leads to a tree. {ANOTHER} What is there can be saved: boltfs \
+                "Neither meta page leads to a tree. {ANOTHER} To save the remaining data: boltfs \
                  salvage {shown} OUT"
             ),
         },

@@ -1,9 +1,9 @@
-//! The one way by which a new file with a database gets its place. It is made beside that place,
-//! without a name, and locked. It gets its name when it is complete and durable.
+//! Creates database files atomically. A new file starts unnamed and locked in the directory of its
+//! destination, and gets its name when it is complete and durable.
 //!
-//! Where it takes the place of a database, it has all attributes of that. A program may have opened
-//! the old file before, and wait for its lock: it would work on in a file without a name. So the
-//! old file is left in a state that bbolt refuses to open.
+//! A file that replaces a database inherits all its attributes. A process may already have opened
+//! the old file and be waiting for its lock; it would continue in an unlinked file. So the old file
+//! is left in a state that bbolt refuses to open.
 
 pub mod in_use;
 pub mod live;
@@ -35,16 +35,16 @@ fn cannot(doing: &str) -> impl Fn(io::Error) -> CommitError + use<> {
     move |e| CommitError::NotCommitted(Error::io(doing.clone(), e))
 }
 
-/// Makes a locked, empty file that [`finish`] will name `path`.
+/// Creates a locked, empty file that [`finish`] will name `path`.
 ///
 /// # Errors
-/// The file could not be made or locked.
+/// The file cannot be created or locked.
 pub fn start_empty(path: &Path) -> Result<(NewFile, DbFile), CommitError> {
-    let making = format!("make a new file for {}", path.maybe_quote());
+    let making = format!("create a new file for {}", path.maybe_quote());
     let new = NewFile::start(path).map_err(cannot(&making))?;
     let file = new.file().try_clone().map_err(cannot(&making))?;
     let file = DbFile::from_file(file, path);
-    // Locked before it has a name: a program that opens it there waits until we are done.
+    // Locked before it has a name: a process that opens it waits until boltfs is done.
     let cannot_lock = cannot("lock the new file");
     match file.try_lock() {
         Ok(true) => Ok((new, file)),
@@ -53,11 +53,11 @@ pub fn start_empty(path: &Path) -> Result<(NewFile, DbFile), CommitError> {
     }
 }
 
-/// Makes a locked copy of `source`, at least `min_len` bytes long, that [`finish`] will name
-/// `path`. Tells `progress`.
+/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`finish`] will name
+/// `path`.
 ///
 /// # Errors
-/// The copy could not be made or locked.
+/// The copy cannot be created or locked.
 pub fn start(
     source: &DbFile,
     path: &Path,
@@ -65,7 +65,7 @@ pub fn start(
     progress: &Progress,
 ) -> Result<(NewFile, DbFile), CommitError> {
     let (new, copy) = start_empty(path)?;
-    let making = format!("make a new file for {}", path.maybe_quote());
+    let making = format!("create a new file for {}", path.maybe_quote());
     fill(&new, source, progress).map_err(cannot(&making))?;
     if copy.size().map_err(cannot(&making))? < min_len {
         // The last commit may have shortened the file; the pages of the mounted state need more.
@@ -91,17 +91,16 @@ fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
         return Ok(());
     };
     let len = layer.metadata()?.len();
-    // What was there behind the last page in use is not there any more.
+    // Drop the old bytes past the last page in use.
     new.file().set_len(below.end)?;
     new.file().set_len(len)?;
     new.take(layer, 0..below.start, &mut tell)?;
     new.take(layer, below.end..len, &mut tell)
 }
 
-/// Gives a new file its name, with the owner and permissions of `source`. `meta` is that of the
-/// state in it. `snapshot_hash` is what [`snapshot_hash::of`] says of `source`. With `replace`, it
-/// takes the place of `source`, which nobody can open as a database afterwards. Tells `progress` of
-/// the hash.
+/// Gives a new file its name, with the owner and permissions of `source`. `meta` describes the new
+/// state, and `trailer` is the result of [`snapshot_hash::of`] for `source`. With `replace`, the
+/// file replaces `source`, which can no longer be opened as a database afterwards.
 ///
 /// # Errors
 /// [`CommitError::Unknown`] if the file has its name and may lose it in a power cut. After any
@@ -146,7 +145,7 @@ pub fn finish(
     Ok(())
 }
 
-/// Takes the magic numbers out of a file that was replaced, unless it has another name.
+/// Erases the magic numbers of a replaced file, unless it has another hard link.
 fn retire(old: &File, page_size: u32) -> io::Result<()> {
     if old.metadata()?.nlink() == 0 {
         for page in [0, u64::from(page_size)] {
@@ -156,23 +155,23 @@ fn retire(old: &File, page_size: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// The note on other names of the database `old` at `path`, which a new file replaces.
+/// Returns a note if the database `old` at `path`, which a new file replaces, has other hard links.
 pub fn note_other_names(old: &File, path: &Path) -> Option<String> {
     let others = new_file::other_names(old);
     (others > 0).then(|| {
         format!(
-            "{} is a new file now, and what it was before is still there under {} (hard links)",
+            "{} is a new file now; its old content remains under {} (hard links)",
             path.maybe_quote(),
             plural::count(others, "other name")
         )
     })
 }
 
-/// Starts to write to the state `base` of `source`, whose file stays as it is. What is written goes
-/// to a file beside it, without a name, or among the temporary ones.
+/// Creates a copy-on-write layer over the state `base` of `source`. Writes go to an unnamed file
+/// next to `source` or in the temporary directory.
 ///
 /// # Errors
-/// No such file can be made.
+/// The file cannot be created in either place.
 pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
     let start = |place: &Path| {
         let new = NewFile::start(place)?;
@@ -185,22 +184,22 @@ pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
     if free / 2 < base.file_len() {
         places.reverse();
     }
-    // A user who may only read the database cannot make a file next to it.
+    // A user who may only read the database cannot create a file next to it.
     start(&places[0])
         .or_else(|_| start(&places[1]))
-        .map_err(cannot("make a file for what is to be added"))
+        .map_err(cannot("create a temporary file for the changes"))
 }
 
-/// Where a copy lies that goes with this process, and never has this name.
+/// Returns the nominal path of a temporary copy. The file stays unnamed, and vanishes on exit.
 pub fn temporary() -> PathBuf {
     std::env::temp_dir().join(format!("boltfs-{}", std::process::id()))
 }
 
-/// Says why the new file that was to stand at `place` cannot be made.
+/// Explains why the new file for `place` cannot be created.
 pub fn failed(place: &Path, e: &CommitError) -> Failure {
     let made = place.maybe_quote();
     let CommitError::NotCommitted(why) = e else {
-        return Failure::new(format!("{made}: {e}"), "Make it again.");
+        return Failure::new(format!("{made}: {e}"), "Create it again.");
     };
     let room = match why {
         Error::Io { source, .. } => room_for(source),
@@ -208,18 +207,18 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
     };
     let next = if place == temporary() {
         let room = room.map_or(String::new(), |room| format!("{room} "));
-        format!("{room}To have it made elsewhere: TMPDIR=DIRECTORY boltfs …")
+        format!("{room}To use another directory: TMPDIR=DIRECTORY boltfs …")
     } else {
         room.unwrap_or("Give a file on another disk.").to_owned()
     };
-    Failure::new(format!("{made} cannot be made: {why}"), next)
+    Failure::new(format!("{made} cannot be created: {why}"), next)
 }
 
-/// Makes a new file that never gets a name stand in for `source`: it is called by its path, and has
-/// its owner, permissions and time.
+/// Turns an unnamed file into a stand-in for `source`, with its path (for messages), owner,
+/// permissions and modification time.
 ///
 /// # Errors
-/// What the operating system says.
+/// The attributes cannot be read or set.
 pub fn stand_in((new, copy): (NewFile, DbFile), source: &DbFile) -> Result<DbFile, Error> {
     let like = |e| Error::io("give the copy the database's owner and time", e);
     new.look_like(source.file()).map_err(like)?;
@@ -229,8 +228,8 @@ pub fn stand_in((new, copy): (NewFile, DbFile), source: &DbFile) -> Result<DbFil
     Ok(DbFile::from_file(file, source.path()))
 }
 
-/// Makes a copy of an etcd snapshot a snapshot as well: its pages in use, and their hash. If the
-/// old hash was wrong there is no new one, since that would vouch for damaged values.
+/// Truncates the copy of an etcd snapshot to its pages in use, and appends their hash. If the old
+/// hash was wrong, no new one is written, since it would vouch for damaged values.
 fn renew_trailer(
     copy: &DbFile,
     meta: &Meta,
@@ -250,11 +249,10 @@ fn renew_trailer(
     Ok(())
 }
 
-/// Makes the file that `option` asks for: a copy of the database in `source`, without any edit.
-/// Tells `progress`.
+/// Creates the file that `option` names: an unedited copy of the database in `source`.
 ///
 /// # Errors
-/// The file cannot be made, or exists already.
+/// The file cannot be created, or exists already.
 pub fn unchanged(
     source: &DbFile,
     path: &Path,
@@ -268,7 +266,7 @@ pub fn unchanged(
     };
     copy().map_err(|e| {
         let (PutError::Not(e) | PutError::Unknown(e)) = e;
-        let what = format!("the {option} {} cannot be made: {e}", path.maybe_quote());
+        let what = format!("the {option} {} cannot be created: {e}", path.maybe_quote());
         let next = match e.kind() {
             io::ErrorKind::AlreadyExists => "It is never replaced: move it away.",
             _ => room_for(&e).unwrap_or("The database is unchanged."),

@@ -1,13 +1,13 @@
-//! Damage of a mounted database: when it is looked for, and how the person is warned.
+//! Decides when a mounted database is checked for damage, and warns the user.
 //!
 //! | pages in use | checked |
 //! | --- | --- |
 //! | up to 16 MiB | before the mount |
-//! | up to 1 GiB | while the mount is there, by a thread that takes little time and disk |
+//! | up to 1 GiB | during the mount, by a throttled background thread |
 //! | more | by the first commit or `boltfs check` |
 //!
-//! An earlier check of a larger database would push the files of other programs out of memory.
-//! Damage is also reported when a request comes upon it ([`Vfs::note`]).
+//! An earlier check of a larger database would evict other programs' files from the page cache.
+//! Damage is also reported when a request runs into it ([`Vfs::note`]).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use os_display::Quotable;
 
 use crate::bolt::check::{self, Kind, Report, Severity, check};
+use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
 use crate::store::advice::{COPY_AGAIN, look};
@@ -66,7 +67,7 @@ impl Store {
     }
 }
 
-/// Before the mount: warns if the file was cut off, and checks a small database.
+/// Runs before the mount: warns of a truncated file or a lost commit, and checks a small database.
 pub fn look_at_once(store: &Store) {
     let vfs = store.vfs();
     let base = vfs.snapshot();
@@ -81,10 +82,10 @@ pub fn look_at_once(store: &Store) {
         };
         let shown = store.path().maybe_quote();
         log::warn!(
-            "{shown} is cut off: {} bytes are in use, and it has {}. What is missing reads as an \
-             input/output error, the rest can be read and copied out; where whole buckets are \
-             missing, this finds more: boltfs salvage {shown} OUT. {COPY_AGAIN}{other} What is \
-             missing: boltfs check {shown}",
+            "{shown} is truncated: {} bytes are in use, but it has only {}. The missing part reads \
+             as an input/output error; everything else can be read and copied out. If whole \
+             buckets are missing, this finds more: boltfs salvage {shown} OUT. {COPY_AGAIN}{other} \
+             Full list: boltfs check {shown}",
             base.meta().bytes_in_use().unwrap_or(u64::MAX),
             base.file_len(),
         );
@@ -100,8 +101,8 @@ pub fn look_at_once(store: &Store) {
     }
 }
 
-/// For a mount of what was saved of a damaged database: tells what was not.
-pub fn tell_of_lost(store: &Store, lost: &SalvageLosses) {
+/// Reports the losses of a mount with `-o salvage`.
+pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let missing = lost.missing.iter().map(ToString::to_string);
     let strays = lost.strays.iter();
     let strays = strays.map(|stray| format!(".boltfs/lost+found/{stray}"));
@@ -110,7 +111,7 @@ pub fn tell_of_lost(store: &Store, lost: &SalvageLosses) {
     store.vfs().note_check(lines, 0);
     if !lost.is_whole {
         log::warn!(
-            "{} is damaged, and this is what could be saved: {}. All of it: {}",
+            "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
             store.path().maybe_quote(),
             lost.verdict(),
             listed_in(&store.vfs()).maybe_quote()
@@ -118,7 +119,7 @@ pub fn tell_of_lost(store: &Store, lost: &SalvageLosses) {
     }
 }
 
-/// The file in the mount that names all damage.
+/// Returns the path of `.boltfs/damage`, which lists all damage.
 fn listed_in(vfs: &Vfs) -> PathBuf {
     Path::new(&vfs.options().about.mountpoint).join(".boltfs/damage")
 }
@@ -130,8 +131,8 @@ fn other_state(path: &Path, slot: u8) -> String {
     )
 }
 
-/// Warns of what a check of the mounted state has found. Only the first call in the life of a mount
-/// does something.
+/// Warns of the errors that a check of the mounted state has found. Only the first call for a mount
+/// has an effect.
 pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let errors = report.findings.count(Severity::Error);
     let found = report.findings.iter();
@@ -148,7 +149,7 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         vfs.note_disordered(found.path());
     }
     if vfs.snapshot().is_cut() {
-        return; // look_at_once has warned of that, and it explains the rest
+        return; // look_at_once has warned of the truncation, which explains the rest
     }
     let more = match errors {
         1 => String::new(),
@@ -163,22 +164,29 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
         Ok(_) if vfs.options().view.read_only => "The undamaged part can be read",
         Ok(_) => "The undamaged part can be read and edited",
     };
+    let listed = match vfs.options().about.mountpoint.is_empty() {
+        true => format!("boltfs check {}", path.maybe_quote()),
+        false => listed_in(vfs).maybe_quote().to_string(),
+    };
+    let (shown, base) = (path.maybe_quote(), vfs.snapshot());
+    let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
+    let next = match can_repair && base.newer().is_none() {
+        true => format!("No content is damaged. To repair the file: boltfs repair {shown}"),
+        false => format!(
+            "To save the remaining data: boltfs salvage {shown} OUT, or mount it with -o salvage \
+             and copy the data out with cp -a or tar"
+        ),
+    };
     log::warn!(
-        "{0} is damaged: {1}: {2}{more}. {rest}. If this is a copy that was made while a program \
-         wrote to the database, it is torn: copy it again while nothing does. {other}To save what \
-         is left: boltfs salvage {0} OUT, or mount it with -o salvage, where cp -a and tar take \
-         all that is there. All of it: {3}",
-        path.maybe_quote(),
+        "{shown} is damaged: {}: {}{more}. {rest}. If this is a copy that was made while a program \
+         wrote to the database, it is torn: copy it again while nothing does. {other}{next}. Full \
+         list: {listed}",
         first.place,
         first.text,
-        match vfs.options().about.mountpoint.is_empty() {
-            true => format!("boltfs check {}", path.maybe_quote()),
-            false => listed_in(vfs).maybe_quote().to_string(),
-        }
     );
 }
 
-/// A check in the background. It stops when this is dropped.
+/// A background check, which stops when this guard is dropped.
 pub struct BackgroundCheck(Arc<AtomicBool>);
 
 impl Drop for BackgroundCheck {
@@ -200,12 +208,12 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
         meta: Some(base.slot()),
         allow_truncated: base.is_cut(),
     };
-    // A map of its own, so that the pages do not count as memory of this process when the check is
-    // done.
+    // A separate mapping, so that the pages no longer count towards this process's RSS after the
+    // check.
     let map = store.base.map().ok()?;
     let snapshot = Snapshot::open(map, options).ok()?;
     if snapshot.meta() != base.meta() {
-        return None; // another program has written to it; the commit will say so
+        return None; // another program has written to the file; the commit will report that
     }
     let end = Arc::new(AtomicBool::new(false));
     let (store, ended) = (Arc::clone(store), Arc::clone(&end));
@@ -216,7 +224,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
             ..snapshot_hash::check_options()
         };
         let report = check(&snapshot, options, &mut |_| pace.keep());
-        // If the file was cut off meanwhile, the findings are worthless.
+        // If the file was truncated meanwhile, the findings are worthless.
         if !ended.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
             warn(&store.vfs, store.path(), store.proof.get_or_init(|| report));
         }
@@ -228,9 +236,8 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
     Some(BackgroundCheck(end))
 }
 
-/// Slows a thread down so that it disturbs nobody: it has the lowest priority, and leaves the disk
-/// to others most of the time. When the check is to stop it sleeps for good; the process can end
-/// without it.
+/// Throttles the background check: it has the lowest priority, and leaves the disk idle most of the
+/// time. Once cancelled, the thread parks forever; the process can exit without joining it.
 struct Pace<'a> {
     ended: &'a AtomicBool,
     since: Instant,
@@ -243,7 +250,7 @@ impl Pace<'_> {
     const LOWEST_PRIORITY: i32 = 19;
 
     fn start(ended: &AtomicBool) -> Pace<'_> {
-        // On Linux this concerns only the calling thread.
+        // On Linux this affects only the calling thread.
         if let Err(e) = rustix::process::setpriority_process(None, Self::LOWEST_PRIORITY) {
             log::debug!("a check in the background keeps its priority: {e}");
         }

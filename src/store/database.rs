@@ -1,4 +1,4 @@
-//! Finds, opens, locks and makes database files. Errors say what is wrong, and what to do next.
+//! Finds, opens, locks and creates database files. Each error has a cause and a next step.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -29,8 +29,8 @@ impl Lockable for DbFile {
     }
 }
 
-/// Returns the absolute path, without links, of the database at `given`. `to_edit`: a new database
-/// would serve the person as well.
+/// Returns the canonical path of the database at `given`. With `to_edit`, the error for a missing
+/// file suggests `--create`.
 ///
 /// # Errors
 /// There is no such regular file.
@@ -41,7 +41,7 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
         io::ErrorKind::NotFound => Failure::new(
             format!("{shown} does not exist"),
             if to_edit {
-                "Check the path; --create makes a new, empty database."
+                "Check the path; --create creates an empty database."
             } else {
                 "Check the path."
             },
@@ -80,8 +80,8 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
     Ok(in_member.unwrap_or(path))
 }
 
-/// Something that is there and has no path: a pipe, a file that was deleted, or one beside a
-/// current directory that was.
+/// Returns the error for a file that exists but has no canonical path: a pipe, a deleted file, or a
+/// path relative to a deleted working directory.
 fn without_path(given: &Path) -> Failure {
     let shown = given.maybe_quote();
     if given.is_relative() && std::env::current_dir().is_err() {
@@ -98,14 +98,14 @@ fn without_path(given: &Path) -> Failure {
     }
     Failure::new(
         format!("{shown} is a pipe, and a database must be a file"),
-        "Save what comes from it in a file first.",
+        "Save its output to a file first.",
     )
 }
 
 fn no_permission(path: &Path, what: &str) -> Failure {
     Failure::new(
         format!("{} cannot be {what}: permission denied", path.maybe_quote()),
-        "Run boltfs as a user who may (sudo boltfs …), or work on a copy that is yours.",
+        "Run boltfs as a user with access (sudo boltfs …), or work on a copy that you own.",
     )
 }
 
@@ -144,7 +144,7 @@ pub fn lock(path: &Path, write: bool, patience: Duration) -> Result<DbFile> {
 /// Maps the file into memory.
 ///
 /// # Errors
-/// Its file system cannot do that.
+/// The file system does not support `mmap`.
 pub fn map(file: &DbFile) -> Result<Map> {
     file.map().map_err(|e| {
         let what = format!("cannot map {}: {e}", file.path().maybe_quote());
@@ -161,7 +161,7 @@ fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
         Snapshot::open(map.clone(), options).map_err(|e| unusable(path, &map, options.meta, &e))?;
     if let Some(slot) = snapshot.metas().slots.iter().position(|slot| slot.is_err()) {
         log::warn!(
-            "meta page {slot} of {shown} is damaged; this is transaction {}, of the other one",
+            "meta page {slot} of {shown} is damaged; using transaction {} of the other meta page",
             snapshot.meta().txid
         );
     }
@@ -182,8 +182,8 @@ fn cannot_open(path: &Path, write: bool, e: &io::Error) -> Failure {
     match e.raw_os_error() {
         Some(libc::EACCES | libc::EPERM | libc::EROFS) if readable => Failure::new(
             format!("{shown} cannot be written: {e}"),
-            "To look only, mount it with -r; to edit it, work as a user who may write it, or let \
-             the commit make a copy: --output FILE",
+            "To browse it, mount it with -r. To edit it, run boltfs as a user with write access, \
+             or commit to a copy: --output FILE",
         ),
         Some(libc::EACCES | libc::EPERM) => no_permission(path, "opened"),
         _ => Failure::new(format!("cannot open {shown}: {e}"), "Check the path."),
@@ -199,8 +199,8 @@ pub fn warn_of_newer(path: &Path, snapshot: &Snapshot, read_only: bool) {
         String::new()
     } else {
         format!(
-            " A commit starts from it, and gives transaction {0} up: what {0} changed is lost \
-             then, unless you keep a copy (--backup FILE)",
+            " A commit starts from this state and discards transaction {0}: its changes are lost, \
+             unless you keep a copy (--backup FILE)",
             newer.txid
         )
     };
@@ -214,14 +214,14 @@ pub fn warn_of_newer(path: &Path, snapshot: &Snapshot, read_only: bool) {
     );
 }
 
-/// A database that this process has made. It was locked before it had a name.
+/// A database that this process has created. The file was locked before it had a name.
 pub struct Created(DbFile);
 
 impl Created {
-    /// Opens it by `path`, its path without links. The lock stays.
+    /// Opens the database under its canonical `path`. The lock stays held.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The descriptor cannot be duplicated, or the file cannot be read.
     pub fn open(&self, path: &Path, options: OpenOptions) -> Result<(DbFile, Snapshot)> {
         let file = self.0.file().try_clone().map_err(|e| {
             let what = format!("cannot open {}: {e}", path.maybe_quote());
@@ -232,7 +232,7 @@ impl Created {
         Ok((file, snapshot))
     }
 
-    /// Removes it. A file that has replaced it stays.
+    /// Removes the database, unless another file has replaced it.
     pub fn remove(self) {
         if self.0.is_in_place().unwrap_or(false) {
             let _ = fs::remove_file(self.0.path());
@@ -240,10 +240,10 @@ impl Created {
     }
 }
 
-/// Makes a new, empty database. After a crash the file is complete, or not there.
+/// Creates an empty database. After a crash the file is either complete or absent.
 ///
 /// # Errors
-/// The file exists, or cannot be made.
+/// The file exists, or cannot be created.
 pub fn create(path: &Path) -> Result<Created> {
     let shown = path.maybe_quote();
     let cannot = |e: io::Error| match e.kind() {
@@ -253,7 +253,7 @@ pub fn create(path: &Path) -> Result<Created> {
         ),
         _ => Failure::new(
             format!("cannot create {shown}: {e}"),
-            "Check the directory it is to lie in.",
+            "Check its directory.",
         ),
     };
     if path.symlink_metadata().is_ok() {
@@ -276,7 +276,7 @@ pub fn create(path: &Path) -> Result<Created> {
 fn fill_new(new: &NewFile) -> io::Result<fs::File> {
     let mut file = new.file().try_clone()?;
     file.try_lock()?;
-    // bbolt, too, takes the page size of the system.
+    // bbolt also uses the page size of the system.
     let page_size = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
     file.write_all(&empty_database(page_size))?;
     Ok(file)
@@ -315,7 +315,7 @@ mod tests {
             "a temporary file was left"
         );
         assert!(create(&directory.join("no/db")).is_err());
-        // It is removed, and what is in its place is not.
+        // A file that has replaced the database is not removed.
         fs::rename(&path, directory.join("moved")).unwrap();
         fs::write(&path, "another").unwrap();
         created.remove();
@@ -327,13 +327,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_database_is_told_with_what_to_do() {
+    fn a_path_that_is_not_a_database_gets_advice() {
         let directory = directory("refuse");
         let find = |path: &Path| super::find(path, true).unwrap_err().to_string();
         let missing = directory.join("missing");
         assert!(
             find(&missing)
-                .ends_with("does not exist. Check the path; --create makes a new, empty database.")
+                .ends_with("does not exist. Check the path; --create creates an empty database.")
         );
         assert!(find(&directory).ends_with("is a directory. Give a database file."));
         fs::create_dir_all(directory.join("member/snap")).unwrap();

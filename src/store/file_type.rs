@@ -1,5 +1,5 @@
-//! Recognises files and directories that people take for a bbolt database, and says how to read
-//! them.
+//! Recognises, by magic numbers and file names, formats that users mistake for a bbolt database,
+//! and advises how to read them.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -7,23 +7,23 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-/// A kind of file that people take for a bbolt database, or that may contain one.
+/// A file format that users mistake for a bbolt database, or that may contain one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileType {
     /// With an article: "a gzip file".
     pub name: &'static str,
-    /// What to do; `{}` is the file.
+    /// The advice; `{}` stands for the file.
     next: &'static str,
 }
 
 impl FileType {
-    /// Says what to do with the file `path` of this kind.
+    /// Returns the advice for the file `path` of this type.
     pub fn next(&self, path: &Path) -> String {
         self.next.replace("{}", &path.maybe_quote().to_string())
     }
 }
 
-/// Where the characteristic bytes of a kind are.
+/// The position of a magic number.
 enum At {
     /// Offset from the start, in bytes.
     Start(u64),
@@ -45,7 +45,7 @@ const LMDB: FileType = FileType {
     next: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
 };
 
-/// The kinds that have characteristic bytes. The first ones may contain a bbolt database.
+/// The formats with a magic number. The first ones may contain a bbolt database.
 const KINDS: &[(At, &[u8], FileType)] = &[
     (
         At::Start(0),
@@ -103,7 +103,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
             next: "boltfs does not read that. Print it with: sqlite3 {} .dump",
         },
     ),
-    // MDB_MAGIC, behind the header of the first page.
+    // MDB_MAGIC, after the header of the first page.
     (At::Start(16), b"\xde\xc0\xef\xbe", LMDB),
     (At::Start(0), b"Bdgr", BADGER),
     // The magic number at the end of a table.
@@ -111,7 +111,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
     (At::End(8), b"\xf7\xcf\xf4\x85\xb7\x41\xe2\x88", LEVELDB),
 ];
 
-/// Returns the kind of the file at `path`; `None` if it is not one of these.
+/// Returns the type of the file at `path`; `None` if it is not recognised.
 pub fn of_file(path: &Path) -> Option<FileType> {
     let file = File::open(path).ok()?;
     let len = file.metadata().ok()?.len();
@@ -127,7 +127,7 @@ pub fn of_file(path: &Path) -> Option<FileType> {
     found.map(|&(.., kind)| kind)
 }
 
-/// Says what the directory `path` is, and what to do, if it is the database of another program.
+/// Returns a description and advice if the directory `path` is a database of another engine.
 pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
     let has = |test: &dyn Fn(&str) -> bool| {
         let names = fs::read_dir(path).into_iter().flatten().flatten();
@@ -148,14 +148,14 @@ pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
     is_badger.then(|| ("a database of Badger", DIRECTORY.to_owned()))
 }
 
-const DIRECTORY: &str = "boltfs reads bbolt databases alone, which are one file each.";
+const DIRECTORY: &str = "boltfs reads only bbolt databases, which are single files.";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_that_tell_a_kind_are_looked_for_where_they_are() {
+    fn each_magic_number_is_found_at_its_offset() {
         let path = std::env::temp_dir().join(format!("boltfs-kind-{}", std::process::id()));
         for (at, wanted, kind) in KINDS {
             let mut bytes = vec![b'x'; 1000];

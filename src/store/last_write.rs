@@ -1,10 +1,10 @@
-//! When a file was last written to: which state of a database it is.
+//! Detects writes to a database file by its inode number, size and `ctime`.
 //!
-//! Transaction number and checksum of a meta do not tell that. A database that was restored from a
-//! copy and changed again can have both, with other content. But every write gives a file a later
-//! time, which nobody can set back (`ctime`). So a file that still has the time, the number and the
-//! length that were noted has the content that it had then. If it has not, that says nothing: a
-//! copy, a new name or other permissions do the same. Whoever needs to know compares the content.
+//! The transaction ID and checksum of a meta page do not identify the content: a database that was
+//! restored from a copy and changed again can have the same ones. But every write advances the
+//! `ctime`, which cannot be set back. So a file with the recorded inode number, size and `ctime`
+//! has the same content as before. A mismatch proves nothing, since a copy, a rename or a chmod
+//! causes one too; the caller then has to compare the content.
 
 use std::fmt;
 use std::fs::File;
@@ -12,11 +12,11 @@ use std::os::unix::fs::MetadataExt;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
-/// How far apart two writes are that surely have different times. File systems take the time from a
-/// clock that ticks 100 times a second, or more often.
+/// The interval after which two writes are sure to have different timestamps. File systems use a
+/// clock that ticks at least 100 times a second.
 const TICK: Duration = Duration::from_millis(20);
 
-/// Number and length of a file, and the time of its last change.
+/// The inode number, size and `ctime` of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastWrite {
     inode: u64,
@@ -26,7 +26,7 @@ pub struct LastWrite {
 }
 
 impl LastWrite {
-    /// What `file` says now, to compare it with what was noted. `None` if it cannot be asked.
+    /// Returns the current values, for comparison with recorded ones; `None` if `fstat` fails.
     pub fn of(file: &File) -> Option<LastWrite> {
         let metadata = file.metadata().ok()?;
         Some(LastWrite {
@@ -36,18 +36,18 @@ impl LastWrite {
         })
     }
 
-    /// The same, to be noted. No later write will have the same time. To be called as long as the
-    /// file is locked, so that nobody writes meanwhile; it waits for a tick of the clock if the
-    /// last write was just now. `None`: the times of this file tell nothing.
+    /// Returns values to record, such that no later write has the same `ctime`. Waits for a clock
+    /// tick if the last write was just now. The file must be locked, so that no write happens
+    /// meanwhile. Returns `None` if the file's timestamps are unreliable.
     pub fn to_note(file: &File) -> Option<LastWrite> {
         let last = LastWrite::of(file)?;
         let (seconds, nanos) = last.changed;
-        // Some file systems know only whole seconds.
+        // Some file systems store only whole seconds.
         let nanos = u32::try_from(nanos).ok().filter(|&nanos| nanos != 0)?;
         let since_epoch = Duration::new(u64::try_from(seconds).ok()?, nanos);
         let over = SystemTime::UNIX_EPOCH.checked_add(since_epoch + TICK)?;
         match over.duration_since(SystemTime::now()) {
-            Ok(left) if left > TICK => return None, // a clock of its own, or one that was set
+            Ok(left) if left > TICK => return None, // another clock, or one that was set back
             Ok(left) => std::thread::sleep(left),
             Err(_) => {}
         }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
     use std::os::unix::fs::FileExt;
 
-    /// A write that changes neither the length nor, by the will of its writer, the time.
+    /// Covers writes that keep the size and restore the modification time.
     #[test]
     fn every_later_write_is_seen() {
         let path = std::env::temp_dir().join(format!("boltfs-last-write-{}", std::process::id()));

@@ -1,5 +1,5 @@
-//! An open, locked database and what is staged over it: where commits go, the commit itself and its
-//! report, damage, and the edits that an earlier mount has left.
+//! An open, locked database with its staged edits: commits ([`commit`]), new files and copies
+//! ([`copy`]), damage warnings, and the recovery of a killed mount's edits ([`recovery`]).
 
 pub mod advice;
 pub mod commit;

@@ -1,4 +1,4 @@
-//! The open, locked database behind a mount, and what its commits have written.
+//! [`Store`]: the open, locked database of a mount or command, and the state of its commits.
 
 use std::fs::{self, File};
 use std::io;
@@ -30,30 +30,29 @@ use crate::view::plural;
 pub struct Store {
     /// The file that was mounted. Once a commit has replaced it, its path belongs to the new file.
     pub(super) base: DbFile,
-    /// The database, if `base` is not all of its file, but a copy or has more.
+    /// The database file, if `base` is a copy of it or has a layer over it.
     pub(super) original: Option<DbFile>,
-    /// What commits have to change beside the database.
+    /// Other files that a commit has to change together with the database.
     pub(super) commit_target: Option<Box<dyn CommitTarget>>,
     pub(super) destination: Destination,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
-    /// Findings of a check of the mounted state, once there was one.
+    /// The findings of the check of the mounted state, once it has run.
     pub(super) proof: OnceLock<check::Report>,
-    /// Keeps other mounts from the output file.
+    /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
-    /// What [`snapshot_hash::of`] says of the mounted state, once somebody asked.
+    /// The cached result of [`snapshot_hash::of`] for the mounted state.
     trailer: OnceLock<SnapshotHash>,
-    /// How far a commit has come.
+    /// The progress of a commit.
     pub progress: Progress,
 }
 
-/// The files that belong to a database which is edited, as in the data directory of a program: a
-/// commit has to change them all.
+/// A set of files that a commit has to change together with the database, such as a data directory.
 pub trait CommitTarget: Send + Sync {
     /// Returns the reason not to commit the edits staged at `moment` without `--force`, if any.
     fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure>;
 
-    /// Commits what is staged, and puts all files in their place. Returns the new database.
+    /// Commits the staged edits, and moves all files into place. Returns the new database.
     ///
     /// # Errors
     /// As those of [`writer::commit`](crate::bolt::writer::commit).
@@ -64,35 +63,35 @@ pub trait CommitTarget: Send + Sync {
         committing: &Committing<'_>,
     ) -> Result<(Committed, DbFile), CommitError>;
 
-    /// What a person should know after a commit.
+    /// Returns the notes for the commit report.
     fn notes(&self) -> Vec<String>;
 }
 
-/// What the commits of this mount have written.
+/// The state that the commits of this mount have left.
 pub struct CommitState {
     /// The new file with the last commit; `None` if that is in the mounted file.
     pub file: Option<DbFile>,
-    /// Length and time of the file with the last commit, as we left it.
+    /// Size and modification time of the file with the last commit, as boltfs left it.
     pub stamp: FileStamp,
     /// The last commit. The next one starts from it.
     pub prior: Option<Committed>,
     /// The file of `--backup` exists.
     pub backed_up: bool,
-    /// Why the last commit may be undone by a power cut, although the file shows it. No further
-    /// commit can be built on it.
+    /// Set if the file shows the last commit but a power cut may undo it. No further commit can be
+    /// built on it.
     pub unknown: Option<Failure>,
 }
 
 impl CommitState {
-    /// The file that holds the last commit. `base` is the mounted file.
+    /// Returns the file that holds the last commit. `base` is the mounted file.
     pub fn file_or<'a>(&'a self, base: &'a DbFile) -> &'a DbFile {
         self.file.as_ref().unwrap_or(base)
     }
 }
 
 impl Store {
-    /// Makes the file system of a snapshot, which was read from the file beside it. It will be
-    /// mounted at `point`. `around` is what commits have to change too.
+    /// Creates the file system over `snapshot`, which was read from `file`, for the mount point
+    /// `point`. `commit_target` has the other files that commits must change.
     ///
     /// # Errors
     /// The file's owner and mode cannot be read, another mount has the output file, or the
@@ -149,17 +148,18 @@ impl Store {
         Ok(store)
     }
 
-    /// Keeps the database open and locked whose copy is the base.
+    /// Keeps the database open and locked while a copy of it serves as the base.
     pub fn keep_original(&mut self, original: Option<DbFile>) {
         self.original = original;
     }
 
-    /// The file that must still be at its path.
+    /// Returns the file that must still be at its path when a commit starts.
     pub fn placed<'a>(&'a self, written: &'a CommitState) -> &'a DbFile {
         written.file_or(self.original.as_ref().unwrap_or(&self.base))
     }
 
-    /// Opens etcd's keys. `lacking` is what another database has not, and `options` ask for it.
+    /// Opens etcd's key space. For the error message, `lacking` is what other databases do not
+    /// have, and `options` are the options that need it.
     fn open_keys(&self, lacking: &str, options: &str) -> Result<()> {
         let shown = self.path().maybe_quote();
         self.vfs.open_keys().map_err(|e| match e {
@@ -174,21 +174,21 @@ impl Store {
         })
     }
 
-    /// Returns what the file ends in. The first call reads all of an etcd snapshot.
+    /// Returns the state of the snapshot hash. The first call reads all of an etcd snapshot.
     pub fn trailer(&self) -> SnapshotHash {
         *self
             .trailer
             .get_or_init(|| snapshot_hash::of(self.vfs.snapshot(), &self.progress))
     }
 
-    /// Returns true if commits make a new file instead of changing the one that is there.
+    /// Returns true if commits create a new file instead of writing in place.
     pub fn writes_new_file(&self) -> bool {
         self.destination.output().is_some()
             || self.commit_target.is_some()
             || snapshot_hash::is_there(self.vfs.snapshot())
     }
 
-    /// Finds out before the mount what would keep a commit from replacing an etcd snapshot.
+    /// Verifies before the mount that a commit will be able to replace an etcd snapshot.
     fn prepare_for_trailer(&self) -> Result<()> {
         let base = self.vfs.snapshot();
         let database = self.path();
@@ -202,23 +202,23 @@ impl Store {
             return Err(Failure::new(
                 format!(
                     "{shown} is an etcd snapshot, which a commit replaces by a new file, and none \
-                     can be made in {}: {}",
+                     can be created in {}: {}",
                     directory.maybe_quote(),
                     e.desc()
                 ),
-                "To look only, mount it with -r; to edit it, work on a copy, or add --output FILE.",
+                "To browse it, mount it with -r; to edit it, work on a copy, or add --output FILE.",
             ));
         }
         let others = new_file::other_names(self.base.file());
         if others > 0 {
             log::warn!(
-                "{shown} is an etcd snapshot, which a commit replaces by a new file: what it is \
-                 now stays under {} (hard links)",
+                "{shown} is an etcd snapshot, which a commit replaces by a new file: its current \
+                 content stays under {} (hard links)",
                 plural::count(others, "other name")
             );
         }
         if let Err(e) = new_file::remove_stale(database) {
-            log::warn!("cannot remove what an interrupted commit left beside {shown}: {e}");
+            log::warn!("cannot remove the leftovers of an interrupted commit to {shown}: {e}");
         }
         // The hash of a huge file is verified by the first commit.
         if check::is_quick(base) && self.trailer() == SnapshotHash::Wrong {
@@ -227,14 +227,14 @@ impl Store {
         Ok(())
     }
 
-    /// The file system.
+    /// Returns the file system.
     pub fn vfs(&self) -> Arc<Vfs> {
         self.vfs.clone()
     }
 
     /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
-    /// `force` accepts edits that the database's program cannot read, and gives up a newer commit
-    /// whose meta page is damaged.
+    /// `force` accepts edits that the application cannot read, and gives up a newer commit whose
+    /// meta page is damaged.
     pub fn refusal(&self, moment: &StagedSnapshot, force: bool) -> Option<Failure> {
         if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
             return Some(refusal);
@@ -252,33 +252,33 @@ impl Store {
         notes::refusal(&self.vfs, moment, strict)
     }
 
-    /// What was mounted.
+    /// Returns the mounted file.
     pub fn base(&self) -> &DbFile {
         &self.base
     }
 
-    /// The database.
+    /// Returns the mounted file as a plain [`File`].
     pub fn file(&self) -> &File {
         self.base.file()
     }
 
-    /// The database's path.
+    /// Returns the path of the database.
     pub fn path(&self) -> &Path {
         self.base.path()
     }
 
-    /// The path of the file that commits make or change.
+    /// Returns the path of the file that commits create or change.
     pub fn target(&self) -> &Path {
         self.destination.output().unwrap_or(self.path())
     }
 
-    /// The meta of the last commit of this mount.
+    /// Returns the meta page of this mount's last commit.
     pub fn last_commit(&self) -> Option<Meta> {
         let written = self.written.lock();
         written.prior.as_ref().map(|committed| committed.meta)
     }
 
-    /// Where commits go.
+    /// Returns the destination of commits.
     pub fn destination(&self) -> &Destination {
         &self.destination
     }
@@ -288,12 +288,12 @@ impl Store {
         let map = DbFile::open(self.path(), false).and_then(|file| file.map());
         let metas = map.ok().and_then(|map| Metas::find(&map).ok());
         let base = Some(*self.vfs.snapshot().meta());
-        // What the log adds is added again.
+        // With a layer, the mounted state is rebuilt by replaying the WAL again.
         self.original.is_some()
             || metas.is_none_or(|metas| [0, 1].iter().any(|&slot| metas.get(slot) == base))
     }
 
-    /// Says how to recover the journal of this mount, for the middle of a sentence.
+    /// Returns a clause on how to recover the journal of this mount.
     pub fn how_to_recover(&self) -> String {
         let wal = self.vfs.options().view.wal.typed();
         if self.vfs.committed_txid().is_some() {
@@ -330,12 +330,12 @@ impl Store {
         self.vfs.seal();
     }
 
-    /// The number of staged changes, for a message; `None` if counting them would take time.
+    /// Returns the number of staged changes, for a message; `None` if counting would be slow.
     pub fn staged(&self) -> Option<u64> {
         self.vfs.pending_count_at_hand()
     }
 
-    /// The path of the journal, if the next mount can recover the edits from it.
+    /// Returns the path of the journal, if the next mount can recover the edits from it.
     pub fn journal(&self) -> Option<PathBuf> {
         let written = self.written.lock();
         let file = self.placed(&written);
@@ -348,10 +348,10 @@ impl Store {
     /// Returns the journal that holds these, if any are not committed.
     ///
     /// # Errors
-    /// The journal still holds all of them.
+    /// The journal cannot be shortened, and still holds all edits.
     pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
         if self.vfs.has_recovered() && self.written.lock().unknown.is_some() {
-            return Err(io::Error::other("a commit of it may have been made"));
+            return Err(io::Error::other("they may have been committed"));
         }
         self.vfs.keep_recovered()
     }
@@ -385,7 +385,7 @@ impl Store {
     }
 }
 
-/// Length and time of a file. Every write changes one of them.
+/// The size and modification time of a file. Every write changes one of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileStamp {
     /// Length in bytes.
@@ -404,8 +404,7 @@ impl FileStamp {
     }
 }
 
-/// Returns attributes and permissions as the database file, the goal and the options of the mount
-/// ask for.
+/// Derives ownership and permissions from the database file, the destination and the mount options.
 fn file_system_options(
     view: ViewOptions,
     destination: &Destination,
@@ -432,8 +431,8 @@ fn file_system_options(
     options
 }
 
-/// Returns a function that asks how many bytes are free on the disk of `path`: in all, and for
-/// ordinary users.
+/// Returns a function that reports the free bytes on the file system of `path`: in total, and for
+/// unprivileged users.
 fn free_space(path: PathBuf) -> Arc<vfs::Space> {
     Arc::new(move || {
         let s = rustix::fs::statvfs(&path).ok()?;

@@ -1,9 +1,9 @@
-//! The one proof that a new state of a database is sound, before anybody can see it.
+//! Verifies that a new state of a database is sound before it becomes visible.
 //!
-//! Commands and mounts write through [`Proved`], to the database itself or to a file that is to
-//! take its place. They differ only in what they write. It passes on no write to a page that the
-//! current state uses, and no meta before what that leads to was read and checked. A mount has only
-//! that checked which a commit has changed: the rest was, before the first one.
+//! Commands and mounts write through [`Proved`], to the database itself or to a file that will
+//! replace it. `Proved` refuses a write to a page that the current state uses, and writes a meta
+//! page only after the tree below it was read and checked. For a mount it checks only the pages
+//! that the commit has changed: the rest was checked before the first commit.
 
 use std::io;
 
@@ -14,18 +14,18 @@ use crate::bolt::{CommitError, Committed, Disk, Error, Map, Meta, PageSet, Snaps
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::journal::{self, MARKED};
 
-/// Finds what else is wrong with a new state that has no damage. Returns it in words.
+/// An additional check of an undamaged new state. The error describes the problem.
 pub type IsRight<'a> = dyn Fn(&Snapshot, &Report) -> Result<(), String> + Sync + 'a;
 
-/// Whatever has no damage is right.
+/// Accepts every undamaged state.
 pub fn any(_now: &Snapshot, _report: &Report) -> Result<(), String> {
     Ok(())
 }
 
-/// Reads all of `now`, and returns what it consists of. Tells `progress`.
+/// Checks all of `now`, and returns the report.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The state is damaged, or `is_right` rejects it.
 pub fn prove(now: &Snapshot, is_right: &IsRight<'_>, progress: &Progress) -> Result<Report, Error> {
     let mut tell = progress.of(Phase::Checking);
     let report = check(now, Default::default(), &mut |far| {
@@ -57,15 +57,15 @@ pub struct Proved<'a> {
 
 #[derive(Default)]
 struct State {
-    /// What is mounted; and states that the file may show after a power cut, the current one last.
+    /// The mounted state, and the states that a power cut may leave; the current one is last.
     live: Vec<Live>,
-    /// A state that is proved, and whose meta is not written yet.
+    /// A verified state whose meta page is not written yet.
     next: Option<Live>,
     /// Bytes that were written.
     written: u64,
     /// The lowest offset at which pages other than the meta pages were written.
     first_page: Option<u64>,
-    /// Why a write was not passed on.
+    /// The reason why a write was refused.
     refused: Option<String>,
 }
 
@@ -93,7 +93,7 @@ struct Live {
 impl Live {
     fn new(meta: &Meta, report: &Report) -> Live {
         let mut pages = report.reachable.clone();
-        // A wrong list is of no use to anybody.
+        // The pages of a wrong freelist need no protection.
         if report.freelist_ok {
             pages.insert_run(meta.freelist, report.counts.freelist);
         }
@@ -102,7 +102,7 @@ impl Live {
 }
 
 impl<'a> Proved<'a> {
-    /// A file without a state: a new one. `progress` is told of each proof.
+    /// Wraps a new file, which has no state yet.
     pub fn empty(
         disk: &'a dyn Disk,
         is_right: &'a IsRight<'a>,
@@ -117,7 +117,7 @@ impl<'a> Proved<'a> {
         }
     }
 
-    /// A file with the state `base`, of which `report` was found.
+    /// Wraps a file with the state `base`, whose check returned `report`.
     pub fn over(
         disk: &'a dyn Disk,
         (base, report): (&Snapshot, &Report),
@@ -129,8 +129,8 @@ impl<'a> Proved<'a> {
         proved
     }
 
-    /// A file in which the state `base` is mounted, of which `report` was found. `prior` is what
-    /// was committed since.
+    /// Wraps a file whose state `base` is mounted, and whose check returned `report`. `prior` is
+    /// the last commit since.
     pub fn mounted(
         disk: &'a dyn Disk,
         (base, report): (&'a Snapshot, &'a Report),
@@ -147,10 +147,10 @@ impl<'a> Proved<'a> {
         proved
     }
 
-    /// Returns what came of the writes. If one was refused, nothing was committed by it.
+    /// Returns the result of the writes. If a write was refused, reports that as the cause.
     ///
     /// # Errors
-    /// That of `written`, or what was refused.
+    /// `written` is an error.
     pub fn judge<T>(&self, written: Result<T, CommitError>) -> Result<T, CommitError> {
         match (written, self.state.lock().refused.take()) {
             (Err(e), Some(why)) if !e.is_committed() => Err(unproved(why).into()),
@@ -158,12 +158,12 @@ impl<'a> Proved<'a> {
         }
     }
 
-    /// Where the state of `meta`, which is about to become visible, has other bytes than the
-    /// mounted one, and what [`journal::mark`] says of them. Nothing where damage hides what is
-    /// new.
+    /// Returns the offset and [`journal::mark`] of each piece in which the state of `meta`, about
+    /// to become visible, differs from the mounted one. Returns none if damage hides which pages
+    /// are new.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The new state is damaged or cannot be read.
     pub fn new_bytes(&self, meta: &Meta) -> Result<Vec<(u64, u64)>, Error> {
         let failed = |e| Error::io("rely on the new pages", e);
         let mut state = self.state.lock();
@@ -212,13 +212,13 @@ impl<'a> Proved<'a> {
     }
 }
 
-/// Proves what a commit of `written` bytes has changed in the state that is mounted.
+/// Verifies the pages that a commit of `written` bytes has changed in the mounted state.
 ///
 /// # Errors
-/// What is wrong with it.
+/// A changed page is damaged.
 fn changed(now: &Snapshot, base: (&Snapshot, &Report), written: u64) -> Result<Live, Error> {
     let (meta, (base, report)) = (*now.meta(), base);
-    // Beside damage nothing can be proved. The writer has seen to it that it makes no more.
+    // Nothing can be verified over a damaged base. The writer ensures that it adds no damage.
     let is_sound = report.free.is_some() && report.findings.count(Severity::Error) == 0;
     let pages = match is_sound {
         true => {
@@ -297,9 +297,9 @@ mod tests {
     use crate::bolt::{DbFile, OpenOptions};
     use std::fs;
 
-    /// Whatever a writer does wrong: a mount's file stays what it is.
+    /// The mounted state survives any mistake of a writer.
     #[test]
-    fn what_is_mounted_is_never_written_to_nor_followed_by_an_unsound_state() {
+    fn the_mounted_state_is_never_overwritten_nor_followed_by_an_unsound_one() {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         let path = std::env::temp_dir().join(format!("boltfs-proof-{}", std::process::id()));
         fs::copy(sample, &path).unwrap();
@@ -325,7 +325,7 @@ mod tests {
             "{why}"
         );
 
-        // The root is a page of nothing that was written.
+        // The root points to a page that was never written.
         let next = Meta {
             txid: base.meta().txid + 1,
             root: base.meta().hwm,

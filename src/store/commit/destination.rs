@@ -1,4 +1,5 @@
-//! Where the edits of a mount are committed to: the database, a copy of it, or nowhere.
+//! The destination of a commit (the database, a copy, or a dry run), and the validation of the
+//! paths of `--output`, `--backup` and `--report`.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +11,7 @@ use crate::journal;
 use crate::store::recovery::journal_file::is_in_use;
 use crate::store::recovery::journal_state;
 
-/// Where a commit writes to.
+/// The destination of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Destination {
     /// To the database.
@@ -20,12 +21,12 @@ pub enum Destination {
     },
     /// `--output`: to a copy of the database, which itself stays as it is.
     Output {
-        /// The copy. The first commit makes it, or the end of the mount if there was no commit.
+        /// The copy. The first commit creates it, or the unmount if there was no commit.
         file: PathBuf,
         /// `--backup`, as above.
         backup: Option<PathBuf>,
     },
-    /// `--dry-run`: only say what would be committed.
+    /// `--dry-run`: only report what would be committed.
     DryRun,
 }
 
@@ -35,11 +36,11 @@ impl Destination {
         matches!(self, Destination::Database { .. })
     }
 
-    /// Returns the same goal with absolute paths without links. `point` is the mount point of the
-    /// database, if it is to be mounted.
+    /// Returns the same destination with canonical paths. `point` is the mount point, if the
+    /// database will be mounted.
     ///
     /// # Errors
-    /// A file cannot be made at its path; see [`resolve_new`].
+    /// A file cannot be created at its path; see [`resolve_new`].
     pub fn resolve(&self, database: &Path, point: Option<&Path>) -> Result<Destination> {
         let resolve_backup = |given: &Option<PathBuf>| -> Result<Option<PathBuf>> {
             given
@@ -64,7 +65,7 @@ impl Destination {
         })
     }
 
-    /// The file of `--output`.
+    /// Returns the file of `--output`.
     pub fn output(&self) -> Option<&Path> {
         match self {
             Destination::Output { file, .. } => Some(file),
@@ -72,7 +73,7 @@ impl Destination {
         }
     }
 
-    /// The file of `--backup`.
+    /// Returns the file of `--backup`.
     pub fn backup(&self) -> Option<&Path> {
         match self {
             Destination::Database { backup } | Destination::Output { backup, .. } => {
@@ -83,7 +84,7 @@ impl Destination {
     }
 }
 
-/// An option that names a file to be made.
+/// An option that names a file to create.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NewFileOption {
     /// `--backup`
@@ -104,12 +105,12 @@ impl std::fmt::Display for NewFileOption {
     }
 }
 
-/// Returns the absolute path, without links, of a file that `option` asks for. `point` is the mount
-/// point of the database, if it is to be mounted.
+/// Returns the canonical path of the new file that `option` names. `point` is the mount point, if
+/// the database will be mounted.
 ///
 /// # Errors
-/// The file cannot be made: it exists already, would be inside the mount, or its directory is
-/// missing or cannot be written to.
+/// The file exists already or would be inside the mount, or its directory is missing or not
+/// writable.
 pub fn resolve_new(
     given: &Path,
     option: NewFileOption,
@@ -120,12 +121,12 @@ pub fn resolve_new(
     let absolute = std::path::absolute(given)
         .map_err(|e| Failure::new(format!("the {option} file {shown}: {e}"), "Give a file."))?;
     let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name()) else {
-        let what = format!("the {option} file {shown} is no file name");
+        let what = format!("the {option} file {shown} is not a file name");
         return Err(Failure::new(what, "Give a file."));
     };
     let cannot = |e: &dyn std::fmt::Display, next| {
         let parent = parent.maybe_quote();
-        let what = format!("the {option} file {shown} cannot be made in {parent}: {e}");
+        let what = format!("the {option} file {shown} cannot be created in {parent}: {e}");
         Failure::new(what, next)
     };
     let directory = parent
@@ -134,7 +135,7 @@ pub fn resolve_new(
     let path = directory.join(name);
     if point.is_some_and(|point| path.starts_with(point)) {
         return Err(Failure::new(
-            format!("the {option} file {shown} would lie in the mount itself"),
+            format!("the {option} file {shown} would be inside the mount"),
             "Give a file elsewhere.",
         ));
     }
@@ -155,7 +156,7 @@ pub fn resolve_new(
     Ok(path)
 }
 
-/// Says what to do about an output file that exists, if there is a journal for it.
+/// Returns the advice for an existing output file that has a journal.
 fn next_with_journal(output: &Path, given: &Path, database: &Path) -> Option<String> {
     let (journal, shown) = (journal::path_of(output), given.maybe_quote());
     journal.symlink_metadata().ok()?;
@@ -166,7 +167,7 @@ fn next_with_journal(output: &Path, given: &Path, database: &Path) -> Option<Str
     }
     let holds = format!("{} holds edits of an earlier mount.", journal.maybe_quote());
     if journal_state::fits(&journal, output) {
-        // The earlier mount made the file by a commit, and had edits after that.
+        // The earlier mount created the file by a commit, and was edited after that.
         return Some(format!(
             "{holds} They belong to {shown} as it is: boltfs --recover {shown} MOUNTPOINT"
         ));

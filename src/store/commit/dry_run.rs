@@ -1,4 +1,4 @@
-//! The disk of a dry run: it keeps in memory what is written, and the file stays as it is.
+//! A copy-on-write `Disk` for dry runs: writes stay in memory, and the file is not modified.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 
 use crate::bolt::{DbFile, Disk, Map};
 
-/// Size of the pieces that are kept in memory, in bytes.
+/// Granularity of the copy-on-write, in bytes.
 const BLOCK: usize = 4096;
 
-/// A database file with writes over it that are only in memory.
+/// A database file with an in-memory layer of writes.
 pub struct DryRunDisk<'a> {
     file: &'a DbFile,
     state: Mutex<State>,
@@ -26,7 +26,7 @@ impl<'a> DryRunDisk<'a> {
     /// Starts with the content of `file`.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// The size of the file cannot be read.
     pub fn new(file: &'a DbFile) -> io::Result<DryRunDisk<'a>> {
         let len = file.size()?;
         let blocks = BTreeMap::new();
@@ -36,7 +36,7 @@ impl<'a> DryRunDisk<'a> {
         })
     }
 
-    /// Reads a block of the file. After its end there are zeros.
+    /// Reads a block of the file. Bytes past its end read as zeros.
     fn original(&self, number: u64) -> io::Result<Box<[u8; BLOCK]>> {
         let mut block = Box::new([0; BLOCK]);
         let start = number * BLOCK as u64;
@@ -106,7 +106,8 @@ impl Disk for DryRunDisk<'_> {
         Ok(())
     }
 
-    /// Bytes that are cut off come back if the file grows again. The writer does not mind.
+    /// Changes only the length: truncated bytes reappear if the file grows again. The writer does
+    /// not depend on them being zero.
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.state.lock().len = len;
         Ok(())
@@ -129,7 +130,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn what_is_written_is_read_back_and_the_file_stays() {
+    fn writes_are_read_back_and_the_file_is_unchanged() {
         let path = std::env::temp_dir().join(format!("boltfs-rehearsal-{}", std::process::id()));
         let before: Vec<u8> = (0..10_000u32).map(|n| n as u8).collect();
         fs::write(&path, &before).unwrap();

@@ -1,4 +1,4 @@
-//! Why a commit failed, in words, and what to do next.
+//! Error messages for failed commits: the cause, and the next step.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::host::failure::Failure;
 use crate::store::open_store::Store;
 
 impl Store {
-    /// Says why a commit failed.
+    /// Explains why a commit failed.
     pub(in crate::store) fn not_committed(&self, e: &CommitError) -> Failure {
         let target = self.target().maybe_quote();
         match e {
@@ -40,7 +40,7 @@ impl Store {
         }
     }
 
-    /// Says why a commit failed that has changed nothing.
+    /// Explains the failure of a commit that changed nothing.
     fn unchanged(&self, why: &Error) -> Failure {
         let shown = self.path().maybe_quote();
         let (bucket, next) = match why {
@@ -89,18 +89,18 @@ impl Store {
     }
 }
 
-/// What to do if the journal has lost what was written to a key.
-const WRITE_AGAIN: &str = "Write that key again, or take its old value back (see .boltfs/base), \
+/// Advice if the journal has lost the content of a key.
+const WRITE_AGAIN: &str = "Write that key again, or restore its old value (see .boltfs/base), \
                            and commit again.";
 
-/// What to do if an edit cannot be written because its bucket is damaged. `cp -r BUCKET` would stop
-/// at the damage and copy nothing.
-const AVOID_DAMAGE: &str = "That bucket is damaged, and it or one in it was edited: copy what it \
-                            shows to a new bucket (cp -r BUCKET/* NEW/) and remove it (rm -r, then \
-                            rmdir), or take back what was edited in it (see .boltfs/base), and \
+/// Advice if an edit cannot be written because its bucket is damaged. `cp -r BUCKET` would stop at
+/// the damage and copy nothing.
+const AVOID_DAMAGE: &str = "That bucket is damaged, and it or a nested bucket was edited. Copy its \
+                            readable keys to a new bucket (cp -r BUCKET/* NEW/) and remove it \
+                            (rm -r, then rmdir), or undo the edits in it (see .boltfs/base). Then \
                             commit again.";
 
-/// The database is no longer at its path.
+/// Returns the error for a database that is no longer at its path.
 pub(in crate::store) fn replaced(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     let what = match path.symlink_metadata() {
@@ -110,7 +110,7 @@ pub(in crate::store) fn replaced(path: &Path) -> Failure {
     Failure::new(what, "Nothing was written to it.")
 }
 
-/// Says how to make room for a file that could not grow; `None` for any other error.
+/// Returns the advice for a file that could not grow; `None` for any other error.
 pub fn room_for(e: &io::Error) -> Option<&'static str> {
     match e.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("Make room on its disk."),

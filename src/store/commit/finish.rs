@@ -1,5 +1,4 @@
-//! The end of a mount: what is staged is committed, dropped or kept for later, and one report says
-//! so.
+//! The final action of a mount (commit, discard or keep the staged edits), and the commit report.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -19,29 +18,29 @@ use crate::store::open_store::Store;
 use crate::vfs::JournalState;
 use crate::view::plural;
 
-/// What to do with staged edits at the end of a mount.
+/// The action on the staged edits at the end of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FinalAction {
     /// Commit them.
     Commit {
-        /// Even what the program that the database belongs to could not read.
+        /// Commit even edits that the application could not read.
         force: bool,
     },
-    /// Commit them, and drop them if that fails: one command has made them, and can be run again.
+    /// Commit them, and drop them on failure: they come from one command, which can be run again.
     Once {
         /// As above.
         force: bool,
     },
-    /// Drop them, because a person asked for it.
+    /// Drop them at the user's request.
     Discard,
-    /// Keep them in the journal for the next mount, because nobody has decided.
+    /// Keep them in the journal for the next mount, because the user has not decided.
     Keep,
-    /// Drop what the mount's command did, because it failed. Edits that were recovered from an
+    /// Drop the edits of the mount's command, which failed. Edits that were recovered from an
     /// earlier mount stay in the journal.
     CommandFailed,
 }
 
-/// Ends a mount: does with the staged edits what `end` says, releases the lock, and reports.
+/// Ends a mount: applies `end` to the staged edits, releases the lock, and reports.
 pub fn finish(store: &Store, end: FinalAction) -> Report {
     store.seal();
     let report = match end {
@@ -49,13 +48,13 @@ pub fn finish(store: &Store, end: FinalAction) -> Report {
             let mut report = commit_or_copy(store, force);
             if report.failed {
                 report.message.text.push(' ');
-                report.message.text.push_str(&what_is_safe(store));
+                report.message.text.push_str(&locate_edits(store));
             }
             report
         }
         FinalAction::Once { force } => {
             let mut report = commit_or_copy(store, force);
-            // Whoever runs the command again must not do it twice.
+            // Promised only if certain: a rerun of the command must not apply its edits twice.
             if report.failed && store.written.lock().unknown.is_none() {
                 report.message.text.push_str(" Nothing was changed.");
             }
@@ -69,7 +68,7 @@ pub fn finish(store: &Store, end: FinalAction) -> Report {
     report
 }
 
-/// Commits what is staged. If that is nothing, the file of `--output` is made all the same.
+/// Commits the staged edits. The file of `--output` is created even if there are none.
 fn commit_or_copy(store: &Store, force: bool) -> Report {
     let report = commit(store, force);
     if !report.failed && store.lacks_output() {
@@ -78,7 +77,7 @@ fn commit_or_copy(store: &Store, force: bool) -> Report {
     report
 }
 
-/// Makes the file of `--output` if there was nothing to commit: the person expects it.
+/// Creates the file of `--output` when there was nothing to commit: the user expects it.
 fn copied(store: &Store) -> Report {
     let target = store.target().maybe_quote();
     match store.copy_unchanged() {
@@ -86,7 +85,7 @@ fn copied(store: &Store) -> Report {
             "nothing to commit; {target} is a copy of {} as it was mounted",
             store.path().maybe_quote()
         )),
-        Err(failure) => Report::failed(format!("{target} WAS NOT MADE: {failure}")),
+        Err(failure) => Report::failed(format!("{target} WAS NOT CREATED: {failure}")),
     }
 }
 
@@ -98,11 +97,11 @@ fn kept(store: &Store) -> Report {
     Report::failed(format!(
         "nothing was committed, {}. {}",
         unchanged(store),
-        what_is_safe(store)
+        locate_edits(store)
     ))
 }
 
-/// Names the first pending changes, and says how many more there are.
+/// Lists the first pending changes, and counts the rest.
 pub fn names(store: &Store) -> String {
     let mut names = Vec::new();
     let mut note = |change: Change<'_>| {
@@ -115,20 +114,20 @@ pub fn names(store: &Store) -> String {
     }
 }
 
-/// Drops what a failed command did.
+/// Drops the edits of a failed command.
 fn command_failed(store: &Store) -> Report {
     let journal = store.vfs().journal_path();
     let message = match (store.keep_recovered(), journal) {
         (Ok(Some(journal)), _) => format!(
-            "discarded what the command did, {}. The edits that were recovered are still in {}: \
+            "discarded the command's edits, {}. The edits that were recovered are still in {}: \
              {}.",
             unchanged(store),
             journal.maybe_quote(),
             store.how_to_recover()
         ),
         (Err(e), Some(journal)) => format!(
-            "what the command did could not be taken out of {} ({e}): it is there with the edits \
-             that were recovered",
+            "the command's edits could not be removed from {} ({e}): they remain there with the \
+             recovered edits",
             journal.maybe_quote()
         ),
         _ => {
@@ -138,7 +137,7 @@ fn command_failed(store: &Store) -> Report {
                 report
                     .message
                     .text
-                    .push_str(&format!(", for the command failed: {names}"));
+                    .push_str(&format!(", because the command failed: {names}"));
             }
             return report;
         }
@@ -146,9 +145,9 @@ fn command_failed(store: &Store) -> Report {
     Report::done(message)
 }
 
-/// Says where the edits are that could not be committed. If the journal cannot be relied on, they
-/// are put into a new file.
-fn what_is_safe(store: &Store) -> String {
+/// Describes where the uncommitted edits are. If the journal is unreliable, first rescues them into
+/// a new file.
+fn locate_edits(store: &Store) -> String {
     if *store.destination() == Destination::DryRun {
         return "It was a dry run: the edits are dropped.".to_owned();
     }
@@ -171,23 +170,21 @@ fn what_is_safe(store: &Store) -> String {
             plural::names(&without),
             how_to_use_rescued(store, &path)
         ),
-        _ if journal.is_none() => "What was staged is lost with this mount.".to_owned(),
+        _ if journal.is_none() => "The staged edits are lost with this mount.".to_owned(),
         _ => String::new(),
     };
     if let Some(journal) = journal {
         let also = match (safe.is_empty(), state) {
-            (true, JournalState::Unknown) => "What fsync has acknowledged of your edits is in",
-            (true, _) => "What is left of your edits is in",
-            (false, _) => " What is left of the journal is kept too, in",
+            (true, JournalState::Unknown) => "The edits that fsync has acknowledged are in",
+            (true, _) => "The remaining edits are in",
+            (false, _) => " The rest of the journal is also kept, in",
         };
         let next = match state {
             JournalState::Unknown => {
-                format!(
-                    "its disk fails to read it or to make it durable. Once it works, {recover}."
-                )
+                format!("its disk fails to read or sync it. Once it works, {recover}.")
             }
             _ => format!(
-                "see it with `boltfs journal {journal}`, and {recover} to have what comes before \
+                "see it with `boltfs journal {journal}`, and {recover} to get the edits before \
                  the damage."
             ),
         };
@@ -221,12 +218,12 @@ fn unchanged(store: &Store) -> String {
         (Some(txid), _) => {
             format!("{target} stays at transaction {txid}, which this mount committed")
         }
-        (None, Destination::Output { .. }) => format!("{target} was not made"),
+        (None, Destination::Output { .. }) => format!("{target} was not created"),
         (None, _) => format!("{target} is unchanged"),
     }
 }
 
-/// Says that `count` changes are dropped; `None`: all, without counting them.
+/// Returns the report for `count` discarded changes; `None` if they were not counted.
 pub fn discarded(count: Option<u64>) -> String {
     match count {
         Some(n) => format!("discarded {}", plural::count(n, "change")),
@@ -244,17 +241,16 @@ fn discard(store: &Store) -> Report {
     Report::done(message)
 }
 
-/// Runs `step`. Returns the message of a panic in it as an error, so that whoever waits for the
-/// outcome hears of it.
+/// Runs `step`, and converts a panic into an error, so that waiting commands get an outcome.
 fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(step)).map_err(|panic| panic_message::of(&*panic).to_owned())
 }
 
-/// Commits what is staged, and reports. `force` is that of [`FinalAction::Commit`].
+/// Commits the staged edits, and reports. For `force`, see [`FinalAction::Commit`].
 pub fn commit(store: &Store, force: bool) -> Report {
     let commit = catch_panic(|| store.commit(force)).unwrap_or_else(|panic| {
         Err(Failure::new(
-            format!("boltfs failed in its own code ({panic}); please report this"),
+            format!("internal error in boltfs ({panic}); please report this"),
             "The state before the commit is intact.",
         ))
     });
@@ -277,8 +273,18 @@ pub fn commit(store: &Store, force: bool) -> Report {
     report
 }
 
-/// What was changed of a program's own keys.
-fn of_program(keys: &KeyStats) -> String {
+/// Lists the counts that are not zero: "2 keys added, 1 deleted". Only the first has the `noun`.
+fn counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
+    let nonzero = counts.into_iter().filter(|&(n, _)| n > 0);
+    let parts = nonzero.map(|(n, verb)| match noun.take() {
+        Some(noun) => format!("{} {verb}", plural::count(n, noun)),
+        None => format!("{n} {verb}"),
+    });
+    Some(parts.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+}
+
+/// Describes the changes to an application's own key space.
+fn describe_key_space(keys: &KeyStats) -> String {
     let program = keys.program;
     let revisions = match keys.revisions {
         (first, last) if first == last => format!("revision {first}"),
@@ -288,12 +294,13 @@ fn of_program(keys: &KeyStats) -> String {
         true => format!("; {program} compacts up to there when it starts"),
         false => String::new(),
     };
-    format!(
-        "{} of {program} added, {} changed, {} deleted, {revisions}{compacts}",
-        plural::count(keys.added, "key"),
-        keys.changed,
-        keys.deleted
-    )
+    let changes = [
+        (keys.added, "added"),
+        (keys.changed, "changed"),
+        (keys.deleted, "deleted"),
+    ];
+    let changes = counts(None, changes).unwrap_or_else(|| "unchanged".to_owned());
+    format!("{program} keys: {changes}, {revisions}{compacts}")
 }
 
 fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
@@ -301,7 +308,7 @@ fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
         txid, stats, keys, ..
     } = outcome;
     let done = if outcome.dry {
-        "dry run, nothing was written; what would have been committed as"
+        "dry run: would commit"
     } else {
         "committed"
     };
@@ -310,32 +317,30 @@ fn describe(outcome: &CommitOutcome, target: &Path, database: &Path) -> String {
     } else {
         format!(", a copy of {}", database.maybe_quote())
     };
-    let mut text = format!(
-        "{done} transaction {txid} to {}{copy}: ",
+    let in_buckets = [
+        (stats.keys_added, "added"),
+        (stats.keys_changed, "changed"),
+        (stats.keys_deleted, "deleted"),
+    ];
+    let buckets = [
+        (stats.buckets_added, "added"),
+        (stats.buckets_moved, "moved"),
+        (stats.buckets_deleted, "deleted"),
+    ];
+    let parts = [
+        counts(Some("key"), in_buckets),
+        keys.as_ref().map(describe_key_space),
+        counts(Some("bucket"), buckets),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    let changes = match parts.is_empty() {
+        true => "no key changed".to_owned(),
+        false => parts.join("; "),
+    };
+    format!(
+        "{done} transaction {txid} to {}{copy}: {changes}",
         target.maybe_quote()
-    );
-    let in_buckets = stats.keys_added + stats.keys_changed + stats.keys_deleted > 0;
-    if in_buckets || keys.is_none() {
-        text.push_str(&format!(
-            "{} added, {} changed, {} deleted",
-            plural::count(stats.keys_added, "key"),
-            stats.keys_changed,
-            stats.keys_deleted
-        ));
-    }
-    if let Some(keys) = keys {
-        let before = if in_buckets { "; " } else { "" };
-        text.push_str(&format!("{before}{}", of_program(keys)));
-    }
-    if stats.buckets_added + stats.buckets_moved + stats.buckets_deleted > 0 {
-        text.push_str(&format!(
-            "; {} added, {} moved, {} deleted",
-            plural::count(stats.buckets_added, "bucket"),
-            stats.buckets_moved,
-            stats.buckets_deleted
-        ));
-    }
-    text
+    )
 }
 
 #[cfg(test)]
@@ -357,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_counts_what_was_done() {
+    fn the_report_leaves_out_counts_of_zero() {
         let stats = Stats {
             keys_changed: 1,
             keys_deleted: 2,
@@ -372,7 +377,7 @@ mod tests {
         };
         assert_eq!(
             describe(&outcome, Path::new("/db"), Path::new("/db")),
-            "committed transaction 1234 to /db: 0 keys added, 1 changed, 2 deleted"
+            "committed transaction 1234 to /db: 1 key changed, 2 deleted"
         );
         let stats = Stats {
             keys_added: 1,
@@ -388,8 +393,7 @@ mod tests {
         };
         assert_eq!(
             describe(&outcome, Path::new("/db"), Path::new("/db")),
-            "committed transaction 1 to /db: 1 key added, 0 changed, 0 deleted; \
-             1 bucket added, 0 moved, 0 deleted"
+            "committed transaction 1 to /db: 1 key added; 1 bucket added"
         );
     }
 }

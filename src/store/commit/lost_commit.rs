@@ -17,7 +17,7 @@ const TXID: usize = 48;
 const CHECKSUM: usize = 56;
 
 /// Refuses to write to the database at `path` if that could destroy a commit newer than `base`.
-/// `open` asks this for every command that rewrites a file, and `Store` before its first commit.
+/// `open` calls this for every command that rewrites a file, and `Store` before its first commit.
 ///
 /// # Errors
 /// The other meta page is damaged, and may have been the newer one.
@@ -76,11 +76,11 @@ fn precedes(record: &[u8; META_LEN], txid: u64) -> bool {
         return false;
     };
     let checksum = u64_at(record, CHECKSUM);
-    // If the transaction ID itself is the damaged field, the checksum tells the original one.
+    // If the transaction ID itself is the damaged field, the checksum reveals the original one.
     let had = |txid: u64| {
-        let mut mended = *record;
-        mended[TXID..CHECKSUM].copy_from_slice(&txid.to_le_bytes());
-        Some(fnv1a(&mended[..CHECKSUM])) == checksum
+        let mut repaired = *record;
+        repaired[TXID..CHECKSUM].copy_from_slice(&txid.to_le_bytes());
+        Some(fnv1a(&repaired[..CHECKSUM])) == checksum
     };
     let says_previous = u64_at(record, TXID) == Some(previous) && checksum != Some(0);
     had(previous) || says_previous && !had(txid.wrapping_add(1))

@@ -1,4 +1,4 @@
-//! What the report of a commit says beside its counts.
+//! The warnings and notes of a commit report, and the refusals that warnings cause.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -56,18 +56,18 @@ impl Gravity {
     }
 }
 
-/// What is to be said of a commit.
+/// The result of inspecting the changes of a commit.
 pub struct CommitNotes {
-    /// What the person should look at.
+    /// The lines for the user.
     pub notes: Vec<String>,
-    /// A value was in a format that its program reads, and is not any more.
+    /// An edit has broken the format of a value.
     pub breaks: bool,
-    /// What the commit has changed, where the writer does not know.
+    /// The counts since the previous commit of this mount, which the writer does not know.
     pub counted: Option<Stats>,
 }
 
 impl NoteCollector {
-    /// Number of remarks that are shown.
+    /// Number of warnings that are shown.
     const MAX_SHOWN: usize = 10;
 
     /// Adds one change.
@@ -95,7 +95,7 @@ impl NoteCollector {
         }
     }
 
-    /// Ends the survey of a commit to the database that `about` describes.
+    /// Returns the notes for a commit to the database that `about` describes.
     pub fn finish(self, about: &MountInfo) -> CommitNotes {
         CommitNotes {
             breaks: self.breaks,
@@ -104,7 +104,7 @@ impl NoteCollector {
         }
     }
 
-    /// What the person should look at.
+    /// Returns the lines for the user.
     fn notes(self, about: &MountInfo) -> Vec<String> {
         let mut notes: Vec<_> = self.warnings.into_iter().map(|(_, line)| line).collect();
         if self.more > 0 {
@@ -136,8 +136,8 @@ fn raise_sequence(about: &MountInfo, bucket: &[Vec<u8>], id: u64) -> String {
     note
 }
 
-/// Returns why what was staged at `moment` is not committed as it is: a program could not read it,
-/// or, in a strict mount, there is a remark on it.
+/// Returns the reason to refuse the edits staged at `moment`: the application could not read one,
+/// or one has a warning and the mount is strict.
 pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failure> {
     if !strict && programs::of(vfs.snapshot()).is_none() {
         return None;
@@ -150,10 +150,10 @@ pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failu
         }
     });
     match seen {
-        // The commit says what is wrong, and where.
+        // The commit will report the damage and its location.
         Err(_) if !strict => None,
         Err(e) => Some(Failure::new(
-            format!("--strict commits nothing that cannot be looked at: {e}"),
+            format!("--strict commits nothing that cannot be inspected: {e}"),
             format!(
                 "Find the damage with: boltfs check {}. Or commit in a mount without --strict.",
                 vfs.options().about.database
@@ -161,26 +161,26 @@ pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failu
         )),
         Ok(()) if !refused.warnings.is_empty() => Some(Failure::new(
             format!(
-                "the database's program could not read these edits:\n  {}",
+                "the application could not read these edits:\n  {}",
                 refused.notes(&vfs.options().about).join("\n  ")
             ),
-            "\nChange that.\nOr store it all the same: boltfs umount, put, mv, rm and apply have \
-             the option --force.",
+            "\nFix them.\nOr store them anyway: boltfs umount, put, mv, rm and apply have the \
+             option --force.",
         )),
         Ok(()) if strict && !all.warnings.is_empty() => Some(Failure::new(
             format!(
-                "--strict commits nothing with a remark on it:\n  {}",
+                "--strict commits nothing while an edit has a warning:\n  {}",
                 all.notes(&vfs.options().about).join("\n  ")
             ),
-            "\nChange that.\nOr commit it in a mount without --strict.",
+            "\nFix the edits.\nOr commit them in a mount without --strict.",
         )),
         Ok(()) => None,
     }
 }
 
-/// The note if the survey failed but the commit did not.
+/// Returns the note for a commit that succeeded although its changes could not be inspected.
 pub fn failed(why: &str) -> CommitNotes {
-    let note = format!("whether all was stored as it was written could not be seen ({why})");
+    let note = format!("the edits could not be checked for warnings ({why})");
     CommitNotes {
         notes: vec![note],
         breaks: false,
@@ -188,8 +188,8 @@ pub fn failed(why: &str) -> CommitNotes {
     }
 }
 
-/// The note on keys of a program that were edited in a database that names so many `members` of its
-/// cluster; `None` if there is no other. Some may be former ones, which a restore has left there.
+/// Returns the note for edits to the key space of a cluster with several `members`. Some of them
+/// may be former members that a restore has left in the database.
 pub fn one_of_several(members: usize) -> Option<String> {
     (members > 1).then(|| {
         format!(
@@ -199,27 +199,26 @@ pub fn one_of_several(members: usize) -> Option<String> {
     })
 }
 
-/// The note on a commit that has made `now` of `before`, if the database's program would have
-/// started from that, and does not start from this.
-pub fn ends_program(before: &Snapshot, now: &Snapshot) -> Option<String> {
+/// Returns a note if the application could start from the state `before` but cannot from `now`.
+pub fn startup_error(before: &Snapshot, now: &Snapshot) -> Option<String> {
     let program = programs::of(before).filter(|program| program.end(before).is_none())?;
     let StartupError { path, why } = program.end(now)?;
     let place = name::path(path.iter().map(Vec::as_slice));
     let title = program.title();
     Some(format!(
-        "{title} does not start from this any more: {place}: {why}"
+        "{title} can no longer start from this database: {place}: {why}"
     ))
 }
 
-/// The note on `count` pages that damage keeps out of the list of free pages; `None` for 0.
+/// Returns the note on `count` pages that damage keeps out of the freelist; `None` for 0.
 pub fn unlisted_pages(count: u64) -> Option<String> {
     if count == 0 {
         return None;
     }
     let pages = plural::subject(count, "page");
     Some(format!(
-        "{pages} neither in use nor listed as free, since what lies there may belong to what is \
-         damaged: `bbolt check` counts them as \"unreachable unfreed\". That is harmless; once \
-         nothing is damaged any more, `boltfs repair` lists them"
+        "{pages} neither in use nor in the freelist, because they may belong to the damaged part: \
+         `bbolt check` counts them as \"unreachable unfreed\". That is harmless; once the damage \
+         is gone, `boltfs repair` adds them to the freelist"
     ))
 }

@@ -1,7 +1,7 @@
-//! The file that `--output` names belongs to one mount at a time.
+//! Reserves the path of `--output` for one mount at a time.
 //!
-//! The first commit makes it, so before that there is nothing to lock. A mount claims the path by a
-//! name in the kernel's abstract socket space, which ends with the process.
+//! The first commit creates the file, so until then there is nothing to lock. A mount claims the
+//! path by binding an abstract Unix socket, which the kernel releases when the process exits.
 
 use std::fs;
 use std::io;
@@ -20,24 +20,24 @@ use crate::host::failure::{Failure, Result};
 #[cfg(mounts)]
 use crate::host::mount::mountinfo::{self, Mount};
 
-/// A claimed output path. Containers that share a directory but not their network do not see each
-/// other's claims; there the lock on the journal keeps two mounts apart.
+/// A claimed output path. Containers that share a directory but not a network namespace do not see
+/// each other's claims; there the lock on the journal keeps two mounts apart.
 pub struct OutputLock {
     _listener: UnixListener,
 }
 
-/// How often to try, and how long to wait in between, for a process that is about to end.
+/// Number of attempts, and the delay between them: the holder may be about to exit.
 const ATTEMPTS: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// How long another mount may take to say what its output is.
+/// Time limit for another mount to report its output file.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Claims `path` for this mount. Its directory must exist. Returns `None` if the system refuses
-/// such names; the mount then goes on without a claim.
+/// Claims `path`, whose directory must exist. Returns `None` if abstract sockets are unavailable;
+/// the mount then continues without a claim.
 ///
 /// # Errors
-/// Another mount has claimed it.
+/// Another mount has claimed the path.
 pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     for _ in 0..ATTEMPTS {
         match socket_name(path).and_then(|name| UnixListener::bind_addr(&name)) {
@@ -66,7 +66,7 @@ pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
     })
 }
 
-/// The name of a claim: the same for every path that leads to the file.
+/// Returns the socket address of a claim, which is the same for every path to the file.
 fn socket_name(path: &Path) -> io::Result<SocketAddr> {
     let directory = fs::metadata(path.parent().unwrap_or(Path::new("/")))?;
     let file = path.file_name().unwrap_or_default();
@@ -82,7 +82,7 @@ fn abstract_name(name: String) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(name)
 }
 
-/// Only Linux has such names.
+/// Fails: only Linux has abstract sockets.
 #[cfg(not(target_os = "linux"))]
 fn abstract_name(_name: String) -> io::Result<SocketAddr> {
     Err(io::ErrorKind::Unsupported.into())

@@ -1,4 +1,4 @@
-//! A file that tells how much of what is to be written is there, and can be stopped.
+//! A `Disk` wrapper that reports write progress and can be cancelled.
 
 use std::io;
 
@@ -8,17 +8,18 @@ use crate::bolt::{DbFile, Disk, Map};
 use crate::host::terminal::progress::Phase;
 use crate::store::open_store::Store;
 
-/// Passes everything on to a file, and tells how many bytes were written. A write fails with the
-/// error of whoever is told.
+/// Forwards all calls to a disk, and passes the number of bytes written to a callback. An error
+/// from the callback fails the write.
 pub struct ProgressDisk<'a, F> {
     disk: &'a dyn Disk,
-    /// Bytes that are likely to be written, and those that were; and who is told of both.
+    /// Estimated number of bytes to write.
     all: u64,
+    /// Bytes written so far, and the callback.
     done: Mutex<(u64, F)>,
 }
 
 impl<'a, F: FnMut(u64, u64) -> io::Result<()>> ProgressDisk<'a, F> {
-    /// `tell` gets the bytes that were written, and `all`.
+    /// Wraps `disk`. After each write, `tell` receives the bytes written so far and `all`.
     pub fn new(disk: &'a dyn Disk, all: u64, tell: F) -> ProgressDisk<'a, F> {
         let done = Mutex::new((0, tell));
         ProgressDisk { disk, all, done }
@@ -55,8 +56,8 @@ impl<F: FnMut(u64, u64) -> io::Result<()> + Send> Disk for ProgressDisk<'_, F> {
 }
 
 impl Store {
-    /// Has the listener told how much of a commit to `disk` is written.
-    pub(in crate::store) fn telling<'a>(
+    /// Wraps `disk` so that a commit to it reports its progress.
+    pub(in crate::store) fn with_progress<'a>(
         &'a self,
         disk: &'a DbFile,
     ) -> ProgressDisk<'a, impl FnMut(u64, u64) -> io::Result<()> + Send> {

@@ -1,4 +1,4 @@
-//! Saves what could not be committed at the end of a mount.
+//! Saves the edits that could not be committed at the end of a mount in a copy of the database.
 
 use std::path::PathBuf;
 
@@ -11,22 +11,21 @@ use crate::view::side_file;
 
 /// A new file with the edits that could not be committed.
 pub struct Rescued {
-    /// Its path.
+    /// The path of the file.
     pub path: PathBuf,
     /// Keys whose edits are lost, and not in the file.
     pub without: Vec<String>,
 }
 
 impl Store {
-    /// Saves edits that could not be committed: in a new file, which is a copy of the database with
-    /// them. It is made beside the database, or else in a directory for temporary files. Returns
-    /// `None` if that failed, too. Only for the end of a mount.
+    /// Writes a copy of the database with the uncommitted edits, next to the database or else in a
+    /// temporary directory. Returns `None` if that fails too. Only for the end of a mount.
     pub fn rescue(&self) -> Option<Rescued> {
         let target = self.target();
         let suffix = format!(".rescued-{}", std::process::id());
         let name = side_file::name("", target.file_name()?, &suffix);
         let written = self.written.lock();
-        // The others may be on another disk, if the database's disk is full or fails.
+        // The temporary directories may be on another disk, if this one is full or failing.
         let directories = [
             target.parent()?.to_owned(),
             std::env::temp_dir(),
@@ -38,8 +37,8 @@ impl Store {
             match self.write_copy(&written, &path, false, EditsInCopy::Rescue(&lost)) {
                 Ok((done, _)) => {
                     let without = self.vfs.paths(&lost.all());
-                    // If this file takes the place of the database, the next mount finds the
-                    // journal beside it, and must see that its edits are in there.
+                    // If this file replaces the database, the next mount finds the journal next to
+                    // it, and must see that the edits are already committed.
                     if without.is_empty()
                         && let Err(e) = self.vfs.committing(&done.meta, &[])
                     {

@@ -1,5 +1,4 @@
-//! Commits what is staged, in one transaction: to the database, to a new file, or nowhere in a dry
-//! run.
+//! Commits the staged edits in one transaction: to the database, to a new file, or as a dry run.
 //!
 //! An etcd snapshot ends in a hash of everything before it. No order of writes in place would keep
 //! that hash right at every moment. So the file is copied, the transaction and the new hash are
@@ -32,45 +31,45 @@ use crate::store::open_store::{CommitState, FileStamp, Store};
 use crate::store::proof::Proved;
 use crate::vfs::{Committing, StagedSnapshot};
 
-/// What a commit did.
+/// The result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CommitOutcome {
-    /// Number of the transaction.
+    /// The transaction ID.
     pub txid: u64,
     /// How many keys and buckets changed, and how much was written.
     pub stats: Stats,
-    /// What was changed of a program's own keys. Their records are not counted in `stats`.
+    /// Changes to an application's own key space. Their records are not counted in `stats`.
     pub keys: Option<KeyStats>,
-    /// What the person should look at, such as leftovers of editors.
+    /// Warnings and notes for the user, such as leftovers of editors.
     pub notes: Vec<String>,
-    /// It was a dry run: nothing was written.
+    /// True for a dry run: nothing was written.
     pub dry: bool,
 }
 
-/// What becomes of the edits that are written to a copy.
+/// The purpose of writing the edits to a copy.
 #[derive(Clone, Copy)]
 pub(in crate::store) enum EditsInCopy<'a> {
-    /// They are committed.
+    /// The edits are committed.
     Commit(&'a Committing<'a>),
-    /// They stay staged. Files whose content is lost are left out and added to this set.
+    /// The edits stay staged. Files whose content is lost are left out and added to this set.
     Rescue(&'a FileSet),
 }
 
 impl Store {
-    /// Commits what is staged. Returns `None` if there was nothing to commit; no file was changed
-    /// then. With `force` even what the database's program could not read.
+    /// Commits the staged edits. Returns `None`, and changes no file, if there are none. `force`
+    /// commits even edits that the application could not read.
     ///
     /// # Errors
-    /// Nothing was committed. The error says why, and what to do.
+    /// The commit was refused or could not be written. The error has the cause and the next step.
     pub fn commit(&self, force: bool) -> Result<Option<CommitOutcome>> {
         if self.vfs.is_broken() {
             return Err(Failure::new(
-                "boltfs failed in its own code while it answered a request, and what is pending \
-                 may be half done; please report this",
+                "internal error in boltfs while it served a request: the pending edits may be \
+                 incomplete; please report this",
                 "Nothing was written.",
             ));
         }
-        // An error means damage, which the writer reports with its place.
+        // An error means damage, which the writer reports with its location.
         if self.vfs.settle().is_ok_and(|settled| settled) && self.vfs.has_to_bump().is_none() {
             return Ok(None);
         }
@@ -79,7 +78,7 @@ impl Store {
         if let Some(refusal) = self.refusal(committing.moment(), force) {
             return Err(refusal);
         }
-        // The survey is only for the report, so it runs beside the writer.
+        // The survey is only for the report, so it runs in parallel with the writer.
         let survey = || self.survey(committing.moment());
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
@@ -96,10 +95,8 @@ impl Store {
             };
             let mut outcome = outcome?;
             outcome.notes.splice(..0, notes);
-            if breaks && let Some(how) = self.how_to_take_back() {
-                outcome
-                    .notes
-                    .push(format!("to take this commit back, {how}"));
+            if breaks && let Some(how) = self.how_to_undo() {
+                outcome.notes.push(format!("to undo this commit, {how}"));
             }
             if let Some(since_last_commit) = counted {
                 // The writer counts all changes since the mount.
@@ -131,7 +128,7 @@ impl Store {
                 file.maybe_quote()
             ));
         }
-        let done = self.write_to_goal(&mut written, committing);
+        let done = self.write_to_destination(&mut written, committing);
         // A commit that failed may have written, too.
         if let Ok(metadata) = written.file_or(&self.base).file().metadata() {
             written.stamp = FileStamp::of(&metadata);
@@ -180,13 +177,13 @@ impl Store {
         Ok(outcome)
     }
 
-    fn write_to_goal(
+    fn write_to_destination(
         &self,
         written: &mut CommitState,
         committing: &Committing<'_>,
     ) -> Result<Committed, CommitError> {
         if self.destination == Destination::DryRun {
-            return self.rehearse(written);
+            return self.dry_run(written);
         }
         if !self.writes_new_file() {
             return self.write_in_place(written, committing);
@@ -203,25 +200,25 @@ impl Store {
         Ok(done)
     }
 
-    /// What a person should know about a transaction beside the edits in it. `is_first`: this mount
-    /// has not committed before.
+    /// Returns the notes on a transaction that do not concern its edits. `is_first`: this mount has
+    /// not committed before.
     fn notes_on(&self, done: &Committed, is_first: bool) -> Vec<String> {
         let mut notes = Vec::new();
         let base = self.vfs.snapshot();
         if let Some(newer) = base.newer().filter(|_| is_first) {
             notes.push(format!(
-                "it starts from transaction {} (meta page {}), and gives up transaction {}, which \
-                 was newer",
+                "the commit starts from transaction {} (meta page {}), and gives up transaction \
+                 {}, which was newer",
                 base.meta().txid,
                 base.slot(),
                 newer.txid
             ));
         }
-        // The list of an older state is never used, so whether it was wrong does not matter.
+        // The freelist of an older state is never used, so errors in it do not matter.
         if done.freelist_abandoned && base.newer().is_none() {
             notes.push(
-                "the stored list of free pages was wrong and is left out; bbolt makes a new one \
-                 when it opens the database"
+                "the stored freelist was wrong and was dropped; bbolt rebuilds it when it opens \
+                 the database"
                     .to_owned(),
             );
         }
@@ -235,7 +232,7 @@ impl Store {
         notes
     }
 
-    /// What a person should know about the database that a commit has left.
+    /// Returns a note if the commit has left the database empty, or unusable for its application.
     fn notes_on_result(&self, written: &CommitState, done: &Committed) -> Option<String> {
         let map = written.file_or(&self.base).map().ok()?;
         let now = Snapshot::open(map, OpenOptions::default()).ok()?;
@@ -243,9 +240,9 @@ impl Store {
         let is_empty = |snapshot: &Snapshot| snapshot.root().iter().next().is_none();
         if self.destination.writes_database() && is_empty(&now) && !is_empty(before) {
             let how = self.back_to(1 - done.slot.min(1));
-            return Some(format!("nothing is left in it. To take that back, {how}"));
+            return Some(format!("the database is now empty. To undo that, {how}"));
         }
-        notes::ends_program(before, &now)
+        notes::startup_error(before, &now)
     }
 
     fn write_in_place(
@@ -273,8 +270,8 @@ impl Store {
         })
     }
 
-    /// Does everything that a commit does, except that the file stays as it is.
-    fn rehearse(&self, written: &CommitState) -> Result<Committed, CommitError> {
+    /// Runs all steps of a commit without modifying the file.
+    fn dry_run(&self, written: &CommitState) -> Result<Committed, CommitError> {
         let dry = DryRunDisk::new(&self.base)
             .map_err(|e| CommitError::NotCommitted(Error::io("read the database", e)))?;
         let options = CommitOptions::proven_by(self.check());
@@ -283,7 +280,7 @@ impl Store {
         })
     }
 
-    /// Makes a new file at `path`: a copy of the last committed state, with the edits.
+    /// Creates a file at `path`: a copy of the last committed state, with the edits.
     pub(in crate::store) fn write_copy(
         &self,
         written: &CommitState,
@@ -326,15 +323,15 @@ impl Store {
         Ok((done, copy))
     }
 
-    /// Returns true if `--output` was given and no commit has made the file.
+    /// Returns true if `--output` was given and no commit has created the file.
     pub fn lacks_output(&self) -> bool {
         self.destination.output().is_some() && self.written.lock().file.is_none()
     }
 
-    /// Makes the file of `--output` with the mounted state, for a mount that had nothing to commit.
+    /// Writes the mounted state to the file of `--output`, for a mount that had nothing to commit.
     ///
     /// # Errors
-    /// The file was not made.
+    /// The database was modified by another process, or the file cannot be created.
     pub fn copy_unchanged(&self) -> Result<()> {
         let committing = self.vfs.begin_commit();
         let written = self.written.lock();
@@ -351,11 +348,11 @@ impl Store {
         }
     }
 
-    /// Has `commit` write to `file`, through the proof that lets a new state be seen. `prior` is
-    /// what this mount has committed there. The options let the writer use free pages again.
+    /// Runs `commit` on `file` through the verifying disk, [`Proved`]. `prior` is this mount's last
+    /// commit to the file. The options that `commit` receives let the writer reuse free pages.
     ///
     /// # Errors
-    /// That of `commit`, or what is wrong with the new state.
+    /// `commit` fails, or the new state does not pass verification.
     pub fn write_proved<T>(
         &self,
         file: &DbFile,
@@ -365,7 +362,7 @@ impl Store {
         // This reads the whole file, however large. Only a full walk shows that no damaged page
         // refers to a page that the writer would take for free.
         let report = self.check();
-        let (file, base) = (self.telling(file), self.vfs.snapshot());
+        let (file, base) = (self.with_progress(file), self.vfs.snapshot());
         let disk = Proved::mounted(&file, (base, report), prior, &self.progress);
         let note = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
         let options = CommitOptions {
@@ -386,8 +383,8 @@ impl Store {
         proof
     }
 
-    /// Returns what the person should look at, and, if this is not the first commit of the mount,
-    /// how much was changed since the last one.
+    /// Collects the warnings for the report. After the first commit of a mount, also counts the
+    /// changes since the last one.
     fn survey(&self, moment: &StagedSnapshot) -> CommitNotes {
         let mut survey = NoteCollector::default();
         let counted = self
@@ -401,9 +398,9 @@ impl Store {
         surveyed
     }
 
-    /// How to get back to the state before the last commit, for the end of a sentence; `None` if
-    /// that is not in the file any more.
-    fn how_to_take_back(&self) -> Option<String> {
+    /// Returns the end of a sentence on how to undo the last commit; `None` if the file no longer
+    /// has the previous state.
+    fn how_to_undo(&self) -> Option<String> {
         let written = self.written.lock();
         let last = written.prior.as_ref()?;
         let is_there = self.destination.writes_database() && written.file.is_none();
@@ -415,20 +412,17 @@ impl Store {
         format!("before anything else is committed: boltfs repair {database} --meta {slot}")
     }
 
-    /// Verifies that the file is still at its path, and that nobody else has written to it.
+    /// Verifies that the file is still at its path, and that no other process has written to it.
     ///
-    /// The time of the last change decides. A program that writes as bbolt does also changes a meta
-    /// page, which the writer would see. A program that writes into the middle of the file leaves
-    /// no other trace than the time. So a mere `touch` is refused as well. That loses no edit: the
-    /// next mount can recover them, because the meta pages are the same.
+    /// The modification time decides. A program that writes as bbolt does also changes a meta page,
+    /// which the writer would see. But a write into the middle of the file leaves no other trace
+    /// than the time. So a mere `touch` is refused as well. That loses no edit: the next mount can
+    /// recover them, because the meta pages are the same.
     fn verify_undisturbed(&self, written: &CommitState) -> Result<()> {
         let file = written.file_or(&self.base);
         let placed = self.placed(written);
         let gone = |e: io::Error| {
-            let what = format!(
-                "{} cannot be looked at any more: {e}",
-                file.path().maybe_quote()
-            );
+            let what = format!("{} is no longer accessible: {e}", file.path().maybe_quote());
             Failure::new(what, "Its disk fails. Nothing was written.")
         };
         let must_stay = self.destination.writes_database() || written.file.is_some();
@@ -443,10 +437,9 @@ impl Store {
         };
         let cut = cut.unwrap_or(is.len);
         let what = match cut.min(is.len) {
-            len if len < was.len => format!("it had {} bytes and was cut to {len}", was.len),
+            len if len < was.len => format!("it was truncated from {} to {len} bytes", was.len),
             _ if is != was => {
-                "it was changed after the last time that we wrote or read, or its time was"
-                    .to_owned()
+                "its size or modification time has changed since boltfs last used it".to_owned()
             }
             _ => return Ok(()),
         };

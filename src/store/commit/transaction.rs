@@ -1,9 +1,9 @@
-//! One transaction of a command without a mount: to the database, to a copy, or nowhere.
+//! A single transaction of a command without a mount: to the database, to a copy, or as a dry run.
 //!
 //! 1. The database is locked and checked.
-//! 2. The backup is made, if one is asked for.
-//! 3. The transaction is written, and proved before its meta is. A saved etcd snapshot is replaced
-//!    by a new file, as its hash must match at every moment.
+//! 2. The backup is created, if one was requested.
+//! 3. The transaction is written, and verified before its meta page is written. An etcd snapshot is
+//!    replaced by a new file, as its hash must match at every moment.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::store::{copy, database};
 
 type CommitResult = std::result::Result<Committed, CommitError>;
 
-/// A database, and where a command writes.
+/// The database and the destination of a command's transaction.
 #[derive(Debug, Clone)]
 pub struct TransactionRequest {
     /// The database, as given.
@@ -35,9 +35,9 @@ pub struct TransactionRequest {
     pub meta: Option<u8>,
     /// Where to keep a copy of the database from before the transaction.
     pub backup: Option<PathBuf>,
-    /// Where to make a copy with the transaction; the database itself then stays as it is.
+    /// Path of a new copy that gets the transaction; the database itself is then not modified.
     pub output: Option<PathBuf>,
-    /// Only say what would be done.
+    /// Only report what would be done.
     pub dry_run: bool,
     /// Write even if that destroys a newer commit whose meta page is damaged.
     pub force: bool,
@@ -50,28 +50,29 @@ pub struct Transaction {
     file: DbFile,
     /// The state that the transaction starts from.
     pub base: Snapshot,
-    /// What the check of `base` found.
+    /// The findings of the check of `base`.
     pub report: Report,
     backup: Option<PathBuf>,
     output: Option<PathBuf>,
     dry_run: bool,
-    /// Shows on the terminal how far it has come.
+    /// Shows the progress on the terminal.
     pub progress: Progress,
 }
 
-/// What was written.
+/// The result of a transaction.
 pub struct TransactionResult {
     /// The transaction.
     pub committed: Committed,
-    /// What the person should know beside that.
+    /// Notes for the user.
     pub notes: Vec<String>,
 }
 
 impl Transaction {
-    /// Checks the database, which `open` opens and locks: by its path, for writing or not.
+    /// Opens and checks the database. `open` opens and locks a path, for writing if its second
+    /// argument is true.
     ///
     /// # Errors
-    /// The database cannot be used, or a file that was asked for cannot be made.
+    /// The database cannot be used, or a requested file cannot be created.
     pub fn open(
         request: &TransactionRequest,
         open: impl FnOnce(&Path, bool, OpenOptions) -> Result<(DbFile, Snapshot)>,
@@ -117,22 +118,22 @@ impl Transaction {
         })
     }
 
-    /// The database.
+    /// Returns the path of the database.
     pub fn path(&self) -> &Path {
         self.file.path()
     }
 
-    /// The open database.
+    /// Returns the open database.
     pub fn file(&self) -> &DbFile {
         &self.file
     }
 
-    /// The copy that the transaction goes to, if it does not go into the database.
+    /// Returns the file of `--output`.
     pub fn output(&self) -> Option<&Path> {
         self.output.as_deref()
     }
 
-    /// The file that the transaction goes to.
+    /// Returns the path of the file that gets the transaction.
     pub fn target(&self) -> &Path {
         self.output.as_deref().unwrap_or(self.file.path())
     }
@@ -142,10 +143,10 @@ impl Transaction {
         self.dry_run
     }
 
-    /// Makes the file of `--output` if there is nothing to write: the person expects it.
+    /// Creates the file of `--output` when there is nothing to write: the user expects it.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// Another mount has claimed the file, or it cannot be created.
     pub fn copy_unchanged(&self) -> Result<()> {
         if let (Some(output), false) = (&self.output, self.dry_run) {
             let _claim = output_lock::claim(output)?;
@@ -154,11 +155,12 @@ impl Transaction {
         Ok(())
     }
 
-    /// Runs `write`, which commits to the disk that it gets. The new state must be sound, and
-    /// `is_right` may find more that is wrong with it. In a dry run nothing is written.
+    /// Runs `write`, which commits to the disk that it receives. The new state must pass the
+    /// consistency check and `is_right`. In a dry run nothing is written.
     ///
     /// # Errors
-    /// Nothing was written, or, if the message says so, nobody knows whether it was.
+    /// The backup, a write or the verification failed. Nothing was committed, unless the message
+    /// calls the outcome unknown.
     pub fn commit(
         &self,
         write: impl Fn(&dyn Disk) -> CommitResult,

@@ -1,5 +1,5 @@
-//! Copies a database that may be in use, and says how that went: for `boltfs snapshot`, and for a
-//! mount of such a copy.
+//! Copies a database that may be in use, optionally freezing its writer: for `boltfs snapshot` and
+//! for a mount with `--snapshot`.
 
 use std::path::Path;
 use std::thread;
@@ -18,37 +18,37 @@ use crate::store::copy::live::{self, CopyError, LiveCopy};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::{copy, database};
 
-/// How long to wait before looking again who has a lock.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// Delay between two checks for the holder of a lock.
+const RETRY_AFTER: Duration = Duration::from_millis(5);
 
-/// A sound copy of the last committed state, without a name.
+/// An unnamed, verified copy of the last committed state.
 pub struct VerifiedCopy {
-    /// The database. Nobody begins to write to it while this is open, if nobody did before.
+    /// The database. If its lock was free, the lock is held while this file is open.
     pub source: DbFile,
     /// The copy.
     pub copied: LiveCopy,
-    /// Why it is consistent, for a message.
+    /// The reason why the copy is consistent, for a message.
     pub how: String,
-    /// What [`snapshot_hash::of`] says of the database.
+    /// The result of [`snapshot_hash::of`] for the database.
     pub trailer: SnapshotHash,
 }
 
-/// Copies the database at `path` to a file that is to stand at `place`. If commits end
-/// meanwhile, it tries again for `patience`. `freeze`: who has the database open is stopped until
-/// it is copied.
+/// Copies the database at `path` to an unnamed file for `place`. Retries for `patience` if commits
+/// complete during the copy. With `freeze`, stops the holders of the lock until the copy is done.
 ///
 /// # Errors
-/// Why there is no copy, with what to do.
+/// The database is unreadable or damaged, commits come too fast, a holder cannot be stopped, or the
+/// copy cannot be written.
 pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Result<VerifiedCopy> {
     let file = database::open_file(path, false)?;
-    let (alone, holders) = look(&file, freeze, patience)?;
+    let (alone, holders) = find_holders(&file, freeze, patience)?;
     if !alone && !live::can_prove(&file) {
         return Err(Failure::new(
             format!(
                 "{} is in use, and its file system may show old and new pages side by side",
                 path.maybe_quote()
             ),
-            "Stop its program first, or copy it on the machine that has its disk.",
+            "Stop its application first, or copy it on the machine that has its disk.",
         ));
     }
     let map = file.map().map_err(|e| {
@@ -65,9 +65,9 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     let stopped = stop(&holders)?;
     let copied = live::copy(&file, page_size, place, patience, &progress);
     drop(progress);
-    // They go on now: what is left to do concerns the copy alone.
+    // Resume the processes: the remaining steps use only the copy.
     let stopped = stopped.map(|(names, frozen)| (names, frozen.elapsed()));
-    let copied = copied.map_err(|e| missed(path, place, e))?;
+    let copied = copied.map_err(|e| copy_failed(path, place, e))?;
     if !file.is_in_place().unwrap_or(false) {
         let what = format!("{} was replaced while it was copied", path.maybe_quote());
         return Err(Failure::new(what, "There is no copy. Try again."));
@@ -77,9 +77,9 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
         _ if alone => "nobody was writing to it".to_owned(),
         (Some((names, time)), _) => {
             let seconds = time.as_secs_f64();
-            format!("{names} was stopped for {seconds:.2} s while it was copied, and goes on")
+            format!("{names} was stopped for {seconds:.2} s while it was copied, and has resumed")
         }
-        _ if copied.is_shared => "the file system has copied it at one moment".to_owned(),
+        _ if copied.is_shared => "the file system cloned it atomically".to_owned(),
         (None, 1) => "no commit ended while it was copied".to_owned(),
         (None, n) => format!("no commit ended while it was copied, at try {n}"),
     };
@@ -91,10 +91,10 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     })
 }
 
-/// Takes the lock on `file`, if nobody has it. Otherwise, if they are to be stopped, returns the
-/// processes that have it: without mounts of ours, which write only when they commit. A program may
-/// have it for a moment only, so this looks again for `patience`.
-fn look(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool, Vec<u32>)> {
+/// Tries to lock `file`, and returns whether that succeeded. If not, and with `freeze`, also
+/// returns the PIDs of the holders, except boltfs mounts, which write only when they commit. A
+/// process may hold the lock only briefly, so this retries for `patience`.
+fn find_holders(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool, Vec<u32>)> {
     let started = Instant::now();
     loop {
         let alone = file.try_lock().unwrap_or(false);
@@ -113,11 +113,11 @@ fn look(file: &DbFile, freeze: bool, patience: Duration) -> Result<(bool, Vec<u3
                 how_to_stop(),
             ));
         }
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(RETRY_AFTER);
     }
 }
 
-/// What to do about a process that cannot be stopped.
+/// Returns the advice for a process that cannot be stopped.
 fn how_to_stop() -> String {
     let first = match nix::unistd::geteuid().is_root() {
         true => "Run boltfs outside of containers",
@@ -126,7 +126,7 @@ fn how_to_stop() -> String {
     format!("{first}, or copy without --freeze.")
 }
 
-/// Stops these processes. Returns their names, too; `None` if there are none, or none any more.
+/// Freezes these processes, and returns their names with the guard; `None` if none is alive.
 fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     let is_alive = |pid: &&u32| procfs::is_alive(**pid);
     let holders: Vec<_> = holders.iter().filter(is_alive).copied().collect();
@@ -147,8 +147,8 @@ fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
     }
 }
 
-/// Opens a copy of the database at `path` that goes with this process. Returns the database,
-/// without a lock, and the copy, which is called by the database's path.
+/// Opens a temporary copy of the database at `path`. Returns the database, unlocked, and the copy,
+/// which stands in for it under the same path.
 ///
 /// # Errors
 /// As [`take`].
@@ -160,7 +160,7 @@ pub fn open_copy(path: &Path, patience: Duration) -> Result<(DbFile, DbFile, Sna
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
     let snapshot = map.and_then(|map| open(&map));
     let snapshot = snapshot.map_err(|e| copy::failed(&place, &e.into()))?;
-    // Opened anew, without the lock: programs may begin to use it.
+    // Reopened without the lock, so that applications can use the database.
     let source = database::open_file(path, false)?;
     Ok((source, copy, snapshot))
 }
@@ -177,7 +177,7 @@ fn damaged(path: &Path, e: &Error) -> Failure {
     )
 }
 
-fn missed(path: &Path, place: &Path, e: CopyError) -> Failure {
+fn copy_failed(path: &Path, place: &Path, e: CopyError) -> Failure {
     let shown = path.maybe_quote();
     match e {
         CopyError::Failed(e) => copy::failed(place, &e),

@@ -1,16 +1,15 @@
 //! A consistent copy of a database that another program writes to.
 //!
-//! A commit writes to pages that the last state does not use, and then its meta page. Only the
-//! commit after it can write to pages of that last state. So as long as both meta pages are what
-//! they were, no page of the state that they show has changed. A copy counts if they were the same
-//! before its first byte was read and after its last one.
+//! A commit writes to pages that the last state does not use, and then to its meta page. Only the
+//! commit after it can overwrite pages of that last state. So while both meta pages are unchanged,
+//! no page of the current state has changed. A copy is valid if they were the same before its first
+//! byte was read and after its last one.
 //!
-//! A file system that can share blocks (Btrfs, XFS) copies the whole file at one moment. That copy
-//! is what a killed writer leaves: its metas lead to a state that was committed, however fast
-//! commits come.
+//! A file system with reflinks (Btrfs, XFS) clones the whole file atomically. The clone is
+//! crash-consistent: its meta pages lead to a committed state, however fast commits come.
 //!
-//! This needs reads that see what was written, in the order in which it was written. The page cache
-//! of one machine gives that. A network file system does not.
+//! Both methods need reads that see writes in the order in which they were made. The page cache of
+//! one machine guarantees that. A network file system does not.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -27,24 +26,24 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
 use crate::store::proof::{any, prove};
 
-/// How long to try by default.
+/// Default time limit for retries.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Number of bytes that are read between two looks at the meta pages.
+/// Number of bytes that are read between two checks of the meta pages.
 const PART: usize = 1 << 20;
 
-/// Length in bytes of the start of a meta page, with all that is used of it.
+/// Length of the used part of a meta page, in bytes.
 const META: usize = 80;
 
 /// Both meta pages, as they are in the file.
 type Records = [[u8; META]; 2];
 
-/// Why there is no copy.
+/// The reason why a copy failed.
 #[derive(Debug)]
 pub enum CopyError {
-    /// A commit ended during each try. There were so many.
+    /// A commit completed during each of this number of attempts.
     TooFast(u32),
-    /// Something else is wrong.
+    /// Any other failure.
     Failed(CommitError),
 }
 
@@ -54,20 +53,19 @@ impl<E: Into<CommitError>> From<E> for CopyError {
     }
 }
 
-/// A copy without a name. Its state is proved to be one that was committed, and to be sound once
-/// [`LiveCopy::verify`] says so.
+/// An unnamed copy of a committed state. [`LiveCopy::verify`] checks it for damage.
 pub struct LiveCopy {
-    /// The file without a name, and the same one as a database.
+    /// The unnamed file, and the same file opened as a database.
     pub new: (NewFile, DbFile),
-    /// The meta of the state in it.
+    /// The meta page of the copied state.
     pub meta: Meta,
-    /// Number of tries that it took.
+    /// Number of attempts.
     pub tries: u32,
-    /// The file system has copied the file at one moment, by sharing its blocks.
+    /// True if the copy is a reflink clone.
     pub is_shared: bool,
 }
 
-/// Returns true if the file lies on a file system of this machine, where a copy can be proved.
+/// Returns true if the file is on a local file system, where a copy is provably consistent.
 pub fn can_prove(file: &DbFile) -> bool {
     /// ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS, overlayfs, bcachefs: numbers of `linux/magic.h`.
     const LOCAL: [u32; 8] = [
@@ -84,12 +82,12 @@ pub fn can_prove(file: &DbFile) -> bool {
     rustix::fs::fstatfs(file.file()).is_ok_and(|s| LOCAL.contains(&(s.f_type as u32)))
 }
 
-/// Copies the current state of `file`, whose pages have `page_size` bytes, to a file that is to
-/// stand at `place`. Others may write to `file`. If a commit ends meanwhile, it tries again for
-/// `patience`. Tells `progress`.
+/// Copies the current state of `file`, whose pages have `page_size` bytes, to an unnamed file for
+/// `place`. Other processes may write to `file`. Retries for `patience` if a commit completes
+/// during the copy.
 ///
 /// # Errors
-/// [`CopyError`]. Nothing is left then.
+/// See [`CopyError`]. No file is left behind.
 pub fn copy(
     file: &DbFile,
     page_size: u32,
@@ -126,8 +124,8 @@ pub fn copy(
     }
 }
 
-/// Lets the file system copy `file` by sharing its blocks. Returns the meta of the state that is in
-/// `copy` then; `None` if the file system cannot do that.
+/// Clones `file` with a reflink. Returns the meta page of the cloned state; `None` if the file
+/// system has no reflinks.
 fn share_blocks(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<Meta>, Error> {
     let writing = |e| Error::io("write the copy", e);
     if !new_file::share_blocks(copy.file(), file.file()) {
@@ -140,11 +138,11 @@ fn share_blocks(file: &DbFile, page_size: u32, copy: &DbFile) -> Result<Option<M
     if copy.size().map_err(writing)? > len {
         copy.set_len(len).map_err(writing)?;
     }
-    name_one_state(copy, slot, meta).map_err(writing)?;
+    point_metas_at(copy, slot, meta).map_err(writing)?;
     Ok(Some(meta))
 }
 
-/// The current meta and its slot, if one of these is valid.
+/// Returns the slot and content of the current meta page, if either one is valid.
 fn current(records: &Records, page_size: u32) -> Option<(u8, Meta)> {
     // A record for another page size is not a meta of this file.
     let read = |record: &[u8]| match Meta::read(record)? {
@@ -159,8 +157,8 @@ fn current(records: &Records, page_size: u32) -> Option<(u8, Meta)> {
     Some((slot, metas.get(slot)?))
 }
 
-/// Has both meta pages name the state of `meta`: pages of the state before may be half overwritten.
-fn name_one_state(copy: &DbFile, slot: u8, meta: Meta) -> io::Result<()> {
+/// Points both meta pages at the state of `meta`: the previous state may be partly overwritten.
+fn point_metas_at(copy: &DbFile, slot: u8, meta: Meta) -> io::Result<()> {
     let older = Meta {
         txid: meta.txid.saturating_sub(1),
         ..meta
@@ -172,7 +170,7 @@ fn name_one_state(copy: &DbFile, slot: u8, meta: Meta) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the meta of the state that is in `copy` now; `None` if a commit ended meanwhile.
+/// Makes one attempt. Returns the meta page of the copied state; `None` if a commit intervened.
 fn try_once(
     file: &DbFile,
     page_size: u32,
@@ -183,7 +181,7 @@ fn try_once(
     let writing = |e| Error::io("write the copy", e);
     let before = records(file, page_size).map_err(reading)?;
     let Some((slot, meta)) = current(&before, page_size) else {
-        // Each may have been read while it was written.
+        // Both reads may have been torn by concurrent writes.
         return match records(file, page_size).map_err(reading)? == before {
             true => Err(OpenError::Checksum.into()),
             false => Ok(None),
@@ -196,7 +194,7 @@ fn try_once(
     let mut part = vec![0; PART];
     let mut at = 0;
     let mut tell = progress.of(Phase::Copying);
-    // Holes stay holes: what a state uses was written before, so it lies in none.
+    // Holes are skipped: every page in use was written earlier, so none is in a hole.
     while let Some((start, end)) = new_file::next_data(file.file(), at, there).map_err(reading)? {
         let wanted = usize::try_from(end - start).unwrap_or(PART).min(PART);
         let got = file.file().read_at(&mut part[..wanted], start);
@@ -205,7 +203,7 @@ fn try_once(
             return Ok(None);
         }
         if got == 0 {
-            break; // The file is cut off: `verify` says so.
+            break; // The file is truncated, which `verify` reports.
         }
         copy.write_all_at(&part[..got], start).map_err(writing)?;
         at = start + got as u64;
@@ -215,7 +213,7 @@ fn try_once(
     if records(file, page_size).map_err(reading)? != before {
         return Ok(None);
     }
-    name_one_state(copy, slot, meta).map_err(writing)?;
+    point_metas_at(copy, slot, meta).map_err(writing)?;
     Ok(Some(meta))
 }
 
@@ -228,10 +226,10 @@ fn records(file: &DbFile, page_size: u32) -> io::Result<Records> {
 }
 
 impl LiveCopy {
-    /// Proves, before anybody sees it, that the copy is sound.
+    /// Checks the copy for damage before it gets a name.
     ///
     /// # Errors
-    /// What is wrong with it. The database itself is damaged then.
+    /// The copy cannot be accessed, or is damaged. In the latter case so is the database.
     pub fn verify(&self) -> Result<(), Error> {
         let copy = &self.new.1;
         let open = || {

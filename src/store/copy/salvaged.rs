@@ -1,5 +1,4 @@
-//! Salvages a damaged database into a new file: for `boltfs salvage`, and for a mount of all that
-//! is there.
+//! Salvages a damaged database into a new file: for `boltfs salvage` and for `-o salvage`.
 
 use std::io;
 use std::path::Path;
@@ -20,36 +19,36 @@ use crate::store::proof::{Proved, any};
 use crate::store::{copy, database};
 use crate::view::plural;
 
-/// All that is left of a database, in a new one.
+/// A new database with the recoverable content of a damaged one.
 pub struct Salvaged {
     /// The damaged database, locked.
     pub source: DbFile,
-    /// The new file, which has no name yet, and the same one as a database. It is proved sound.
+    /// The verified new file, still unnamed, and the same file opened as a database.
     pub new: (NewFile, DbFile),
     /// The meta of the new database.
     pub meta: Meta,
-    /// Which state was salvaged.
+    /// The state that was salvaged.
     pub start: Start,
-    /// What is not as it was.
+    /// The differences from the original content.
     pub lost: SalvageLosses,
 }
 
-/// What is not as it was in a salvaged database.
+/// The differences between a salvaged database and the original content.
 pub struct SalvageLosses {
-    /// Nothing is missing, and nothing has lost its place.
+    /// True if nothing is missing or orphaned.
     pub is_whole: bool,
-    /// What is missing, with what was found in its place.
+    /// The missing parts, each with its replacement if one was found.
     pub missing: Vec<Missing>,
-    /// What shows an older value than it had, one sentence for each part.
+    /// One sentence for each part that may have outdated values.
     pub older: Vec<String>,
-    /// What is in the bucket for what has lost its place.
+    /// The orphaned parts, which are in the `lost+found` bucket.
     pub strays: Vec<Stray>,
     /// The name of that bucket, in the root bucket.
     pub lost_and_found: Vec<u8>,
 }
 
 impl SalvageLosses {
-    /// What is not as it was, in a few words.
+    /// Summarizes the losses in a few words.
     pub fn verdict(&self) -> String {
         let count = |n: usize, one: &str, many: &str| match n {
             0 => None,
@@ -69,14 +68,14 @@ impl SalvageLosses {
         let parts = [
             count(
                 self.missing.len() - found,
-                "place is missing",
-                "places are missing",
+                "part is missing",
+                "parts are missing",
             ),
-            count(found, "place was filled again", "places were filled again"),
+            count(found, "gap was refilled", "gaps were refilled"),
             count(
                 strays,
-                "part has no place and is in lost+found",
-                "parts have no place and are in lost+found",
+                "orphaned part is in lost+found",
+                "orphaned parts are in lost+found",
             ),
         ];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
@@ -88,11 +87,11 @@ impl SalvageLosses {
     }
 }
 
-/// Salvages the state of the database at `path` that `state` asks for, into a file that is to stand
-/// at `place`. Waits at most `wait` for the database's lock.
+/// Salvages the selected `state` of the database at `path` into an unnamed file for `place`. Waits
+/// at most `wait` for the database's lock.
 ///
 /// # Errors
-/// Why there is no new file, with what to do.
+/// The database cannot be opened or locked, has no usable root, or the new file cannot be written.
 pub fn salvage(
     path: &Path,
     place: &Path,
@@ -109,10 +108,10 @@ pub fn salvage(
     let start = map.steady(|| Start::find(&map, state));
     let start = start.map_err(|e| nothing(path, &map, state.meta, &e))?;
 
-    // Most pages are looked at three times.
+    // Most pages are visited three times.
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
     let tick = progress.each(Phase::Searching, pages.saturating_mul(3));
-    // What the disk could not read is known when it is looked at again.
+    // Read errors here are not lost: the next pass meets them again.
     let log = log(&map, &start, state.likely);
     let salvage =
         map.steady(|| Salvage::plan(&map, &start, log.as_ref().map(|(_, log)| log), &tick));
@@ -145,8 +144,8 @@ pub fn salvage(
     })
 }
 
-/// Salvages the database at `path` into a file that goes with this process. Returns the database,
-/// without a lock, the new one, which is called by the path of the old one, and what is not in it.
+/// Salvages the database at `path` into a temporary file. Returns the database, unlocked; the new
+/// file, which stands in for it under the same path; and the losses.
 ///
 /// # Errors
 /// As [`salvage`].
@@ -167,13 +166,13 @@ pub fn open_copy(
         Ok((file, Snapshot::open(map, OpenOptions::default())?))
     };
     let (file, snapshot) = open().map_err(|e| copy::failed(&place, &e))?;
-    // Opened anew, without the lock: what is mounted does not depend on it.
+    // Reopened without the lock: the mount does not depend on the original.
     let source = database::open_file(path, false)?;
     Ok((source, file, snapshot, salvaged.lost))
 }
 
-/// What can be relied on in the records of a program, if these are in the database, and the current
-/// state is salvaged.
+/// Returns the application's rules for its append-only bucket (etcd's MVCC records), if the
+/// database has one and the current state is being salvaged.
 fn log(map: &Map, start: &Start, likely: bool) -> Option<(&'static dyn Program, Log)> {
     let state = |slot| {
         let options = OpenOptions {
@@ -190,8 +189,8 @@ fn log(map: &Map, start: &Start, likely: bool) -> Option<(&'static dyn Program, 
     programs::log(&now, other.as_ref(), likely)
 }
 
-/// Says which revisions of `program` are missing in the new file `copy`: for what they changed, it
-/// has what was there before. And what is known of records from before the last compaction.
+/// Describes the revisions of `program` that are missing in `copy`; the keys that they changed have
+/// older values. Also describes the records from before the last compaction.
 fn older_values(
     (program, log): &(&dyn Program, Log),
     salvage: &Salvage<'_>,
@@ -201,7 +200,7 @@ fn older_values(
     let is_open =
         |missing: &&Missing| missing.bucket == [log.bucket.clone()] && missing.found.is_none();
     let open: Vec<_> = salvage.missing.iter().filter(is_open).collect();
-    // Nothing tells how many revisions there were behind the last record that is left.
+    // The number of revisions after the last surviving record is unknown.
     let mut missing = salvage.missing.iter();
     let has_lost_end =
         missing.any(|missing| missing.bucket == [log.bucket.clone()] && missing.to.is_none());
@@ -218,15 +217,15 @@ fn older_values(
             false => format!("revisions {first} to {last} are missing"),
         };
         format!(
-            "{title}: {which}: keys that were made there may be missing, and changed ones have the \
-             value of before"
+            "{title}: {which}: keys that were created there may be missing, and changed keys have \
+             their previous value"
         )
     });
     let mut words: Vec<_> = words.collect();
     if has_lost_end {
         words.push(format!(
             "{title}: the latest revisions may be missing: keys that were changed there have \
-                 the value of before, and deleted ones are back"
+             their previous value, and deleted keys are back"
         ));
     }
     let is_earlier = |missing: &&Missing| match (&missing.from, &log.kept_from) {
@@ -237,11 +236,11 @@ fn older_values(
     match salvage.likely {
         0 if log.likely || !open.iter().any(is_earlier) => {}
         0 => words.push(format!(
-            "{title}: what may have been compacted is not put back but in lost+found; --likely \
-                 puts back what probably was not"
+            "{title}: records that may have been compacted are not restored but in lost+found; \
+             --likely restores the ones that were probably still live"
         )),
         likely => words.push(format!(
-            "{title}: {} put back that probably belong there: a key that was deleted long ago may \
+            "{title}: restored {} that probably belong there: a key that was deleted long ago may \
              be among them",
             plural::count(likely as u64, "earlier record")
         )),
@@ -249,7 +248,7 @@ fn older_values(
     words
 }
 
-/// There is no state to be salvaged.
+/// Returns the error for a file without a state to salvage.
 fn nothing(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     use OpenError::{Checksum, MetasLost, Truncated};
     match e {
@@ -264,7 +263,7 @@ fn nothing(path: &Path, map: &Map, meta: Option<u8>, e: &Error) -> Failure {
     }
 }
 
-/// A file that is made durable when it gets its name, or never.
+/// A `Disk` that skips syncs: the file is synced when it gets its name, if ever.
 struct Unsynced<'a>(&'a DbFile);
 
 impl Disk for Unsynced<'_> {

@@ -1,4 +1,4 @@
-//! The end of an etcd snapshot: `etcdctl snapshot save` appends the SHA-256 of the database to it.
+//! The trailer of an etcd snapshot: `etcdctl snapshot save` appends the SHA-256 of the database.
 //!
 //! ```text
 //! pages, hwm * page size bytes (a multiple of 512) | 32 bytes SHA-256 of them
@@ -14,18 +14,18 @@ use sha2::{Digest, Sha256};
 /// Length of the hash in bytes.
 pub const LEN: usize = 32;
 
-/// What a person is told about a snapshot whose hash is wrong.
+/// The start of a message about a snapshot whose hash is wrong.
 pub const WRONG_HASH: &str =
-    "the SHA-256 at its end, as of an etcd snapshot, does not match what is before it";
+    "the SHA-256 at the end of the etcd snapshot does not match its content";
 
-/// Whether a file ends in the SHA-256 of what is before it.
+/// The state of the SHA-256 at the end of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotHash {
-    /// It ends in none: it is no etcd snapshot.
+    /// The file has no hash: it is not an etcd snapshot.
     None,
-    /// It does.
+    /// The hash matches the content.
     Right,
-    /// It ends in another one.
+    /// The hash does not match the content.
     Wrong,
 }
 
@@ -34,7 +34,7 @@ pub fn is_there(snapshot: &Snapshot) -> bool {
     split(snapshot).is_some()
 }
 
-/// Returns what the file ends in. Reads all of an etcd snapshot, and tells `progress`.
+/// Verifies the hash at the end of the file. Reads all of an etcd snapshot.
 pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
     match split(snapshot) {
         None => SnapshotHash::None,
@@ -45,7 +45,7 @@ pub fn of(snapshot: &Snapshot, progress: &Progress) -> SnapshotHash {
 
 /// Returns the hash that belongs at the end of a snapshot with this content.
 pub fn hash_of(content: &[u8], progress: &Progress) -> [u8; LEN] {
-    /// Bytes that are read before somebody is told of it.
+    /// Number of bytes between two progress reports.
     const PART: usize = 16 << 20;
     let mut tell = progress.of(Phase::Hashing);
     let mut hash = Sha256::new();
@@ -65,7 +65,7 @@ fn split(snapshot: &Snapshot) -> Option<(&[u8], &[u8; LEN])> {
     (content.len() % 512 == 0 && content.len() as u64 >= need).then_some((content, hash))
 }
 
-/// Checks all of a database, and tells `progress`. It also judges the hash of an etcd snapshot.
+/// Checks the whole database, including the hash of an etcd snapshot.
 pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
     let mut tell = progress.of(Phase::Checking);
     check::check(snapshot, check_options(), &mut |far| {
@@ -73,7 +73,7 @@ pub fn check(snapshot: &Snapshot, progress: &Progress) -> Report {
     })
 }
 
-/// Options of a check that also judges the hash of an etcd snapshot.
+/// Returns the options of a check that also verifies the hash of an etcd snapshot.
 pub fn check_options() -> Options {
     Options {
         trailing: Some(describe),
@@ -93,9 +93,9 @@ fn describe(snapshot: &Snapshot) -> Option<(Kind, String)> {
         SnapshotHash::Wrong => (
             Kind::SnapshotHash,
             "ends in 32 bytes as an etcd snapshot does, and they are not the SHA-256 of \
-                    what is before them: it was changed after it was taken, or values in it are \
-                    damaged. `etcdutl snapshot restore` (before etcd 3.5 `etcdctl`) refuses it \
-                    without --skip-hash-check",
+             its content: it was changed after it was taken, or values in it are \
+             damaged. `etcdutl snapshot restore` (before etcd 3.5 `etcdctl`) refuses it \
+             without --skip-hash-check",
         ),
     };
     Some((kind, text.to_owned()))

@@ -34,7 +34,7 @@ pub struct Saved {
 /// The edits of one file.
 #[derive(Default)]
 struct Edits<'a> {
-    /// The file was created or emptied, so `ops` make all of its content.
+    /// The file was created or emptied, so `ops` produce all of its content.
     is_whole: bool,
     /// Writes and truncations, in order.
     ops: Vec<Op<'a>>,
@@ -44,16 +44,16 @@ struct Edits<'a> {
 type Files<'a> = HashMap<(u64, Vec<u8>), Edits<'a>>;
 
 /// Writes the last content of each file that `journal` has edited into the new directory `to`,
-/// under its path in the mount. `keyring` decrypt what was written to a tree of keys.
+/// under its path in the mount. `keyring` decrypts the content written to a tree of keys.
 ///
 /// # Errors
 /// `to` exists, a file cannot be written, or the keys do not decrypt its content.
 pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Result<Saved> {
-    let mut words = OperationPrinter::new(Style::default());
+    let mut printer = OperationPrinter::new(Style::default());
     let mut files = Files::new();
     for op in journal {
-        words.follow(&op);
-        follow(&mut files, op, &words);
+        printer.follow(&op);
+        follow(&mut files, op, &printer);
     }
     DirBuilder::new().mode(0o700).create(to).map_err(|e| {
         let what = format!("cannot create the directory {}: {e}", to.maybe_quote());
@@ -62,7 +62,7 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
     let mut saved = Saved::default();
     for ((dir, key), edits) in files {
         let key = key.into();
-        let keys = words.keys(&DirKey { dir, key });
+        let keys = printer.keys(&DirKey { dir, key });
         let (count, top) = match edits.is_whole {
             true => (&mut saved.whole, to.to_owned()),
             false => (&mut saved.partial, to.join(PARTIAL)),
@@ -79,11 +79,11 @@ pub fn save(journal: Reader<'_>, keyring: Option<&dyn Keyring>, to: &Path) -> Re
 }
 
 /// Applies one operation to `files`.
-fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, words: &OperationPrinter) {
+fn follow<'a>(files: &mut Files<'a>, op: Op<'a>, printer: &OperationPrinter) {
     let slot = |place: &DirKey<'_>| (place.dir, place.key.to_vec());
     // A new file replaces the one that has the same key under its other name.
     let remove_twin = |files: &mut Files<'a>, at: &DirKey<'_>| {
-        let twin = step::other(&at.key).filter(|_| is_in_tree(&words.keys(at)));
+        let twin = step::other(&at.key).filter(|_| is_in_tree(&printer.keys(at)));
         twin.and_then(|twin| files.remove(&(at.dir, twin)));
     };
     match &op {

@@ -1,4 +1,4 @@
-//! Removes the edits of a killed mount that nobody wants any more: `boltfs umount --discard`.
+//! Removes the journal of a killed mount, for `boltfs umount --discard`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,8 +14,7 @@ use crate::vfs::JournalStorage;
 /// Removes the journal that a mount of `database` has left. Returns true if there was one.
 ///
 /// # Errors
-/// The journal belongs to somebody else, is in use, or is not of this database. It is left as it
-/// was.
+/// The journal belongs to another user or database, or is in use. It is then left unchanged.
 pub fn discard(database: &Path, journal: &Path) -> Result<bool> {
     let shown = journal.maybe_quote();
     let left = |what: String| {

@@ -1,9 +1,8 @@
-//! The journal file: how a mount makes its own, and how it finds and opens the one that an earlier
-//! mount left.
+//! The journal file: creates that of this mount, and finds and opens that of an earlier mount.
 //!
 //! A journal is named after the path that the earlier mount was given. The database may have other
-//! names (hard links), or may have been renamed since. So its directory is searched, and for one in
-//! another directory there is a [note] at the database.
+//! names (hard links), or may have been renamed since. So its directory is searched, and an
+//! [extended attribute](journal_xattr) of the database points to a journal in another directory.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -24,18 +23,18 @@ use crate::view::side_file;
 /// The file that a mount writes its journal to.
 pub struct JournalFile {
     path: PathBuf,
-    /// The database, if the journal belongs to it and not to a copy: it gets a note of the path.
+    /// The database, unless the journal belongs to a copy. Its xattr records the journal's path.
     database: Option<DbFile>,
 }
 
 impl JournalFile {
-    /// The journal at `path`, of a database that gets no note of it.
+    /// Returns the journal at `path`, which is not recorded in an xattr.
     pub fn new(path: PathBuf) -> JournalFile {
         let database = None;
         JournalFile { path, database }
     }
 
-    /// The journal of `database` at `path`.
+    /// Returns the journal of `database` at `path`.
     pub fn of(database: DbFile, path: PathBuf) -> JournalFile {
         let database = Some(database);
         JournalFile { path, database }
@@ -50,8 +49,8 @@ impl JournalFile {
             && is_linked()
         {
             log::warn!(
-                "the database cannot carry a note of its journal ({e}): after a kill, a mount by a \
-                 hard link in another directory does not find {}",
+                "cannot record the journal in an extended attribute of the database ({e}): after a \
+                 crash, a mount through a hard link in another directory will not find {}",
                 self.path.maybe_quote()
             );
         }
@@ -73,7 +72,7 @@ impl JournalStorage for JournalFile {
                 sync_directory(&self.path)
             }
             // Two mounts that share the database's lock may want the same output file. The other
-            // one has taken this journal for its own.
+            // mount has locked this journal.
             Err(TryLockError::WouldBlock) => return Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(e)) => Err(e),
         };
@@ -121,15 +120,15 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
 }
 
-/// Why a file with the name of a journal cannot be used as one.
+/// The reason why a file with the name of a journal cannot be used as one.
 pub enum JournalOpenError {
-    /// It is not a regular file, or it belongs to another user.
+    /// The file is not a regular file, or belongs to another user.
     NotOurs,
     /// Another mount writes to it.
     InUse,
-    /// It cannot be opened.
+    /// The file cannot be opened.
     Open(io::Error),
-    /// It cannot be locked.
+    /// The file cannot be locked.
     Lock(io::Error),
 }
 
@@ -140,7 +139,7 @@ pub enum JournalOpenError {
 /// `db_owner`, the owner of the database, who can change the database without it.
 ///
 /// # Errors
-/// The file is there and cannot be used.
+/// The file exists but cannot be used.
 pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalOpenError> {
     let opened = OpenOptions::new()
         .read(true)
@@ -171,11 +170,11 @@ pub fn open(path: &Path, db_owner: Option<u32>) -> Result<Option<File>, JournalO
     }
 }
 
-/// Copies a journal to a new file beside it, durably. Its name ends in `suffix`, with `-2` and so
-/// on where that exists. Returns the path of the copy.
+/// Durably copies a journal to a new file next to it. The name ends in `suffix`, plus `-2` and so
+/// on if that name exists. Returns the path of the copy.
 ///
 /// # Errors
-/// The copy could not be made.
+/// The copy cannot be created.
 pub fn keep_copy(path: &Path, journal: &File, suffix: &str) -> io::Result<PathBuf> {
     /// Far more copies than anybody keeps.
     const MAX_COPIES: u32 = 1000;
@@ -208,14 +207,14 @@ pub struct Others {
     /// The journal of another name (hard link) of the database.
     pub of_link: Option<PathBuf>,
     /// A journal that fits the database and whose own database does not exist: the database was
-    /// renamed since, or a mount with `--output` had not made its file yet.
+    /// renamed since, or a mount with `--output` had not created its file yet.
     pub orphan: Option<PathBuf>,
-    /// The database has names in other directories, and its file system keeps no notes.
+    /// The database has hard links in other directories, and its file system has no xattrs.
     pub has_links_elsewhere: bool,
 }
 
-/// Searches for journals of `database` under other names: in its directory, and where its note
-/// says.
+/// Searches for journals of `database` under other names: in its directory, and at the path in its
+/// xattr.
 pub fn others(database: &Path) -> Others {
     let Ok(own) = fs::metadata(database) else {
         return Others::default();
@@ -258,7 +257,7 @@ pub fn others(database: &Path) -> Others {
 }
 
 /// Returns the `--output` file of a mount of `database` that was killed, if its journal is in one
-/// of `directories` and the file was never made.
+/// of `directories` and the file was never created.
 pub fn abandoned_output(database: &Path, directories: &[&Path]) -> Option<PathBuf> {
     directories
         .iter()
@@ -278,12 +277,12 @@ fn is_left_for(journal: &Path, database: &Path) -> bool {
     journal_state::fits(journal, database) && !is_in_use(journal)
 }
 
-/// Returns true if a mount writes to this journal. One that cannot be locked at all counts as left
-/// behind: who opens it is told why.
+/// Returns true if a mount writes to this journal. A journal that cannot be locked at all counts as
+/// abandoned; [`open`] then reports the cause.
 pub fn is_in_use(journal: &Path) -> bool {
     let is_begun = |file: &File| file.metadata().is_ok_and(|m| m.len() > 0);
     match journal_state::look(journal) {
-        // A mount is just making an empty one, and must not find it locked by this look.
+        // A mount may be creating an empty journal, and must not find it locked by this probe.
         Ok(file) if is_begun(&file) => {
             matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
         }
@@ -298,7 +297,7 @@ mod tests {
     use crate::journal::path_of;
 
     #[test]
-    fn a_journal_beside_another_name_is_found() {
+    fn a_journal_next_to_another_name_is_found() {
         let dir = std::env::temp_dir().join(format!("boltfs-beside-{}", std::process::id()));
         fs::create_dir_all(dir.join("elsewhere")).unwrap();
         let (db, link) = (dir.join("db"), dir.join("link"));
@@ -315,7 +314,7 @@ mod tests {
         fs::write(path_of(&dir.join("other")), "").unwrap();
         assert_eq!(others(&db).of_link, journal);
 
-        // In another directory the note leads to it, or it is said that nothing does.
+        // From another directory the xattr leads to the journal, or its absence is reported.
         let elsewhere = dir.join("elsewhere/db");
         fs::hard_link(&db, &elsewhere).unwrap();
         let is_supported = journal_xattr::read(&db) != RecordedJournal::Unsupported;

@@ -1,4 +1,4 @@
-//! How a journal relates to a database: its edits are in there already, fit it, or do not.
+//! Compares a journal with a database: its edits are already committed, still fit, or do not fit.
 
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;
@@ -11,11 +11,11 @@ use crate::view::plural;
 
 /// How a journal relates to a database.
 pub enum JournalRelation<'a> {
-    /// It holds no edit.
+    /// The journal holds no edit.
     Empty,
-    /// It is not a journal.
+    /// The file is not a journal.
     Foreign,
-    /// It holds edits, but its header is damaged: nobody knows which state they start from.
+    /// The journal holds edits, but its header is damaged, so their base state is unknown.
     Headless,
     /// Its edits were committed to the database by this transaction.
     Committed(u64),
@@ -27,9 +27,9 @@ pub enum JournalRelation<'a> {
     Outdated(Origin),
 }
 
-/// A damaged part of a journal. A record that was cut short by a crash is not damage.
+/// A damaged part of a journal. A last record that a crash has truncated is not damage.
 pub struct JournalDamage {
-    /// Where it starts, in bytes. Everything before it is sound.
+    /// Offset of the damage, in bytes. Everything before it is intact.
     pub at: u64,
     /// Length of the rest of the journal from there, in bytes.
     bytes: u64,
@@ -70,8 +70,8 @@ pub fn state<'a>(
     let origin = reader.origin();
     let mut committed = None;
     let mut count = |op: &Op<'_>, edits: &mut u64| match *op {
-        // A file may contain another journal, with commits that are not of this one: those have a
-        // lower number, or are not in the database.
+        // A value may contain another journal. Its commit records have a lower transaction ID, or
+        // are not in the database.
         Op::Commit { txid, checksum } => {
             let is_own = txid > origin.txid && has_state(mounted.metas(), txid, checksum);
             committed = committed.or(is_own.then_some(txid));
@@ -125,14 +125,14 @@ fn has_state(metas: &Metas, txid: u64, checksum: u64) -> bool {
         .any(|meta| meta.txid == txid && meta.checksum() == checksum)
 }
 
-/// Opens what has the name of a journal to read it, whoever put it there.
+/// Opens a file with the name of a journal for reading, whoever owns it.
 ///
 /// # Errors
-/// It cannot be opened, or is not a regular file.
+/// The file cannot be opened, or is not a regular file.
 pub fn look(path: &Path) -> io::Result<File> {
     let file = fs::OpenOptions::new()
         .read(true)
-        // Nobody may ever write to a FIFO.
+        // Opening a FIFO without a writer would block forever.
         .custom_flags(libc::O_NONBLOCK)
         .open(path)?;
     match file.metadata()?.is_file() {

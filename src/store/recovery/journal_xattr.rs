@@ -1,9 +1,9 @@
-//! The path of a journal, noted at its database.
+//! The extended attribute `user.boltfs.journal`, which records the path of a database's journal.
 //!
-//! A journal lies beside the name by which its database was mounted. From a hard link in another
-//! directory, or after a move to one, it cannot be found by that. So as long as there is a journal,
-//! the database carries its path in an extended attribute. A copy may carry it too, so the path
-//! counts only if the journal there fits.
+//! A journal is next to the name by which its database was mounted. That does not find it from a
+//! hard link in another directory, or after a move to one. So while a journal exists, the database
+//! carries its path in an xattr. A copy may carry the xattr too, so the path counts only if the
+//! journal there fits.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -15,18 +15,18 @@ use crate::host::file::xattr;
 
 const NAME: &str = "user.boltfs.journal";
 
-/// What a database says of its journal.
+/// The journal that a database's xattr names.
 #[derive(Debug, PartialEq, Eq)]
 pub enum RecordedJournal {
-    /// There was one here.
+    /// The recorded path.
     At(PathBuf),
-    /// There is none, or it lies beside this name.
+    /// No journal is recorded. One may still be next to the database.
     Nothing,
     /// Its file system keeps no extended attributes.
     Unsupported,
 }
 
-/// Notes that the journal of `database` is at `journal`.
+/// Records that the journal of `database` is at `journal`.
 ///
 /// # Errors
 /// The file system keeps no extended attributes, or has no room.
@@ -38,15 +38,15 @@ pub fn write(database: &File, journal: &Path) -> io::Result<()> {
     )?)
 }
 
-/// Removes the note.
+/// Removes the xattr.
 pub fn remove(database: &File) {
     if let Err(e) = xattr::remove(database, NAME) {
-        // Nothing is at that path any more.
+        // Harmless: no journal is at the recorded path any more.
         log::debug!("{NAME} stays: {e}");
     }
 }
 
-/// What was noted at the file `database`.
+/// Reads the xattr of the file `database`.
 pub fn read(database: &Path) -> RecordedJournal {
     match xattr::read_at(database, NAME) {
         Ok(Some(path)) => RecordedJournal::At(OsString::from_vec(path).into()),

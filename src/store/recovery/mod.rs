@@ -1,5 +1,5 @@
-//! The edits that an earlier mount left in its journal because it was killed: they are made pending
-//! again, dropped, or refused because they do not fit.
+//! Crash recovery: finds the journal of a killed mount, and recovers its edits, drops them, or
+//! refuses the mount because they do not fit the database.
 
 pub mod content;
 pub mod discard;
@@ -30,11 +30,11 @@ use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of
 
 pub use uncommitted::{refuse_beside_journal, warn_of_edits};
 
-/// Deals with the journal of an earlier mount, if there is one, and gives `store` a journal of its
-/// own. With no `decision` the person is asked.
+/// Handles the journal of an earlier mount, if there is one, and gives `store` its own journal.
+/// Without a `decision`, prompts the user.
 ///
 /// # Errors
-/// The edits wait for a decision, or cannot be made again. Nothing was changed.
+/// The edits need a decision, or cannot be replayed. Nothing was changed.
 pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
     let vfs = store.vfs();
     let mut own = path_of(store.target());
@@ -51,7 +51,7 @@ pub fn prepare(store: &Store, decision: Option<Decision>) -> Result<()> {
             if !left.stays {
                 own.clone_from(&left.path);
             }
-            resumed = take_up(store, left, &own, decision)?;
+            resumed = recover_or_drop(store, left, &own, decision)?;
         }
         None if wants_edits(decision) => warn_of_no_journal(store, &own),
         None => {}
@@ -67,8 +67,8 @@ fn wants_edits(decision: Option<Decision>) -> bool {
     matches!(decision, Some(Decision::Recover | Decision::RecoverPartial))
 }
 
-/// Finds the journal of an earlier mount: at `own`, where this mount keeps its journal, beside the
-/// database, or beside another name of the database.
+/// Finds the journal of an earlier mount: at `own` (the path of this mount's journal), next to the
+/// database, or next to another name of the database.
 fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<LeftoverJournal> {
     let exists = |path: &Path| path.symlink_metadata().is_ok();
     if exists(own) {
@@ -97,9 +97,9 @@ fn find(store: &Store, own: &Path, decision: Option<Decision>) -> Option<Leftove
     Some(LeftoverJournal { path, stays })
 }
 
-/// Recovers or drops the edits of a journal. Returns the journal to go on with, at `own`, if the
-/// edits are pending again.
-fn take_up(
+/// Recovers or drops the edits of a journal. If the edits are pending again, returns the journal to
+/// continue, at `own`.
+fn recover_or_drop(
     store: &Store,
     left: &LeftoverJournal,
     own: &Path,
@@ -171,7 +171,7 @@ fn take_up(
     remove(store, left).map(|()| None)
 }
 
-/// Removes a journal that is done with, unless this mount must leave it alone.
+/// Removes a journal that is no longer needed, unless this mount must leave it alone.
 fn remove(store: &Store, left: &LeftoverJournal) -> Result<()> {
     if left.stays {
         return Ok(());
@@ -199,13 +199,13 @@ fn open(path: &Path, store: &Store) -> Result<Option<DbFile>> {
         ),
         JournalOpenError::Lock(e) => Failure::new(
             format!("{shown}, which may hold edits of an earlier mount, cannot be locked: {e}"),
-            "Copy the database and this journal to a disk that knows locks, and mount there.",
+            "Copy the database and this journal to a file system with locks, and mount there.",
         ),
     })?;
     Ok(opened.map(|file| DbFile::from_file(file, path)))
 }
 
-/// Says that the edits of a journal are in the database already. A damaged journal is kept.
+/// Reports that the edits of a journal are already in the database. Keeps a damaged journal.
 fn note_committed(
     store: &Store,
     left: &LeftoverJournal,
@@ -227,26 +227,26 @@ fn note_committed(
     Ok(())
 }
 
-/// Says that the edits in a journal are dropped.
+/// Reports that the edits in a journal are dropped.
 fn note_discarded(left: &LeftoverJournal, damage: Option<&JournalDamage>) {
     let path = left.path.maybe_quote();
     match damage {
         _ if left.stays => log::warn!(
-            "the edits in {path} are left out. They stay there: they are those of the database, \
-             which this mount does not change"
+            "the edits in {path} are left out. They stay there, because they belong to the \
+             database, which this mount does not change"
         ),
         Some(damage) => log::warn!("dropped the edits in {path}, which was {damage}"),
         None => log::warn!("dropped the edits in {path}"),
     }
 }
 
-/// Answers `--recover` where there is no journal.
+/// Warns that `--recover` found no journal, and points to that of another output file, if any.
 fn warn_of_no_journal(store: &Store, own: &Path) {
     let directories = [store.path().parent(), own.parent()];
     let directories: Vec<_> = directories.into_iter().flatten().collect();
     let other = abandoned_output(store.path(), &directories).map_or(String::new(), |output| {
         format!(
-            ". {} holds edits of an earlier mount: take them up with --output {} --recover",
+            ". {} holds edits of an earlier mount: recover them with --output {} --recover",
             path_of(&output).maybe_quote(),
             output.maybe_quote()
         )

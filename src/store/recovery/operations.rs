@@ -1,4 +1,4 @@
-//! The operations in a journal, in words.
+//! Describes the operations of a journal for the user.
 
 use std::collections::HashMap;
 
@@ -9,13 +9,12 @@ use crate::vfs;
 use crate::view::name::Style;
 use crate::view::plural;
 
-/// Returns how many edits a journal holds, and the last of them in words,
-/// with keys named so.
+/// Counts the edits in a journal, and describes the last few. `names` is the style of key names.
 pub fn summary(journal: &[u8], names: Style) -> String {
     const SHOWN: usize = 5;
-    let mut words = OperationPrinter::new(names);
+    let mut printer = OperationPrinter::new(names);
     let ops = Reader::new(journal).into_iter().flatten();
-    let lines: Vec<String> = ops.filter_map(|op| words.describe(&op)).collect();
+    let lines: Vec<String> = ops.filter_map(|op| printer.describe(&op)).collect();
     let count = match lines.len() {
         0 => return "no edit".to_owned(),
         n => plural::count(n as u64, "edit"),
@@ -29,33 +28,36 @@ pub fn summary(journal: &[u8], names: Style) -> String {
     format!("{count} of an earlier mount ({more}{})", last.join("; "))
 }
 
-/// Returns the path of the value that operation `number` of a journal, from 1 on, starts from, with
-/// keys named so.
+/// Returns the path of the stored value that operation `number` (from 1) of a journal refers to.
 pub fn value_of(journal: Reader<'_>, number: u64, names: Style) -> String {
-    let mut words = OperationPrinter::new(names);
+    let mut printer = OperationPrinter::new(names);
     for (n, op) in (1..).zip(journal) {
         match &op {
-            Op::Stored { at, .. } if n == number => return words.path(at),
-            _ => words.describe(&op),
+            Op::Stored { at, .. } if n == number => return printer.path(at),
+            _ => printer.describe(&op),
         };
     }
     String::new()
 }
 
-/// Describes the records that do not fit, given by their indexes in rising order, with the reason.
+/// Describes the records that do not fit, given by their indexes in ascending order, with the
+/// reason.
 pub fn misfits(
     mut journal: Reader<'_>,
     misfits: &[(usize, vfs::Error)],
     names: Style,
 ) -> Vec<String> {
-    let (mut words, mut lines) = (OperationPrinter::new(names), Vec::new());
+    let (mut printer, mut lines) = (OperationPrinter::new(names), Vec::new());
     let mut misfits = misfits.iter().peekable();
     for (index, record) in std::iter::from_fn(|| journal.next_record()).enumerate() {
         let Some((_, why)) = misfits.next_if(|(misfit, _)| *misfit == index) else {
-            record.iter().for_each(|op| words.follow(op));
+            record.iter().for_each(|op| printer.follow(op));
             continue;
         };
-        let edits: Vec<_> = record.iter().filter_map(|op| words.describe(op)).collect();
+        let edits: Vec<_> = record
+            .iter()
+            .filter_map(|op| printer.describe(op))
+            .collect();
         let is_rmdir = record.iter().any(|op| matches!(op, Op::Rmdir { .. }));
         let effect = match why {
             vfs::Error::NotEmpty if is_rmdir => {
@@ -78,7 +80,7 @@ pub struct OperationPrinter {
 }
 
 impl OperationPrinter {
-    /// For operations whose keys are named so.
+    /// Creates a printer that shows keys in the style `names`.
     pub fn new(names: Style) -> OperationPrinter {
         OperationPrinter {
             names,
@@ -114,7 +116,7 @@ impl OperationPrinter {
         line
     }
 
-    /// Notes how an operation numbers or moves directories.
+    /// Tracks the directories that an operation numbers or moves.
     pub fn follow(&mut self, op: &Op<'_>) {
         match op {
             Op::Directory { at, number } if self.knows(at.dir) => {
@@ -157,7 +159,7 @@ impl OperationPrinter {
         })
     }
 
-    /// A directory keeps its number when it, or a directory above it, is renamed.
+    /// Updates the paths after a rename. A directory keeps its number when it or an ancestor moves.
     fn rename_dirs(&mut self, from: &DirKey<'_>, to: &DirKey<'_>, exchange: bool) {
         let (from, to) = (self.keys(from), self.keys(to));
         for path in self.dirs.values_mut() {

@@ -1,4 +1,4 @@
-//! Asks the person what to do with the edits of an earlier mount.
+//! Prompts the user to recover or discard the edits of an earlier mount.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
@@ -12,22 +12,21 @@ use crate::store::recovery::operations::summary;
 use crate::view::name::Style;
 use crate::view::visible::visible;
 
-/// What a person decides about the edits of an earlier mount.
+/// The user's decision about the edits of an earlier mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     /// Make them pending again.
     Recover,
-    /// Make those pending again that fit the database, and keep the journal.
+    /// Recover the edits that fit the database, and keep the journal.
     RecoverPartial,
     /// Drop them.
     Discard,
 }
 
-/// Says what the journal at `path` holds, and asks on the terminal.
+/// Summarizes the journal at `path`, and prompts on the terminal.
 ///
 /// # Errors
-/// There is no terminal, or the person does not decide. The message names the options to mount
-/// with.
+/// There is no terminal, or the user quits. The message names the options to mount with.
 pub fn ask(
     path: &Path,
     journal: &[u8],
@@ -39,12 +38,12 @@ pub fn ask(
     let (holds, next) = match damage {
         None => (
             format!("{shown} holds {summary}, never committed"),
-            "Mount with --recover to have them pending again, or with --discard to drop them.",
+            "Mount with --recover to make them pending again, or with --discard to drop them.",
         ),
         Some(damage) => (
             format!("{shown} is {damage}. Before that it holds {summary}, never committed"),
-            "Mount with --recover to have those before the damage pending again and the damaged \
-             journal kept under another name, or with --discard to drop all of them.",
+            "Mount with --recover to restore the edits before the damage (the damaged journal is \
+             kept under another name), or with --discard to drop all of them.",
         ),
     };
     let undecided = || {

@@ -1,4 +1,4 @@
-//! Why the edits of an earlier mount cannot be recovered, and what to do about it.
+//! Error messages for edits of an earlier mount that cannot be recovered.
 
 use std::path::Path;
 
@@ -10,21 +10,21 @@ use crate::keyspace::objects::ObjectFormat;
 use crate::store::open_store::Store;
 use crate::vfs;
 
-/// The advice where not all edits fit the database.
+/// Advice if not all edits fit the database.
 const PARTIAL: &str = "To recover the edits that still fit, mount with --recover-partial.";
 
-/// The file is not a journal, or belongs to another user.
+/// Reports that the file is not a journal, or belongs to another user.
 pub fn foreign(path: &Path) -> Failure {
     Failure::new(
         format!(
-            "{} is not a journal that boltfs made for you",
+            "{} is not a boltfs journal, or belongs to another user",
             path.maybe_quote()
         ),
         "Look at it, and move it away.",
     )
 }
 
-/// The header is damaged, so nobody knows which state the edits start from.
+/// Reports a damaged header: the base state of the edits is unknown.
 pub fn headless(path: &Path) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(
@@ -36,19 +36,19 @@ pub fn headless(path: &Path) -> Failure {
     )
 }
 
-/// A part of the journal cannot be read.
+/// Reports that a part of the journal cannot be read.
 pub fn unreadable(path: &Path) -> Failure {
     Failure::new(
         format!(
-            "not all of {}, which may hold edits of an earlier mount, can be read: its disk fails, \
-             or another program cuts it",
+            "{}, which may hold edits of an earlier mount, cannot be read completely: its disk \
+             fails, or another program has truncated it",
             path.maybe_quote()
         ),
-        "Nothing was changed. Copy what can be read of it to another disk, and move it away.",
+        "Nothing was changed. Copy its readable part to another disk, and move it away.",
     )
 }
 
-/// The edits start from the state of the meta page that is not mounted.
+/// Reports that the edits start from the state of the meta page that is not mounted.
 pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
     let vfs = store.vfs();
@@ -82,7 +82,7 @@ pub fn other_meta(path: &Path, store: &Store, origin: Origin) -> Failure {
     )
 }
 
-/// The edits start from a state that the database no longer has.
+/// Reports that the edits start from a state that the database no longer has.
 pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
     let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
     let txid = store.vfs().snapshot().meta().txid;
@@ -93,15 +93,16 @@ pub fn outdated(path: &Path, store: &Store, origin: Origin) -> Failure {
             origin.txid
         ),
         format!(
-            "They are not mixed. {}{PARTIAL} See them with: boltfs journal {journal}. To mount \
-             without them, move the journal away, or drop it: boltfs --discard {database} \
-             MOUNTPOINT",
+            "They cannot be combined automatically. {}{PARTIAL} See them with: boltfs journal \
+             {journal}. To mount without them, move the journal away, or drop it: boltfs \
+             --discard {database} MOUNTPOINT",
             same_wal(store)
         ),
     )
 }
 
-/// In a data directory, the state that edits start from depends on how much of the WAL is replayed.
+/// Returns a hint for a data directory, where the base state depends on how much of the WAL is
+/// replayed.
 fn same_wal(store: &Store) -> &'static str {
     match store.commit_target {
         Some(_) => "If that mount had --include-uncommitted or --ignore-wal, give the same here. ",
@@ -109,7 +110,7 @@ fn same_wal(store: &Store) -> &'static str {
     }
 }
 
-/// The database has the transaction that the edits start from, with another value at `place`.
+/// Reports that the database has the base transaction of the edits, but another value at `place`.
 pub fn restored(path: &Path, store: &Store, place: &str) -> Failure {
     let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
     Failure::new(
@@ -119,18 +120,18 @@ pub fn restored(path: &Path, store: &Store, place: &str) -> Failure {
             place.maybe_quote()
         ),
         format!(
-            "They are not mixed, and nothing was changed. {PARTIAL} See them with: boltfs journal \
+            "Nothing was changed. {PARTIAL} See them with: boltfs journal \
              {journal}. To mount without them, move the journal away, or drop it: boltfs \
              --discard {database} MOUNTPOINT"
         ),
     )
 }
 
-/// An operation cannot be made again, because of this error.
-pub fn not_repeated(path: &Path, number: u64, e: &vfs::Error) -> Failure {
+/// Reports that operation `number` cannot be replayed.
+pub fn not_replayed(path: &Path, number: u64, e: &vfs::Error) -> Failure {
     let journal = path.maybe_quote();
     Failure::new(
-        format!("operation {number} of {journal} cannot be made again: {e}"),
+        format!("operation {number} of {journal} cannot be replayed: {e}"),
         format!(
             "Nothing was changed. {PARTIAL} See the operations with: boltfs journal {journal}. \
              --discard drops them."
@@ -138,9 +139,9 @@ pub fn not_repeated(path: &Path, number: u64, e: &vfs::Error) -> Failure {
     )
 }
 
-/// The edits were made with `--raw` and this mount is without, or the other way round: the same
-/// content would be stored differently.
-pub fn made_otherwise(path: &Path, raw: bool) -> Failure {
+/// Reports that the edits and this mount differ in `--raw`: the same content would be stored
+/// differently.
+pub fn raw_differs(path: &Path, raw: bool) -> Failure {
     let journal = path.maybe_quote();
     let (with, change) = if raw {
         ("with", "Add")
@@ -148,27 +149,29 @@ pub fn made_otherwise(path: &Path, raw: bool) -> Failure {
         ("without", "Omit")
     };
     Failure::new(
-        format!("the edits in {journal} were made {with} --raw, and mean something else"),
+        format!(
+            "the edits in {journal} were made {with} --raw, and would be misread in this mount"
+        ),
         format!("{change} --raw to recover them; --discard drops them."),
     )
 }
 
-/// The edits were made in a mount that showed Kubernetes objects in another form; `None`: in one
+/// Reports that the edits were made with another format of Kubernetes objects; `None` is a format
 /// that this version does not know.
-pub fn shown_otherwise(path: &Path, objects: Option<ObjectFormat>) -> Failure {
+pub fn format_differs(path: &Path, objects: Option<ObjectFormat>) -> Failure {
     let name = objects.map_or("of a later version", ObjectFormat::name);
     Failure::new(
         format!(
-            "the edits in {} were made with -o k8s={name}, and mean something else",
+            "the edits in {} were made with -o k8s={name}, and would be misread in this mount",
             path.maybe_quote()
         ),
         format!("Mount with -o k8s={name} to recover them; --discard drops them."),
     )
 }
 
-/// The edits were made with the cluster's keys and this mount is without, or the other way round:
-/// what is edited looked different.
-pub fn encrypted_otherwise(path: &Path, encrypted: bool) -> Failure {
+/// Reports that the edits and this mount differ in `--encryption-config`: the edited files had
+/// other content.
+pub fn encryption_differs(path: &Path, encrypted: bool) -> Failure {
     let journal = path.maybe_quote();
     let (with, next) = match encrypted {
         true => ("with", "Give the same key file to recover them"),
@@ -176,7 +179,8 @@ pub fn encrypted_otherwise(path: &Path, encrypted: bool) -> Failure {
     };
     Failure::new(
         format!(
-            "the edits in {journal} were made {with} --encryption-config, and mean something else"
+            "the edits in {journal} were made {with} --encryption-config, and would be misread in \
+             this mount"
         ),
         format!("{next}; --discard drops them."),
     )

@@ -1,4 +1,4 @@
-//! Makes the edits of a journal pending again: all of them, or those that fit the database.
+//! Replays a journal so that its edits are pending again: all of them, or the ones that fit.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,16 +17,17 @@ use crate::vfs::{self, ENCRYPTS, JournalStorage, Replayed, Resumed, Selected};
 use crate::view::plural;
 use crate::view::visible::visible;
 
-/// The end of the name under which a damaged journal is kept.
+/// The suffix under which a damaged journal is kept.
 pub const DAMAGED: &str = ".damaged";
-/// The end of the name under which a journal is kept after a partial recovery.
+/// The suffix under which a journal is kept after a partial recovery.
 const KEPT: &str = ".kept";
 
 /// A journal that an earlier mount left.
 pub struct LeftoverJournal {
-    /// Where the journal is.
+    /// The path of the journal.
     pub path: PathBuf,
-    /// The journal belongs to the database, and this mount commits to a copy: it is not changed.
+    /// True if the journal must not be changed: it belongs to the database, and this mount commits
+    /// to a copy.
     pub stays: bool,
 }
 
@@ -39,8 +40,8 @@ pub fn journal_file(store: &Store, path: PathBuf) -> JournalFile {
     }
 }
 
-/// Makes the edits of a journal pending again. Returns the journal to go on with, at `own`: the
-/// same file, or a copy if that must not be changed.
+/// Replays all edits of a journal. Returns the journal to continue, at `own`: the same file, or a
+/// copy if the original must not be changed.
 pub fn recover(
     store: &Store,
     left: &LeftoverJournal,
@@ -127,20 +128,20 @@ pub fn recover_partial(
     resume(own, disk, reader.valid_len(), replayed)
 }
 
-/// Verifies that this mount shows values as the earlier one did, and takes over its order to raise
-/// etcd's revision.
+/// Verifies that this mount presents values as the earlier one did, and adopts its
+/// `--bump-revision`.
 fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     let (vfs, journal) = (store.vfs(), path.maybe_quote());
     if origin.raw != vfs.options().view.raw {
-        return Err(refusals::made_otherwise(path, origin.raw));
+        return Err(refusals::raw_differs(path, origin.raw));
     }
     let objects = origin.objects;
     if objects & ENCRYPTS != vfs.encrypts_mark() {
-        return Err(refusals::encrypted_otherwise(path, objects & ENCRYPTS != 0));
+        return Err(refusals::encryption_differs(path, objects & ENCRYPTS != 0));
     }
     let objects = ObjectFormat::of_number(objects & !ENCRYPTS);
     if objects != Some(vfs.options().view.objects) {
-        return Err(refusals::shown_otherwise(path, objects));
+        return Err(refusals::format_differs(path, objects));
     }
     let bump = i64::try_from(origin.bump).unwrap_or(i64::MAX);
     let raises = vfs.recover_bump(bump).map_err(|e| {
@@ -149,8 +150,8 @@ fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     })?;
     if raises {
         log::warn!(
-            "the commit raises etcd's revision by {bump} and has it compact all older ones, as the \
-             earlier mount was told"
+            "the commit raises etcd's revision by {bump} and marks all older ones as compacted, as \
+             requested for the earlier mount"
         );
     }
     Ok(())
@@ -165,11 +166,11 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
             let place = operations::value_of(reader.again(), number, names);
             refusals::restored(path, store, &place)
         }
-        e => refusals::not_repeated(path, number, &e),
+        e => refusals::not_replayed(path, number, &e),
     })
 }
 
-/// Says how much was recovered from the journal at `path`.
+/// Reports how much was recovered from the journal at `path`.
 fn report(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
     let (vfs, journal) = (store.vfs(), path.maybe_quote());
     let changes = vfs.pending_count().map_err(|e| {
@@ -191,13 +192,13 @@ fn report(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
 fn resume(path: &Path, disk: Box<dyn Disk>, valid: u64, replayed: Replayed) -> Result<Resumed> {
     let journal = path.maybe_quote();
     let journal = Journal::resume(disk, valid).map_err(|e| {
-        let what = format!("cannot go on with {journal}: {e}");
+        let what = format!("cannot continue {journal}: {e}");
         Failure::new(what, "The edits are still in it. Check its disk.")
     })?;
     Ok(Resumed { journal, replayed })
 }
 
-/// Says what could not be recovered from the end of a journal. A damaged journal is kept.
+/// Warns of an unrecoverable end of a journal. Keeps a copy of a damaged journal.
 fn warn_of_lost_end(
     left: &LeftoverJournal,
     file: &DbFile,
@@ -207,14 +208,13 @@ fn warn_of_lost_end(
     let (journal, incomplete) = (left.path.maybe_quote(), reader.rest());
     match damage {
         Some(damage) if left.stays => {
-            log::warn!("{journal} is {damage}. They could not be recovered with what comes before")
+            log::warn!("{journal} is {damage}. Only the edits before the damage were recovered")
         }
         Some(damage) => {
             let kept = keep(&left.path, file, DAMAGED)?;
             log::warn!(
-                "{journal} is {damage}. They could not be recovered with what comes before, and \
-                 are kept: the whole journal as it was is now {0}. See what it holds: boltfs \
-                 journal {0}",
+                "{journal} is {damage}. Only the edits before the damage were recovered; the whole \
+                 journal is kept as {0}. See what it holds: boltfs journal {0}",
                 kept.maybe_quote()
             );
         }
@@ -227,7 +227,7 @@ fn warn_of_lost_end(
     Ok(())
 }
 
-/// Makes a journal at `own` from the first `len` bytes of `journal`.
+/// Creates a journal at `own` from the first `len` bytes of `journal`.
 fn copy_to(own: &Path, journal: &DbFile, len: u64) -> io::Result<Box<dyn Disk>> {
     let mut place = JournalFile::new(own.to_owned());
     let new = place.create()?;
@@ -249,7 +249,7 @@ pub fn keep(path: &Path, file: &DbFile, suffix: &str) -> Result<PathBuf> {
         };
         Failure::new(
             format!(
-                "{} {why}, and cannot be kept under another name beside it: {e}",
+                "{} {why}, and no copy of it can be kept next to it: {e}",
                 path.maybe_quote()
             ),
             "Nothing was changed. Make room for a copy of it there.",

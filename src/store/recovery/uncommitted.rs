@@ -1,4 +1,4 @@
-//! Finds the uncommitted edits of a database. Mounts and commands all ask [`find`].
+//! Finds the uncommitted edits of a database. All mounts and commands use [`find`].
 
 use std::path::{Path, PathBuf};
 
@@ -20,15 +20,15 @@ pub struct Uncommitted {
     pub relation: Relation,
 }
 
-/// Why a journal is taken for that of a database.
+/// The evidence that a journal belongs to a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
     /// The journal is named after the database, or after a hard link to it.
     Own,
-    /// The journal fits, and the file that it is named after does not exist. The database has a
-    /// note of this journal, or cannot carry one: it was probably renamed.
+    /// The journal fits, and the file that it is named after does not exist. The database records a
+    /// journal in its xattr, or cannot have one: it was probably renamed.
     Renamed,
-    /// Likewise, but the database has no note of this journal. It may belong to a copy, or to a
+    /// Likewise, but the database records no journal. The journal may belong to a copy, or to a
     /// mount with `--output`.
     Unsure,
 }
@@ -115,8 +115,8 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
     let shown = database.maybe_quote();
     if is_in_use(journal) {
         log::warn!(
-            "{shown} is mounted for editing now. What is edited there and not committed is left \
-             out here: see it with boltfs status"
+            "{shown} is mounted for editing now. The uncommitted edits of that mount are left out \
+             here: see them with boltfs status"
         );
         return;
     }
