@@ -55,10 +55,7 @@ fn a_commit_that_cannot_be_noted_is_one_all_the_same_as_root() {
     let output = output.expect_success();
     assert_eq!(output.text(), "Nothing was changed in it.\n");
     let said = output.stderr;
-    assert!(
-        said.contains("0 keys added, 1 changed, 0 deleted"),
-        "{said}"
-    );
+    assert!(said.contains(": 1 key changed\n"), "{said}");
     assert!(said.contains("nothing to commit"), "{said}");
     assert_eq!(case.value("b", "text").as_deref(), Some("six"));
 }

@@ -24,7 +24,7 @@ fn rm_takes_a_bucket_and_paths_inside_it_in_any_order() {
         let case = with_content(&content);
         let output = case.sh(&format!("boltfs rm -r db {paths}"));
         let said = output.expect_success().stderr;
-        let counts = "0 changed, 3 deleted; 0 buckets added, 0 moved, 3 deleted";
+        let counts = ": 3 keys deleted; 3 buckets deleted";
         assert!(said.contains(counts), "{paths}: {said}");
         tree([kept()]).assert_same(&case.content(), paths);
         Oracle::shared().assert_sound(&case.db());

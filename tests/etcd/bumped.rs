@@ -38,7 +38,7 @@ fn a_mount_raises_the_revision_once() {
         let said = mount.umount();
         let last = revision + BY + edits;
         if edits == 0 {
-            let raised = format!("0 keys of etcd added, 0 changed, 0 deleted, revision {last};");
+            let raised = format!("etcd keys: unchanged, revision {last};");
             assert!(said.contains(&raised), "{said}");
         } else {
             assert!(said.contains("nothing more to commit"), "{said}");

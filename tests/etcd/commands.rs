@@ -358,7 +358,8 @@ fn what_etcd_would_not_start_from_is_not_committed() {
     let output = case
         .sh("boltfs mv --force db members alarm")
         .expect_success();
-    let said = "etcd does not start from this any more: alarm/members: its key must be an alarm";
+    let said =
+        "etcd can no longer start from this database: alarm/members: its key must be an alarm";
     assert!(output.stderr.contains(said), "{output}");
     // It was wrong before.
     case.sh("boltfs mv db alarm/members members")

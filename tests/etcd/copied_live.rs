@@ -74,7 +74,7 @@ fn each_copy_of_a_busy_etcd_is_one_state() {
         command.arg("snapshot").arg(etcd.database()).arg(&copy);
         let is_frozen = round % 3 == 2;
         let (option, how) = match is_frozen {
-            true => (&["--freeze"][..], "and goes on"),
+            true => (&["--freeze"][..], "and has resumed"),
             false => (
                 &["--wait", "300"][..],
                 "no commit ended while it was copied",

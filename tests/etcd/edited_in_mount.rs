@@ -62,7 +62,7 @@ fn objects_are_edited_with_the_tools_that_people_use() {
     assert_eq!(pending.lines().count(), 5, "{pending}");
     let said = mount.umount();
     assert!(
-        said.contains("2 keys of etcd added, 1 changed, 2 deleted"),
+        said.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
         "{said}"
     );
 
@@ -213,7 +213,7 @@ fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
         "{seen}"
     );
     mount.sh(&format!("cp .etcd@{revision}{CONFIG} .etcd{CONFIG}"));
-    assert!(mount.umount().contains("1 key of etcd added"));
+    assert!(mount.umount().contains("etcd keys: 1 added"));
     let now = values(&file);
     let (start, rest) = before.split_once("  finalizers:\n").unwrap();
     let (_, rest) = rest.split_once('\n').unwrap();
@@ -363,7 +363,7 @@ fn edits_of_a_killed_mount_are_taken_up() {
     assert!(refused.stderr.contains("k8s=yaml"), "{refused}");
     let mount = Mount::new(&file, &["--recover"]);
     let said = mount.umount();
-    assert!(said.contains("0 keys of etcd added, 1 changed"), "{said}");
+    assert!(said.contains("etcd keys: 1 changed"), "{said}");
     let after = values(&file);
     assert!(yaml(&after[CONFIG]).contains("port = 8081"));
     let events = |values: &BTreeMap<String, Vec<u8>>| {

@@ -187,12 +187,9 @@ fn what_a_compaction_has_kept_can_be_put_back() {
         (output.text(), records(&open(&made)).len())
     };
     let (said, certain) = salvage(&[], "certain.db");
-    assert!(said.contains("; --likely puts back what "), "{said}");
+    assert!(said.contains("; --likely restores the ones "), "{said}");
     let (said, likely) = salvage(&["--likely"], "likely.db");
-    assert!(
-        said.contains(" put back that probably belong there"),
-        "{said}"
-    );
+    assert!(said.contains(" that probably belong there"), "{said}");
     assert!(certain < likely && likely >= records(&sound).len());
 }
 

@@ -147,7 +147,7 @@ fn a_mount_outlives_the_truncation_of_its_database() {
         let output = mount.umount_with(&[]).expect_failure();
         assert_eq!(output.code(), Some(1), "{output}");
         assert!(output.stderr.contains("NOT COMMITTED"), "{output}");
-        assert!(output.stderr.contains("was cut to"), "{output}");
+        assert!(output.stderr.contains("was truncated from"), "{output}");
         assert!(output.stderr.contains("Your edits are safe in"), "{output}");
         mount.wait_until_gone();
     }
@@ -214,7 +214,7 @@ const FOREIGN: [(&str, Foreign, &str); 5] = [
             let other = File::options().write(true).open(file).unwrap();
             other.set_modified(std::time::SystemTime::now()).unwrap();
         },
-        "or its time was",
+        "modification time has changed",
     ),
     (
         "one byte",

@@ -240,7 +240,7 @@ fn fails_while_mounted(
     // The last step of all: what has been done cannot be taken back, nor built on.
     let made = text.contains("The file shows transaction 5;");
     let kept = match made {
-        true => " Your edits are still to be seen, and kept in ",
+        true => " Your edits are still visible, and kept in ",
         false => " Your edits are still pending, and kept in ",
     };
     assert!(text.contains(kept), "{what}: {text}");

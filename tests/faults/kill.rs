@@ -289,7 +289,7 @@ fn edits_are_not_mixed_with_a_database_that_was_changed_since() {
         .arg(mountpoint.path())
         .run()
         .expect_failure();
-    for word in ["changed since", "not mixed", "boltfs journal"] {
+    for word in ["changed since", "cannot be combined", "boltfs journal"] {
         assert!(output.stderr.contains(word), "{output}");
     }
     assert!(killed.journal.exists(), "the journal was not kept");

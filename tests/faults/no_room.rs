@@ -30,10 +30,7 @@ fn a_limit_to_the_size_of_files_is_only_an_error() {
     ));
     let output = output.expect_success();
     assert!(output.stderr.contains("File too large"), "{output}");
-    assert!(
-        output.stderr.contains("0 keys added, 1 changed, 0 deleted"),
-        "{output}"
-    );
+    assert!(output.stderr.contains(": 1 key changed\n"), "{output}");
 
     // A commit reaches it.
     let grown = dump(&case.db());
@@ -119,7 +116,7 @@ fn a_full_disk_takes_removals_as_root() {
     ));
     let output = output.expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
-    assert!(output.stderr.contains("90 deleted"), "{output}");
+    assert!(output.stderr.contains("90 keys deleted"), "{output}");
     assert_eq!(case.value("b", "key001"), None);
     assert_eq!(case.value("b", "key050"), None);
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));

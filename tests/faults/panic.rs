@@ -40,10 +40,9 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         let text = output.text();
         let journal = format!("{}.boltfs-journal", case.db().display());
         let told = format!(
-            "first\nb\nnew\nNOT COMMITTED: boltfs failed in its own code while it answered a \
-             request, and what is pending may be half done; please report this. Nothing was \
-             written. Your edits are still to be seen, and kept in {journal}. No more are taken: \
-             unmount.\n1\n"
+            "first\nb\nnew\nNOT COMMITTED: internal error in boltfs while it served a request: the \
+             pending edits may be incomplete; please report this. Nothing was written. Your edits \
+             are still visible, and kept in {journal}. No more edits are accepted: unmount.\n1\n"
         );
         assert_eq!(text, told);
         assert_eq!(
@@ -55,7 +54,7 @@ fn a_panic_fails_one_request_and_commits_nothing() {
         assert_failed(
             &ended,
             1,
-            "boltfs: NOT COMMITTED: boltfs failed in its own code ",
+            "boltfs: NOT COMMITTED: internal error in boltfs ",
         );
         assert_failed(
             &ended,

@@ -132,7 +132,7 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
     };
     shell("setfattr -n user.origin -v talos *.db; chmod 640 *.db; ln *.db other");
     let said = compact(&[&path, &"--in-place"]);
-    assert_said(&said, 0, "is still there under 1 other name (hard links)");
+    assert_said(&said, 0, "remains under 1 other name (hard links)");
     let kept = shell("getfattr --only-values -n user.origin *.db; stat -c ' %a %h' *.db");
     assert_eq!(kept.stdout, b"talos 640 1\n");
     // What was deleted would stay there.

@@ -307,11 +307,7 @@ fn an_etcd_snapshot_stays_one() {
         .unwrap();
     let done = repair(&path, &[]);
     assert_said(&done, 0, "both meta pages are valid");
-    assert_said(
-        &done,
-        0,
-        "does not match what is before it, and is left out",
-    );
+    assert_said(&done, 0, "does not match its content, and is left out");
     assert_ne!(fs::metadata(&path).unwrap().ino(), inode);
     assert_bbolt_takes(&path, &before, "etcd-snapshot.db");
 

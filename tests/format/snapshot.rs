@@ -170,7 +170,7 @@ fn a_file_system_that_shares_blocks_copies_at_once_as_root() {
         let _writer = Writer::start(&path, 30_000);
         for _ in 0..5 {
             let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
-            assert_said(&output, 0, "the file system has copied it at one moment");
+            assert_said(&output, 0, "the file system cloned it atomically");
             take(&copy);
         }
     }

@@ -105,6 +105,6 @@ fn twenty_thousand_buckets_inside_each_other() {
     assert!(pending.starts_with("deleted\tn/\t"), "{pending}");
     assert_eq!(pending.lines().count(), 1);
     let report = mount.umount();
-    assert!(report.contains("20000 deleted"), "{report}");
+    assert!(report.contains("20000 buckets deleted"), "{report}");
     Oracle::shared().assert_sound(&database);
 }

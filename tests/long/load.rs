@@ -276,7 +276,7 @@ fn a_bucket_of_a_million_keys_listed_grepped_and_half_deleted() {
     );
     let report = mount.umount();
     assert!(
-        report.contains(&format!("{} deleted", KEYS / 2)),
+        report.contains(&format!("{} keys deleted", KEYS / 2)),
         "{report}"
     );
     Oracle::shared().assert_sound(&database);

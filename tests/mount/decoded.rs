@@ -130,13 +130,11 @@ fn a_structure_that_an_edit_breaks_is_named() {
         assert!(
             output
                 .stderr
-                .contains("--strict commits nothing with a remark"),
+                .contains("--strict commits nothing while an edit"),
             "{output}"
         );
         assert!(
-            output
-                .stderr
-                .contains("to take this commit back, before any"),
+            output.stderr.contains("to undo this commit, before any"),
             "{output}"
         );
     }

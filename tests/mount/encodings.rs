@@ -53,6 +53,6 @@ fn json_keeps_its_encoding_and_says_where_it_is_broken() {
         "json",
         broken,
         "{\n  \"a\": 1\n  \"b\": 2\n}\n",
-        "to take this commit back, before",
+        "to undo this commit, before",
     );
 }

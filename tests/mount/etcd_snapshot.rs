@@ -163,7 +163,7 @@ fn a_wrong_hash_is_left_out() {
     assert!(
         output
             .stderr
-            .contains("does not match what is before it; a commit leaves it out\n"),
+            .contains("does not match its content; a commit leaves it out\n"),
         "{output}"
     );
     assert!(

@@ -199,7 +199,7 @@ fn options_that_mean_nothing_are_refused_as_root() {
     refused("gid=", "'gid=': there is no such group");
     refused("umask=99", "'umask=99': give three octal digits");
     refused("backup=", "'backup=': give the file");
-    refused("remount,ro", "cannot be changed while it is mounted");
+    refused("remount,ro", "remount is not supported");
 
     let output = done(
         &case,
@@ -222,7 +222,7 @@ fn options_that_mean_nothing_are_refused_as_root() {
     assert!(options.starts_with("ro,"), "{output}");
     assert!(output.stderr.contains("none does not exist"), "{output}");
     assert!(
-        output.stderr.contains("unmount it (which commits)"),
+        output.stderr.contains("unmount (which commits)"),
         "{output}"
     );
 }

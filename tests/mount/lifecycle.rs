@@ -263,7 +263,7 @@ fn a_dead_mount_gives_way() {
         !case.is_locked()
     });
     let output = case.boltfs(&["--recover", "db", "mnt"]).expect_success();
-    assert!(output.stderr.contains("whose process had died"), "{output}");
+    assert!(output.stderr.contains("removed a stale mount"), "{output}");
     case.boltfs(&["umount", "mnt"]).expect_success();
     assert!(case.line().is_none());
     assert_eq!(case.value("b", "k").as_deref(), Some("edited"));

@@ -120,9 +120,9 @@ fn an_ordinary_user_mounts_through_fusermount3_as_root() {
     for wanted in [
         "Ask root to put a line `user_allow_other` into /etc/fuse.conf",
         "Ask root to let users open it (chmod 666 /dev/fuse",
-        "cannot be written: Permission denied. To look only, mount it with -r; \
-         to edit it, work as a user who may write it, or let the commit make a copy: --output FILE",
-        "cannot be opened: permission denied. Run boltfs as a user who may",
+        "cannot be written: Permission denied. To browse it, mount it with -r. To edit it, run \
+         boltfs as a user with write access, or commit to a copy: --output FILE",
+        "cannot be opened: permission denied. Run boltfs as a user with access",
     ] {
         assert!(
             lines.next().is_some_and(|line| line.contains(wanted)),
@@ -192,7 +192,7 @@ fn a_reader_of_the_database_can_edit_a_copy_as_root() {
         "{output}"
     );
     assert!(
-        text.contains("\nboltfs: dry run, nothing was written; "),
+        text.contains("\nboltfs: dry run: would commit "),
         "{output}"
     );
     // It cannot be given the group of the database.

@@ -26,7 +26,7 @@ fn the_usual_tools_take_all_that_is_there() {
     let said = case.sh("TMPDIR=$PWD/tmp boltfs -o salvage db mnt");
     let said = said.expect_success().stderr;
     assert!(
-        said.contains("this is what could be saved: 1 place is missing"),
+        said.contains("shows the salvaged data: 1 part is missing"),
         "{said}"
     );
     case.sh(

@@ -77,9 +77,8 @@ fn a_report_that_nobody_waited_for_is_in_syslog_as_root() {
         "<30>boltfs[PID]: {db} is mounted on {}",
         logged.case.join("mnt").display()
     );
-    let committed = format!(
-        "<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed, 0 deleted"
-    );
+    let committed =
+        format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
     let note = "<29>boltfs[PID]: note: b/4913: looks like an editor's leftover; \
                 delete it if you did not mean it";
     assert_eq!(log[..2], [mounted, committed]);

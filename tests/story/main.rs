@@ -158,10 +158,7 @@ fn a_dead_member_is_removed_and_the_cluster_lives() {
     assert!(dead_is_stored);
     let report = mount.umount();
     assert!(report.contains("committed transaction"), "{report}");
-    assert!(
-        report.contains("0 keys added, 0 changed, 1 deleted"),
-        "{report}"
-    );
+    assert!(report.contains(": 1 key deleted"), "{report}");
 
     Oracle::shared().assert_sound(&broken.copy);
     let mut expected = before;
@@ -244,10 +241,7 @@ fn etcd_lives_after_vim_has_saved_each_of_its_values() {
     assert_eq!(mount.sh("cat .boltfs/pending"), "");
     mount.sh(&format!("rm \"$(grep -l {} members/*)\"", broken.dead_peer));
     let report = mount.umount();
-    assert!(
-        report.contains("0 keys added, 0 changed, 1 deleted"),
-        "{report}"
-    );
+    assert!(report.contains(": 1 key deleted"), "{report}");
     Oracle::shared().assert_sound(&broken.copy);
     broken.prove_cured(&broken.copy);
 }

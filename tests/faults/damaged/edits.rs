@@ -418,7 +418,7 @@ fn a_commit_refused_by_damage_says_what_to_do() {
     assert_failed(
         &output,
         1,
-        "copy what it shows to a new bucket (cp -r BUCKET/* NEW/)",
+        "Copy its readable keys to a new bucket (cp -r BUCKET/* NEW/)",
     );
     assert_failed(&output, 1, "db.boltfs-journal: mount again with --recover.");
     assert_kept(

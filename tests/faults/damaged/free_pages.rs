@@ -50,7 +50,7 @@ fn what_a_commit_replaces_is_listed_as_free() {
     let said = case.sh(line).expect_success();
     assert!(
         said.stderr
-            .contains("note: 1 page is neither in use nor listed as free"),
+            .contains("note: 1 page is neither in use nor in the freelist"),
         "{said}"
     );
     let errors = Oracle::shared().check(&case.db()).unwrap();

@@ -236,7 +236,7 @@ fn cannot_be_read_as_a_whole(case: &Case, bad: u64) {
     assert!(
         output
             .stderr
-            .contains("NOT COMMITTED: cannot make a new file for"),
+            .contains("NOT COMMITTED: cannot create a new file for"),
         "{output}"
     );
     assert!(output.stderr.contains("Your edits are safe in"), "{output}");
@@ -264,9 +264,9 @@ fn a_journal_that_the_disk_fails_to_read() {
         let out = out.to_str().unwrap();
         for option in ["--recover", "--discard"] {
             let refused = case.boltfs(&[option, "--output", out, "db", "mnt"]);
-            let what = format!("boltfs: not all of {out}.boltfs-journal, which may hold edits of");
+            let what = format!("boltfs: {out}.boltfs-journal, which may hold edits of");
             assert_failed(&refused, 1, &what);
-            assert_failed(&refused, 1, "can be read: its disk fails");
+            assert_failed(&refused, 1, "cannot be read completely: its disk fails");
         }
         assert!(disk.bytes() == journal);
         let shown = case.boltfs(&["journal", disk.path().to_str().unwrap()]);

@@ -63,7 +63,7 @@ fn what_is_left_can_be_read() {
         for options in ["", "--dry-run", "--output out"] {
             let output = case.sh(&format!("boltfs {options} db mnt"));
             assert_failed(&output, 1, "truncated: the meta page says");
-            let look = format!("looked at: boltfs -r {} MOUNTPOINT", case.db().display());
+            let look = format!("To browse it: boltfs -r {} MOUNTPOINT", case.db().display());
             assert_failed(&output, 1, &look);
             assert!(case.line().is_none() && !case.join("out").exists());
         }
@@ -77,10 +77,10 @@ fn what_is_left_can_be_read() {
         assert!(again == (found.clone(), failed));
         let _ = case.sh("grep -r nothing mnt mnt/.boltfs/base");
         let said = said(&case);
-        let start = format!("boltfs: warning: {} is cut off: ", case.db().display());
+        let start = format!("boltfs: warning: {} is truncated: ", case.db().display());
         assert!(said.starts_with(&start), "{said}");
         assert_eq!(said.lines().count(), 1, "{said}");
-        assert!(said.contains(&format!("and it has {len}. ")), "{said}");
+        assert!(said.contains(&format!("but it has only {len}. ")), "{said}");
         let status = case.boltfs(&["status", "mnt"]).expect_success().text();
         assert!(status.contains("\n  damage: file: ends after "), "{status}");
         assert_failed(&case.sh("echo x > mnt/new"), 1, "Read-only file system");
@@ -109,7 +109,7 @@ fn nothing_is_left_but_the_meta_pages() {
     assert!(
         output
             .stderr
-            .contains(" is cut off: 18432 bytes are in use, and it has 2048."),
+            .contains(" is truncated: 18432 bytes are in use, but it has only 2048."),
         "{output}"
     );
     assert_failed(&case.sh("ls mnt"), 2, "Input/output error");
@@ -135,7 +135,7 @@ fn the_message_names_a_complete_older_state() {
         .unwrap();
     cut(&case, len.max(16384));
     let look = format!(
-        "lies wholly in it: boltfs --meta 0 -r {} MOUNTPOINT",
+        "is complete: boltfs --meta 0 -r {} MOUNTPOINT",
         case.db().display()
     );
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, &look);
@@ -179,8 +179,8 @@ fn an_older_state_that_is_cut_is_not_named() {
     let len = fs::metadata(case.db()).unwrap().len();
     cut(&case, len - 100_000);
     let looks = format!(
-        "looked at: boltfs -r {0} MOUNTPOINT. The other state of the file, of meta page 1, lies \
-         wholly in it: boltfs --meta 1 -r {0} MOUNTPOINT",
+        "To browse it: boltfs -r {0} MOUNTPOINT. The other state of the file, of meta page 1, is \
+         complete: boltfs --meta 1 -r {0} MOUNTPOINT",
         case.db().display()
     );
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, &looks);

@@ -60,8 +60,8 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
     let path = case.join("db.boltfs-journal");
     let said = format!(
         "boltfs: {} is damaged at byte 48; in the {} bytes from there on 20 edits can still be \
-         seen. Before that it holds no edit, never committed. Mount with --recover to have those \
-         before the damage pending again and the damaged journal kept under another name, or with \
+         seen. Before that it holds no edit, never committed. Mount with --recover to restore the \
+         edits before the damage (the damaged journal is kept under another name), or with \
          --discard to drop all of them. See them all: boltfs journal {}\n",
         path.display(),
         journal.len() - 48,
@@ -249,8 +249,7 @@ fn without_room_for_a_copy_nothing_changes_as_root() {
     );
     let output = output.expect_success();
     assert_eq!(output.text(), "db\ndb.boltfs-journal\nfiller\n");
-    let said =
-        "is damaged, and cannot be kept under another name beside it: No space left on device";
+    let said = "is damaged, and no copy of it can be kept next to it: No space left on device";
     assert!(output.stderr.contains(said), "{output}");
     assert_is(&case, "db.boltfs-journal", &journal);
 }

@@ -40,7 +40,7 @@ fn edits_in_a_journal_that_cannot_be_read_are_not_called_lost_as_root() {
     let case = Case::with(database);
     let output = unmount_on_failing_disk(&case, ALL);
     assert_failed(&output, 1, "NOT COMMITTED: ");
-    let kept = "What fsync has acknowledged of your edits is in ";
+    let kept = "The edits that fsync has acknowledged are in ";
     assert_failed(&output, 1, kept);
     assert_failed(&output, 1, "Once it works, mount again with --recover.");
     assert!(!output.stderr.contains("lost"), "{output}");

@@ -76,11 +76,14 @@ fn a_recovery_after_a_change_explains_its_choices() {
          cp away db.boltfs-journal; boltfs --recover db -- true",
     );
     let find = |option| refused.stderr.find(option).expect(option);
-    assert!(find("--recover-partial") < find("--meta "), "{refused}");
+    assert!(
+        find("--recover-partial") < find("mount with --meta "),
+        "{refused}"
+    );
 
     let output = case.sh("boltfs --recover-partial db -- true; boltfs ls db config");
     let output = output.expect_success();
-    assert_eq!(output.text(), "new\n");
+    assert_eq!(output.text(), "config/new\n");
     assert!(output.stderr.contains("is still recovered"), "{output}");
 
     let output = case.sh(

@@ -69,8 +69,7 @@ fn a_planted_journal_is_left_alone_as_root() {
             "#,
         );
         let text = output.expect_success().text();
-        let refused = "open/db.boltfs-journal is not a journal that boltfs made for you. \
-                       Look at it, and move it away.\n";
+        let refused = "open/db.boltfs-journal is not a boltfs journal, or belongs to another user. Look at it, and move it away.\n";
         assert_eq!(text.matches(refused).count(), 3, "{kind}: {text}");
         assert!(
             text.contains("committed transaction 3 to "),
@@ -97,8 +96,8 @@ fn a_journal_of_a_stranger_is_refused_as_root() {
         try() { cp journal open/db.boltfs-journal; chown $1 open/db.boltfs-journal; chown $2 open/db
                 boltfs --recover open/db mnt && { cat mnt/b/k; boltfs umount --discard mnt; }
                 rm -f open/db.boltfs-journal; }
-        echo stranger; try 65534 0 2> said; grep -c 'is not a journal that boltfs made for you' said
-        echo stranger; try 65534 1 2> said; grep -c 'is not a journal that boltfs made for you' said
+        echo stranger; try 65534 0 2> said; grep -c 'is not a boltfs journal' said
+        echo stranger; try 65534 1 2> said; grep -c 'is not a boltfs journal' said
         echo root; try 0 0 2> /dev/null; echo owner; try 65534 65534 2> /dev/null
         "#,
     );

@@ -25,7 +25,7 @@ fn a_failed_command_leaves_them() {
     let case = killed();
     let (before, edits) = (fs::read(case.db()).unwrap(), journal(&case));
     let kept = format!(
-        "boltfs: discarded what the command did, {} is unchanged. The edits that were recovered \
+        "boltfs: discarded the command's edits, {} is unchanged. The edits that were recovered \
          are still in {}: mount again with --recover.\n",
         case.db().display(),
         case.join("db.boltfs-journal").display()
@@ -83,7 +83,7 @@ fn a_waiting_journal_is_explained() {
     let case = killed();
     let holds = format!(
         "boltfs: {} holds 2 edits of an earlier mount (create b/kept; write b/kept: 5 bytes at 0), \
-         never committed. Mount with --recover to have them pending again, or with --discard to \
+         never committed. Mount with --recover to make them pending again, or with --discard to \
          drop them.",
         case.join("db.boltfs-journal").display()
     );

@@ -55,7 +55,7 @@ fn each_commit_of_a_mount_reports_what_it_did_itself() {
         assert_eq!(done(&one, &here), done(&many, &alone), "{step}");
     }
     let last = one.sh("mkdir mnt/last; boltfs umount mnt 2>&1").text();
-    let words = "0 keys added, 0 changed, 0 deleted; 1 bucket added, 0 moved, 0 deleted";
+    let words = ": 1 bucket added\n";
     assert!(last.contains(words), "{last}");
 }
 

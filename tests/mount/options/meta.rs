@@ -247,7 +247,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
         &[
             "start from transaction 2, its older state: \
              it was changed since, or mounted with --meta then; this is transaction 3",
-            "mount with --meta 0 and with --recover; a commit then gives transaction 3 up.",
+            "mount with --meta 0 and with --recover; a commit then discards transaction 3.",
         ],
     );
     assert!(fs::read(case.db()).unwrap() == before);

@@ -225,9 +225,9 @@ fn a_dry_run_writes_nothing() {
     )
     .expect_success();
     assert!(!case.join("db.boltfs-journal").exists());
-    let counts = "1 key added, 0 changed, 1 deleted; 1 bucket added, 0 moved, 0 deleted";
+    let counts = "1 key added, 1 deleted; 1 bucket added";
     let told = format!(
-        "dry run, nothing was written; what would have been committed as transaction 3 to {}: \
+        "dry run: would commit transaction 3 to {}: \
          {counts}\nboltfs: note: b/4913: looks like an editor's leftover; delete it if you did not \
          mean it\n",
         case.db().display()
@@ -264,7 +264,7 @@ fn a_dry_run_writes_nothing() {
 fn a_full_disk_leaves_the_edits_safe_as_root() {
     for (option, said) in [
         ("--backup /full/bak", "the backup"),
-        ("--output /full/out", "cannot make a new file for"),
+        ("--output /full/out", "cannot create a new file for"),
     ] {
         let case = Case::rich();
         let option = option.replace("/full", &case.join("full").display().to_string());
@@ -338,7 +338,7 @@ fn a_commit_without_room_works_later_as_root() {
     let journal = format!("{}.boltfs-journal", db.display());
     let safe = format!(
         "Your edits are still pending, and kept in {journal}; \
-         write commit again when that is mended.\n2\n"
+         fix the cause, then commit again.\n2\n"
     );
     assert!(text.ends_with(&safe), "{text}");
     assert_as_it_was();
