@@ -112,3 +112,43 @@ fn a_check_advises_salvage_before_repair() {
     let (salvage, repair) = (text.find("boltfs salvage"), text.find("boltfs repair"));
     assert!(salvage.is_some() && salvage < repair, "{text}");
 }
+
+// Proves D20.
+#[test]
+fn a_copy_warns_that_it_may_lack_the_last_commit() {
+    let copiers = [
+        "compact db copy",
+        "redact db copy notes",
+        "repair db --output copy",
+        "put db notes/new /dev/null --output copy",
+    ];
+    for is_newer in [true, false] {
+        let case = with_damaged_meta(is_newer);
+        for copier in copiers {
+            let output = case.sh(&format!("rm -f copy; boltfs {copier}"));
+            let said = output.expect_success().stderr;
+            let warns = said.contains("the last commit may be missing") && said.contains("salvage");
+            assert_eq!(warns, is_newer, "{copier}: {said}");
+        }
+    }
+}
+
+#[test]
+fn a_dry_run_reports_the_refusal() {
+    let case = with_damaged_meta(true);
+    for writer in ["repair", "wipe"] {
+        for (option, is_refused) in [("", true), ("--force", false)] {
+            let output = case.sh(&format!("boltfs {writer} db --dry-run {option}"));
+            let warns = output.stderr.contains("without --dry-run this is refused");
+            assert_eq!(warns, is_refused, "{output}");
+        }
+    }
+}
+
+#[test]
+fn a_check_does_not_call_pages_of_a_lost_commit_harmless() {
+    let case = with_damaged_meta(true);
+    let text = case.sh("printf %4096s x >> db; boltfs check db").text();
+    assert!(text.contains("commit of the damaged meta page"), "{text}");
+    assert!(!text.contains("harmless"), "{text}");
+}
