@@ -9,8 +9,8 @@ mod advice;
 mod check_json;
 mod databases;
 mod exported;
+mod foreign_files;
 mod interrupted;
-mod kept;
 mod merged;
 #[cfg(feature = "mount")]
 mod messages;

@@ -7,7 +7,7 @@ use std::process::Command;
 use boltfs::etcd::mvcc::record::{KeyValue, Revision};
 use serde_json::{Value, json};
 
-use super::checked::put;
+use super::check::put;
 use super::store::{change, commit_to, open, save, served, unpack, writable};
 use crate::common::case::Case;
 use crate::common::mount::BOLTFS;

@@ -3,26 +3,26 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod alone;
 mod apiserver;
 mod as_clients_edit;
-mod asked;
 mod bumped;
-mod checked;
+mod check;
 mod commands;
 mod compacted;
+mod conflicting_edits;
 mod copied_live;
 mod datadir;
 mod edited;
 mod edited_in_mount;
-mod indexed;
+mod encrypted;
+mod index;
+mod key_and_prefix;
+mod keys_only_mount;
 mod kubernetes;
 mod locked_out;
 mod mounted;
-mod moved;
-mod reviewed;
+mod moved_keys;
+mod queries;
 mod salvaged;
-mod sealed;
 mod store;
-mod twins;
 mod wal;

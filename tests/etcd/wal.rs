@@ -3,10 +3,9 @@
 use crate::common;
 
 mod authenticated;
-mod brought_back;
+mod cluster_state;
 mod continued;
 mod edited;
-mod facts;
 #[path = "../fuzz/src/log.rs"]
 mod fuzzed;
 pub mod gateway;
@@ -15,13 +14,14 @@ mod history;
 #[path = "../fuzz/src/input.rs"]
 mod input;
 mod layered;
+mod log_command;
 mod malformed;
 mod recovery;
 mod refused;
 pub mod replayed;
 mod restored;
-mod told;
 mod traffic;
+mod undelete;
 
 #[test]
 fn any_log_is_read_without_harm() {

@@ -1,4 +1,4 @@
-//! The project itself: its papers agree with its tests.
+//! The project itself: the docs agree with the code and the tests.
 
 mod architecture;
 mod semantics;

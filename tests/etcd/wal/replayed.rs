@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use super::facts::Facts;
+use super::cluster_state::ClusterState;
 use super::gateway::Gateway;
 use super::traffic::{Random, kubernetes};
 use crate::common::mount::boltfs;
@@ -61,14 +61,14 @@ fn no_confirmed_write_is_missing_after_a_kill() {
 /// Kills an etcd, and starts one on a copy of its directory, and one on what this program makes of
 /// it. Returns what both hold.
 #[track_caller]
-fn killed(dir: &TempDir, etcd: Etcd) -> Facts {
+fn killed(dir: &TempDir, etcd: Etcd) -> ClusterState {
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
     let copy = dir.join("copy");
     copy_directory(&data, &copy);
     let wanted = {
         let etcd = Etcd::start_existing(&copy, "one", &peer);
-        Facts::of(&etcd)
+        ClusterState::of(&etcd)
     };
     let restored = dir.join("restored");
     boltfs()
@@ -79,7 +79,7 @@ fn killed(dir: &TempDir, etcd: Etcd) -> Facts {
         .arg(&data)
         .run()
         .expect_success();
-    let found = Facts::of(&Etcd::start_existing(&restored, "one", &peer));
+    let found = ClusterState::of(&Etcd::start_existing(&restored, "one", &peer));
     assert_eq!(found, wanted);
     found
 }

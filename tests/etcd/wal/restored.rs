@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use super::facts::Facts;
+use super::cluster_state::ClusterState;
 use super::replayed::copy_directory;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, free_port};
@@ -119,7 +119,7 @@ fn several_members_start_from_one_snapshot() {
     let second = Etcd::start_existing(&dir.join("b"), "b", &b.1);
     let first = starting.join().expect("it starts");
     assert_eq!(served(&second, None).0, keys);
-    assert_eq!(Facts::of(&first), Facts::of(&second));
+    assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
 
     one_of_several_shows_what_most_had(first, second);
 }

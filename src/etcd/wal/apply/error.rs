@@ -11,7 +11,7 @@ pub enum ReplayError {
     #[error(transparent)]
     Index(IndexError),
     /// Bucket `key` has damaged places.
-    #[error("bucket `key` has {0} damaged places")]
+    #[error("bucket `key` is corrupted (damaged places: {0})")]
     Damaged(u64),
     /// Entries between the database and the WAL are missing.
     #[error("the database ends at entry {ends}, and the WAL begins at entry {begins}")]

@@ -1,4 +1,4 @@
-//! What tells whether two etcds hold the same.
+//! The state of a running etcd, for comparing two clusters.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::common::Etcd;
 
 /// All that clients can ask for.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Facts {
+pub struct ClusterState {
     pub revision: i64,
     /// The hash that etcd itself makes of all records.
     pub hash: i64,
@@ -19,9 +19,9 @@ pub struct Facts {
     pub keys: Keys,
 }
 
-impl Facts {
+impl ClusterState {
     #[track_caller]
-    pub fn of(etcd: &Etcd) -> Facts {
+    pub fn of(etcd: &Etcd) -> ClusterState {
         let json = |arguments: &[&str]| -> Value {
             let arguments = [arguments, &["-w", "json"]].concat();
             serde_json::from_str(&etcd.ask(&arguments)).expect("etcdctl prints JSON")
@@ -39,7 +39,7 @@ impl Facts {
             let attached = attached.into_iter().map(Value::to_string).collect();
             (id, (number(&about["granted-ttl"]), attached))
         });
-        Facts {
+        ClusterState {
             revision,
             hash,
             leases: leases.collect(),
