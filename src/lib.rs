@@ -1,17 +1,17 @@
-//! boltfs mounts a bbolt database as a directory tree, so that people can look into it and repair
-//! it with the tools they know.
+//! boltfs mounts a bbolt (BoltDB) database as a directory tree, so that users can inspect and
+//! repair it with ordinary tools.
 //!
-//! The part that other programs can use is [`bolt`]: a library that reads, writes and checks bbolt
-//! files, damaged ones among them. It is all there is without the default features:
+//! The public API is [`bolt`], a library that reads, writes and checks bbolt files, including
+//! corrupted ones. Without the default features, the crate contains only that library:
 //!
 //! ```toml
 //! boltfs = { version = "0.2", default-features = false }
 //! ```
 //!
-//! The other modules are the program. They are public for its tests alone, and change without
-//! notice. `ARCHITECTURE.md` says which of them does what.
+//! The other modules make up the `boltfs` program. They are public only for its tests and change
+//! without notice. `ARCHITECTURE.md` describes them.
 
-// The rooms serve a mount and the other commands alike: without mounts some of it has no use.
+// Mounts and the other commands share modules, so a build without mounts has some unused code.
 #![cfg_attr(all(feature = "cli", not(mounts)), allow(dead_code))]
 
 pub mod bolt;

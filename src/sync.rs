@@ -1,5 +1,5 @@
-//! The locks of the file system, in one place. In one test a scheduler replaces them, which
-//! explores the orders in which threads can take them.
+//! The synchronization primitives of the file system. The `shuttle` feature replaces them with
+//! those of a test scheduler that explores thread interleavings.
 
 use std::time::Duration;
 
@@ -9,16 +9,13 @@ pub(crate) use parking_lot::{Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 #[cfg(feature = "shuttle")]
 pub(crate) use explored::{Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 
-/// Waits until `is_done` returns true, but not longer than `patience`. This is for what mostly
-/// takes microseconds.
-///
-/// # Returns
-/// What `is_done` returned last.
+/// Spins until `is_done` returns true or `timeout` elapses, and returns its last result. Meant for
+/// waits that usually take microseconds.
 #[cfg(not(feature = "shuttle"))]
-pub(crate) fn wait_briefly(patience: Duration, mut is_done: impl FnMut() -> bool) -> bool {
+pub(crate) fn wait_briefly(timeout: Duration, mut is_done: impl FnMut() -> bool) -> bool {
     let started = std::time::Instant::now();
     while !is_done() {
-        if started.elapsed() > patience {
+        if started.elapsed() > timeout {
             return false;
         }
         std::thread::yield_now();
@@ -34,10 +31,10 @@ pub(crate) fn wait_briefly(_patience: Duration, mut is_done: impl FnMut() -> boo
     }
 }
 
-/// Takes a lock; `None` if others have it for longer than `patience`.
+/// Locks `mutex`, or returns `None` after `timeout`.
 #[cfg(not(feature = "shuttle"))]
-pub(crate) fn lock_within<T>(mutex: &Mutex<T>, patience: Duration) -> Option<MutexGuard<'_, T>> {
-    mutex.try_lock_for(patience)
+pub(crate) fn lock_within<T>(mutex: &Mutex<T>, timeout: Duration) -> Option<MutexGuard<'_, T>> {
+    mutex.try_lock_for(timeout)
 }
 
 #[cfg(feature = "shuttle")]
@@ -45,7 +42,7 @@ pub(crate) fn lock_within<T>(mutex: &Mutex<T>, _patience: Duration) -> Option<Mu
     mutex.try_lock()
 }
 
-/// Waits for something to change that a [`Mutex`] guards.
+/// A condition variable for a [`Mutex`].
 #[derive(Default)]
 pub(crate) struct Condvar {
     #[cfg(not(feature = "shuttle"))]
@@ -68,14 +65,13 @@ impl Condvar {
         guard.unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Wakes all who wait.
+    /// Wakes all waiting threads.
     pub fn notify_all(&self) {
         self.inner.notify_all();
     }
 }
 
-/// The scheduler's locks have the interface of std's. This gives them the interface of
-/// parking_lot's.
+/// Adapts shuttle's locks, which have the std interface, to the parking_lot interface.
 #[cfg(feature = "shuttle")]
 mod explored {
     use shuttle::sync;

@@ -1,25 +1,25 @@
-//! The two names that a key of a tree of keys can have: `p`, and `p%` beside a directory `p`.
+//! The two file names of one key in a key tree: `p`, and `p%` next to a directory `p`.
 //!
-//! One file at a time stands for the key. Who makes the other one means the same key: the first one
-//! gives way. So tools that copy can make a file and the directory of its name in any order.
+//! Only one file represents the key at a time: creating a file under the other name replaces it.
+//! Copy tools can therefore create a file and the directory of the same name in either order.
 
 use super::{Result, Vfs};
 use crate::overlay::{Ino, Key, Kind, Staged};
 
-/// The file that a key has under its other name, where a new one takes its place.
+/// The file that represents a key under its other name and is replaced by a new file.
 pub(super) struct Alias {
     pub key: Key,
     pub ino: Ino,
-    /// The base has this key.
+    /// True if the base has this key.
     pub in_base: bool,
 }
 
 impl Vfs {
-    /// The file that gives way to a new one at `key` of `dir`.
+    /// Returns the file that a new file at `key` of `dir` would replace.
     ///
     /// # Errors
-    /// Damage that would keep it from being removed.
-    pub(super) fn twin(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
+    /// Damage that would prevent its removal.
+    pub(super) fn alias(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<Option<Alias>> {
         if !dir.is_in_tree() {
             return Ok(None);
         }
@@ -31,8 +31,8 @@ impl Vfs {
         Ok(Some(Alias { key, ino, in_base }))
     }
 
-    /// The number of the file that will give way to a new one called `name` in `dir`, since both
-    /// stand for one key.
+    /// Returns the inode number of the file that a new file `name` in `dir` would replace because
+    /// both represent the same key.
     pub fn replaced_by(&self, dir: Ino, name: &[u8]) -> Option<Ino> {
         let dir = self.dir_to_edit(dir, name);
         if !dir.is_in_tree() {

@@ -1,4 +1,4 @@
-//! Commits what is staged, and reports what is pending. Both work on a [`StagedSnapshot`].
+//! Commits staged edits and reports pending changes. Both work on a [`StagedSnapshot`].
 
 use super::edit_lock::LongEditGuard;
 use super::{Result, Vfs};
@@ -13,43 +13,43 @@ use crate::overlay::{
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// What was staged, and what the last commit had left, at one moment.
+/// A consistent snapshot of the staged tree and the last commit.
 pub struct StagedSnapshot {
     pub(super) staged: Arc<Staged>,
     pub(super) last: Arc<LastCommit>,
-    /// This mount has committed nothing before.
+    /// True if this mount has not committed yet.
     is_first: bool,
 }
 
-/// A commit that has the turn. Edits wait until it is dropped; readers do not.
+/// A commit that holds the edit lock. Edits wait until it is dropped; readers do not.
 pub struct Committing<'a> {
     vfs: &'a Vfs,
     _long: LongEditGuard<'a>,
-    moment: StagedSnapshot,
+    snapshot: StagedSnapshot,
 }
 
 impl Committing<'_> {
-    /// What is committed.
+    /// Returns the snapshot that is being committed.
     pub fn moment(&self) -> &StagedSnapshot {
-        &self.moment
+        &self.snapshot
     }
 
-    /// Takes no more edits from here on, not even those that wait.
+    /// Rejects all further edits, including those that are waiting.
     pub fn seal(&self) {
-        self.vfs.turns.seal(false);
+        self.vfs.edit_lock.seal(false);
     }
 
-    /// Does what [`Vfs::commit`] does. To be called once.
+    /// Performs the commit, as [`Vfs::commit`] does. Call it only once.
     ///
     /// # Errors
-    /// As there.
+    /// See [`Vfs::commit`].
     pub fn commit<D: Disk + ?Sized, E: From<bolt::Error>>(
         &self,
         disk: &D,
         commit: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
         let vfs = self.vfs;
-        let StagedSnapshot { staged, last, .. } = &self.moment;
+        let StagedSnapshot { staged, last, .. } = &self.snapshot;
         let appended = overlay::appended(vfs.merged(staged), vfs.rules(last))?;
         let changes = overlay::changes(vfs.merged(staged), vfs.rules(last), appended.as_deref())?;
         let done = commit(disk, vfs.snapshot(), changes)?;
@@ -60,8 +60,8 @@ impl Committing<'_> {
         vfs.end_journal(Some(&done.meta), staged);
         let now = LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
             log::error!(
-                "what was committed cannot be read back ({e}): no more edits are taken; unmount, \
-                 and see `boltfs check`"
+                "cannot read back the committed data ({e}), so no more edits are accepted. \
+                                    Unmount and run `boltfs check`"
             );
             self.seal();
             LastCommit::unreadable(Arc::clone(staged))
@@ -73,30 +73,30 @@ impl Committing<'_> {
 
 impl Drop for Committing<'_> {
     fn drop(&mut self) {
-        // What is committed is not asked for again.
-        self.vfs.saved.clear();
+        // Committed objects are not requested again.
+        self.vfs.object_cache.clear();
     }
 }
 
 impl Vfs {
-    /// Begins a commit of what is staged now. Edits wait for its end, and go to a new journal.
+    /// Begins a commit of the staged edits. Later edits wait for it and go to a new journal.
     pub fn begin_commit(&self) -> Committing<'_> {
-        let _long = self.turns.take_long();
+        let _long = self.edit_lock.take_long();
         Committing {
             vfs: self,
             _long,
-            moment: self.moment(),
+            snapshot: self.moment(),
         }
     }
 
-    /// Hands the change set to `commit`. Edits wait meanwhile. If `commit` succeeds, what was
-    /// staged is no longer pending. The change set is always relative to the mounted snapshot, so
-    /// the next one contains this one.
+    /// Passes the change set to `commit` while edits wait. If `commit` succeeds, the staged edits
+    /// are no longer pending. The change set is always relative to the mounted snapshot, so the
+    /// next one contains this one.
     ///
     /// `commit` also gets `disk` and the snapshot, since it needs them as long as the changes.
     ///
     /// # Errors
-    /// That of `commit`, or damage of the base where something is staged.
+    /// The error of `commit`, or damage in an edited part of the base.
     pub fn commit<D: Disk + ?Sized, E: From<bolt::Error>>(
         &self,
         disk: &D,
@@ -105,12 +105,12 @@ impl Vfs {
         self.begin_commit().commit(disk, commit)
     }
 
-    /// Hands the change set to `write`, which writes it to another file. It stays pending. If
-    /// `left_out` is given, files whose content the journal has lost keep their old value and are
-    /// added to it.
+    /// Passes the change set to `write`, which writes it to another file. The changes stay pending.
+    /// If `left_out` is given, files whose content the journal has lost keep their old value and
+    /// are added to that set.
     ///
     /// # Errors
-    /// That of `write`, or damage of the base where something is staged.
+    /// The error of `write`, or damage in an edited part of the base.
     pub fn copy<D: ?Sized, E: From<bolt::Error>>(
         &self,
         disk: &D,
@@ -131,7 +131,7 @@ impl Vfs {
         Ok(done)
     }
 
-    /// What the last commit, or copy, has changed in a tree of keys.
+    /// Returns the counts of keys that the last commit or copy changed in a key tree.
     pub fn key_stats(&self) -> Option<KeyStats> {
         *self.key_stats.lock()
     }
@@ -139,7 +139,7 @@ impl Vfs {
     /// Calls `each` with every change since the last commit that `selection` includes.
     ///
     /// # Errors
-    /// Damage of the base where something is staged.
+    /// Damage in an edited part of the base.
     pub fn pending(
         &self,
         selection: Selection,
@@ -168,7 +168,7 @@ impl Vfs {
         }
     }
 
-    /// What is staged now, with what the last commit has left.
+    /// Takes a snapshot of the staged tree and the last commit.
     pub fn moment(&self) -> StagedSnapshot {
         let is_first = self.committed_txid().is_none();
         let (staged, last) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
@@ -179,25 +179,25 @@ impl Vfs {
         }
     }
 
-    /// Like [`pending`](Self::pending), for what was staged at `moment`. It does not wait for edits
-    /// and commits, and they do not wait for it.
+    /// Like [`pending`](Self::pending), for `snapshot`. Neither waits for nor blocks edits and
+    /// commits.
     ///
     /// # Errors
-    /// As there.
+    /// See [`pending`](Self::pending).
     pub fn pending_at(
         &self,
-        moment: &StagedSnapshot,
+        snapshot: &StagedSnapshot,
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
-        self.differences(&moment.last, &moment.staged, selection, &mut |change| {
+        self.differences(&snapshot.last, &snapshot.staged, selection, &mut |change| {
             each(change);
             ControlFlow::Continue(())
         })
     }
 
-    /// Calls `each` with everything that a commit of this moment stores. Deletions are left out,
-    /// unless this mount has committed before: then `each` gets all changes since.
+    /// Calls `each` with everything that a commit of `snapshot` stores. Deletions are omitted
+    /// unless this mount has committed before; then `each` gets all changes since that commit.
     ///
     /// # Returns
     /// The number of changes. `None` for the first commit, for which the writer counts them.
@@ -206,30 +206,30 @@ impl Vfs {
     /// As [`pending_at`](Self::pending_at).
     pub fn survey_at(
         &self,
-        moment: &StagedSnapshot,
+        snapshot: &StagedSnapshot,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<Option<Stats>, bolt::Error> {
-        if moment.is_first {
+        if snapshot.is_first {
             return self
-                .pending_at(moment, Selection::WithoutDeletions, each)
+                .pending_at(snapshot, Selection::WithoutDeletions, each)
                 .map(|()| None);
         }
         let mut stats = Stats::default();
         let (old, new) = (
-            self.merged(moment.last.staged()),
-            self.merged(&moment.staged),
+            self.merged(snapshot.last.staged()),
+            self.merged(&snapshot.staged),
         );
-        self.pending_at(moment, Selection::All, &mut |change| {
+        self.pending_at(snapshot, Selection::All, &mut |change| {
             overlay::count(&mut stats, old, new, &change);
             each(change);
         })?;
         Ok(Some(stats))
     }
 
-    /// Number of changes since the last commit.
+    /// Counts the changes since the last commit.
     ///
     /// # Errors
-    /// Damage of the base where something is staged.
+    /// Damage in an edited part of the base.
     pub fn pending_count(&self) -> Result<u64, bolt::Error> {
         let mut count = 0;
         self.pending(Selection::All, &mut |_| count += 1)?;
@@ -245,13 +245,13 @@ impl Vfs {
         (to_read <= MOST).then(|| self.pending_count().ok())?
     }
 
-    /// Number of bytes that the values have which the next commit writes.
+    /// Returns the total size in bytes of the values that the next commit writes.
     pub fn bytes_to_write(&self) -> u64 {
         self.new_bytes(|_| true) as u64
     }
 
-    /// Length of the staged contents for which `counts` says so, without those that were committed
-    /// and not written to since.
+    /// Sums the lengths of the staged contents that `counts` accepts, except those that are
+    /// unchanged since the last commit.
     fn new_bytes(&self, counts: impl Fn(&Content) -> bool) -> usize {
         let StagedSnapshot { staged, last, .. } = self.moment();
         let was = |ino| last.staged().node(ino)?.content.as_ref();
@@ -263,13 +263,13 @@ impl Vfs {
         new.sum()
     }
 
-    /// How many revisions the next commit leaves out, so that it has something to do even if
-    /// nothing is pending.
+    /// Returns the revision bump of the next commit. A bump needs a commit even if no change is
+    /// pending.
     pub fn has_to_bump(&self) -> Option<i64> {
         self.bump().filter(|_| self.committed_txid().is_none())
     }
 
-    /// How many revisions the first commit of this mount leaves out.
+    /// Returns the revision bump of this mount's first commit.
     pub(super) fn bump(&self) -> Option<i64> {
         self.options
             .view
@@ -277,13 +277,11 @@ impl Vfs {
             .or(self.recovered_bump.get().copied())
     }
 
-    /// Leaves `by` revisions out at the first commit, unless this mount was told a number itself.
-    ///
-    /// # Returns
-    /// Whether it was not.
+    /// Adopts the revision bump `by` from a recovered journal, unless this mount has its own.
+    /// Returns true if `by` was adopted.
     ///
     /// # Errors
-    /// The keys cannot be opened.
+    /// The key tree cannot be opened.
     pub fn recover_bump(&self, by: i64) -> Result<bool, OpenError> {
         if by == 0 || self.options.view.bump.is_some() {
             return Ok(false);
@@ -292,18 +290,15 @@ impl Vfs {
         Ok(self.recovered_bump.set(by).is_ok())
     }
 
-    /// Removes the journal if nothing is pending, because the staged edits have cancelled each
-    /// other out. The staged tree then counts as committed: it has the values of the database,
-    /// though its files may be other ones than the last commit has seen.
-    ///
-    /// # Returns
-    /// Whether nothing is pending.
+    /// Removes the journal if nothing is pending because the staged edits cancel out. The staged
+    /// tree then counts as committed: its values equal the database's, though its inodes may differ
+    /// from those of the last commit. Returns true if nothing is pending.
     ///
     /// # Errors
-    /// Damage of the base where something is staged.
+    /// Damage in an edited part of the base.
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
-        let _long = self.turns.take_long();
+        let _long = self.edit_lock.take_long();
         let StagedSnapshot { staged, last, .. } = self.moment();
         let mut none = true;
         self.differences(&last, &staged, Selection::All, &mut |_| {
@@ -320,8 +315,8 @@ impl Vfs {
         Ok(none)
     }
 
-    /// What [`journal::mark`] says of the value that the last commit, or the base, has for the file
-    /// `ino`. `None` if it has none, or if damage hides it.
+    /// Returns the [`journal::mark`] of the value that the last commit, or the base, has for the
+    /// file `ino`. Returns `None` if there is no value or damage hides it.
     pub(super) fn stored_mark(&self, ino: Ino) -> Option<u64> {
         let last = Arc::clone(&self.committed.read());
         match last.value_of(&self.base, ino).ok()? {
@@ -337,7 +332,7 @@ impl Vfs {
         StoreRules {
             last_commit,
             bump: self.bump(),
-            saved: &self.saved,
+            saved: &self.object_cache,
             left_out: None,
         }
     }

@@ -1,35 +1,33 @@
-//! Finds the nodes of the base that need an entry in their directory before something in them is
-//! staged, and refuses an edit that damage would keep from being written back.
+//! Copy-up: finds the base nodes that need a staged directory entry before anything in them is
+//! staged. Also rejects edits that could not be committed because of damage.
 
 use super::{Error, Result, Vfs};
 use crate::bolt::{self, Damage};
 use crate::overlay::{Ino, Key, Staged};
 
-/// A node of the base that gets an entry in its directory, because something in it will be staged.
+/// A base node that gets a staged directory entry because something in it will be staged.
 pub(super) struct CopyUp {
     pub dir: Ino,
     pub key: Key,
     pub ino: Ino,
-    /// The base has this key.
+    /// True if the base has this key.
     pub in_base: bool,
 }
 
-/// Whether the error says that a key can be read, but not edited.
+/// Returns true if the error means that a key can be read but not edited.
 pub(super) fn is_displaced(e: &bolt::Error) -> bool {
     matches!(e, bolt::Error::Page { damage, .. } if *damage == Damage::Displaced)
 }
 
 impl Vfs {
-    /// Verifies that an edit at `key` of `dir` can be written back.
-    ///
-    /// # Returns
-    /// Whether the base has the key.
+    /// Verifies that an edit at `key` of `dir` can be committed. Returns true if the base has the
+    /// key.
     ///
     /// # Errors
-    /// Damage there that would keep the edit from being written.
+    /// Damage that would prevent the commit.
     pub(super) fn verify_edit(&self, staged: &Staged, dir: Ino, key: &[u8]) -> Result<bool> {
         match self.element_for_edit(staged, dir, key)? {
-            // The root of a tree of keys is no bucket.
+            // The root of a key tree is no bucket.
             Some(element) if Ino(element.offset).tree().is_some() => Err(Error::NotPermitted),
             element => Ok(element.is_some()),
         }
@@ -54,12 +52,12 @@ impl Vfs {
         }
     }
 
-    /// Like [`verify_edit`](Self::verify_edit), if `ino` is the base's node at `key`. Damage
-    /// can put a node where a look-up finds nothing, or another node. An edit would go to another
-    /// page, and the listed node would not change.
+    /// Like [`verify_edit`](Self::verify_edit), where `ino` is the base node at `key`. Damage can
+    /// put a node where a lookup finds nothing, or another node. An edit would then go to another
+    /// page and leave the listed node unchanged.
     ///
     /// # Errors
-    /// As there.
+    /// See [`verify_edit`](Self::verify_edit).
     fn verify_edit_of(&self, staged: &Staged, dir: Ino, key: &[u8], ino: Ino) -> Result<bool> {
         let found = self.element_for_edit(staged, dir, key)?;
         match ino.element() {
@@ -71,19 +69,19 @@ impl Vfs {
         }
     }
 
-    /// The nodes that need an entry, from the root down, before something changes in `dir`.
+    /// Returns the nodes to copy up, from the root down, before anything changes in `dir`.
     ///
     /// # Errors
-    /// Damage that would keep the edit from being written.
-    pub(super) fn way_to(&self, staged: &Staged, dir: Ino) -> Result<Vec<CopyUp>> {
-        let mut way = Vec::new();
+    /// Damage that would prevent the commit.
+    pub(super) fn copy_ups_for_dir(&self, staged: &Staged, dir: Ino) -> Result<Vec<CopyUp>> {
+        let mut copy_ups = Vec::new();
         let mut at = dir;
         while let Some((parent, key)) = self.merged(staged).place(at) {
             if staged.entry(parent, &key).is_some() {
                 break;
             }
             let in_base = self.verify_edit_of(staged, parent, &key, at)?;
-            way.push(CopyUp {
+            copy_ups.push(CopyUp {
                 dir: parent,
                 key: Key::from(&key[..]),
                 ino: at,
@@ -91,16 +89,16 @@ impl Vfs {
             });
             at = parent;
         }
-        way.reverse();
-        Ok(way)
+        copy_ups.reverse();
+        Ok(copy_ups)
     }
 
-    /// Like [`way_to`](Self::way_to), with the node `ino` itself, for which something will be
-    /// staged. A node that was unlinked needs no entry: what is written to it is not stored.
+    /// Like [`copy_ups_for_dir`](Self::copy_ups_for_dir), including the node `ino` itself. An
+    /// unlinked node needs no copy-up, since writes to it are not stored.
     ///
     /// # Errors
-    /// As there.
-    pub(super) fn way_into(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
+    /// See [`copy_ups_for_dir`](Self::copy_ups_for_dir).
+    pub(super) fn copy_ups_for_node(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
         let tree = self.merged(staged);
         let Some((dir, key)) = tree.place(ino) else {
             return Ok(Vec::new());
@@ -110,13 +108,13 @@ impl Vfs {
         }
         let key = Key::from(&key[..]);
         let in_base = self.verify_edit_of(staged, dir, &key, ino)?;
-        let mut way = self.way_to(staged, dir)?;
-        way.push(CopyUp {
+        let mut copy_ups = self.copy_ups_for_dir(staged, dir)?;
+        copy_ups.push(CopyUp {
             dir,
             key,
             ino,
             in_base,
         });
-        Ok(way)
+        Ok(copy_ups)
     }
 }

@@ -1,4 +1,4 @@
-//! Reports damage that a mount meets: each place once, with the bucket it is in.
+//! Reports the damage (corruption) that a mount runs into: each location once, with its bucket.
 
 use super::{Error, Vfs};
 use crate::bolt::{self, Damage};
@@ -9,15 +9,15 @@ use crate::view::visible;
 use std::collections::BTreeSet;
 use std::io;
 
-/// Number of places that are reported one by one when requests come upon them.
-const MOST: usize = 100;
-/// Stand for the part that was cut off, for a part that the disk failed to read, and for a
-/// program's records. No page has these numbers.
-const CUT: u64 = u64::MAX;
+/// Maximum number of findings that are reported individually as requests run into them.
+const MAX_REPORTED: usize = 100;
+/// Pseudo page IDs for a truncated file, a disk read error, and damaged application records. No
+/// real page has these IDs.
+const TRUNCATED: u64 = u64::MAX;
 const UNREADABLE: u64 = u64::MAX - 1;
 const RECORDS: u64 = u64::MAX - 2;
 
-/// The files whose content the journal is known to have lost.
+/// Returns the files whose content the journal is known to have lost.
 fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
     staged.nodes().filter_map(|(ino, node)| {
         let content = node.content.as_ref()?;
@@ -26,13 +26,13 @@ fn lost_files(staged: &Staged) -> impl Iterator<Item = Ino> {
 }
 
 impl Vfs {
-    /// The damage found so far: a line for each place, in the order in which it was found.
+    /// Returns the damage found so far, one line for each location, in order of discovery.
     pub fn damage(&self) -> Vec<String> {
         let known = self.findings.lock();
         known.lines.iter().map(|(_, line)| line.clone()).collect()
     }
 
-    /// The content of `.boltfs/damage`: nothing if a check has found the database sound.
+    /// Returns the content of `.boltfs/damage`, which is empty if a check found no damage.
     pub(super) fn damage_text(&self) -> String {
         let known = self.findings.lock();
         let lines = known.lines.iter().map(|(_, line)| visible::line(line));
@@ -52,11 +52,10 @@ impl Vfs {
         text
     }
 
-    /// Adds what a check of the mounted tree has found: a page number, if there is one, and the
-    /// place in words. `more`: how many places it has counted and not listed.
+    /// Adds the findings of a check of the mounted tree: a page ID, if any, and a description for
+    /// each. `more` is the number of findings that the check counted but did not list.
     ///
-    /// # Returns
-    /// Whether this is the first check. Only its findings are reported.
+    /// Returns true for the first check. The findings of later checks are ignored.
     pub fn note_check(
         &self,
         found: impl Iterator<Item = (Option<u64>, String)>,
@@ -68,7 +67,7 @@ impl Vfs {
         }
         let found: Vec<_> = found.collect();
         let pages: BTreeSet<u64> = found.iter().filter_map(|(page, _)| *page).collect();
-        // A check says more of a place than the request that came upon it.
+        // A check describes a page in more detail than the request that ran into it.
         known
             .lines
             .retain(|(page, _)| page.is_none_or(|page| !pages.contains(&page)));
@@ -79,19 +78,19 @@ impl Vfs {
         true
     }
 
-    /// Whether the findings of a check of the whole database are known.
+    /// Returns true once the findings of a full check were added.
     pub fn is_checked(&self) -> bool {
         self.findings.lock().checked
     }
 
-    /// Notes that a check has found keys out of order in the bucket with this path from the root.
+    /// Records that a check found keys out of order in the bucket at `path`.
     pub fn note_disordered(&self, path: &[Vec<u8>]) {
         let map = self.snapshot().map();
         map.steady(|| self.base.note_disordered(path));
     }
 
-    /// Logs why an operation on `at` failed, if the reason lies in the database. Each reason is
-    /// logged once, since programs try again and again.
+    /// Logs why an operation on `at` failed, if the cause is in the database. Each cause is logged
+    /// once, since programs retry.
     pub fn note(&self, at: Ino, e: &Error) {
         match e {
             Error::Damaged(e) => self.note_damage(&self.read_staged(), at, e),
@@ -101,25 +100,25 @@ impl Vfs {
         }
     }
 
-    /// Notes that the file `at` lacks what a program has changed in its mapping: the program has
-    /// gone on, and may never hear of it.
+    /// Records that a write through a memory mapping of the file `at` was rejected. The writing
+    /// process has moved on and may never see the error.
     pub fn note_refused_mapping(&self, at: Ino, why: &Error) {
         let staged = self.read_staged();
         let Some(path) = self.merged(&staged).path(at) else {
             return;
         };
         let line = format!(
-            "{} lacks what a program has changed in its mapping ({why}): see what it has, and \
-             change it again",
+            "{}: a write through a memory mapping was rejected ({why}). Check the content and \
+                        repeat the change",
             self.shown_path(&path)
         );
         let mut known = self.findings.lock();
-        if known.refused_mappings.len() < MOST {
+        if known.refused_mappings.len() < MAX_REPORTED {
             known.refused_mappings.insert(line);
         }
     }
 
-    /// Returns what was [noted](Self::note_refused_mapping) since the last call.
+    /// Returns the messages [recorded](Self::note_refused_mapping) since the last call.
     pub fn take_refused_mappings(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.findings.lock().refused_mappings)
     }
@@ -140,26 +139,26 @@ impl Vfs {
         if !self.is_first(page) {
             return;
         }
-        let line = format!("{}: {e}", self.place_in_words(staged, at));
+        let line = format!("{}: {e}", self.describe_node(staged, at));
         let database = &self.options.about.database;
         log::warn!(
-            "damage in {line}. What lies there reads as an input/output error, the rest is served. \
-             All of it: boltfs check {database}"
+            "damage in {line}. Reading that part gives an input/output error; everything else can \
+                        be read. Full list: boltfs check {database}"
         );
         let mut known = self.findings.lock();
         known.add(Some(page), line);
-        if known.met == MOST {
-            log::warn!("there is more damage than is told here: boltfs check {database}");
+        if known.met == MAX_REPORTED {
+            log::warn!("further damage is not logged. Full list: boltfs check {database}");
         }
     }
 
-    /// Logs once that another program has cut the file, or that its disk fails.
+    /// Logs once that another process truncated the database, or that its disk is failing.
     fn note_loss(&self) {
         let (page, line, next) = match self.snapshot().map().cut() {
             Some(_) => (
-                CUT,
-                "the database was made shorter by another program while it was mounted",
-                "what was cut off reads as an input/output error, and no more edits are taken",
+                TRUNCATED,
+                "the database was truncated by another program while it was mounted",
+                "reading the missing part gives an input/output error, and edits are refused",
             ),
             None => (
                 UNREADABLE,
@@ -173,20 +172,20 @@ impl Vfs {
         }
     }
 
-    /// Logs once that some of a program's records cannot be read.
+    /// Logs once that some of the application's records cannot be read.
     pub(super) fn note_damaged_records(&self) {
         if self.is_first(RECORDS) {
             let title = self.base.program().map_or("a program", Program::title);
             log::warn!(
-                "records of {title} are damaged: keys may be missing, or be shown as they were \
-                 earlier. See where: boltfs check {}",
+                "records of {title} are damaged: keys may be missing or show an older value. \
+                                Details: boltfs check {}",
                 self.options.about.database
             );
         }
     }
 
-    /// Logs once for each key that the journal has lost what was written to it. `at` is what was
-    /// read: the key, or the list of pending changes.
+    /// Logs once for each key that the journal has lost its written content. `at` is the node that
+    /// was read: the key, or the list of pending changes.
     fn note_lost_edit(&self, staged: &Staged, at: Ino, why: &io::Error) {
         let tree = self.merged(staged);
         let is_lost = |ino| {
@@ -204,26 +203,26 @@ impl Vfs {
             };
             let is_new = {
                 let mut known = self.findings.lock();
-                known.lost.len() < MOST && known.lost.insert(ino)
+                known.lost.len() < MAX_REPORTED && known.lost.insert(ino)
             };
             if is_new {
                 let path = self.shown_path(&path);
                 log::error!(
-                    "what was written to {path} cannot be read back from the journal ({why}). It \
-                     reads as an input/output error, and nothing is committed before it is written \
-                     again, removed, or given its old value again (see .boltfs/base)"
+                    "the data written to {path} cannot be read back from the journal ({why}). \
+                                        Reading the file gives an input/output error. Nothing is committed until you \
+                                        rewrite it, remove it, or restore its old value from .boltfs/base"
                 );
             }
         }
     }
 
-    /// The paths in the mount of all keys whose written content the journal is known to have lost.
+    /// Returns the paths of all keys whose written content the journal is known to have lost.
     pub fn lost(&self) -> Vec<String> {
         let lost: Vec<Ino> = lost_files(&self.read_staged()).collect();
         self.paths(&lost)
     }
 
-    /// The paths of the files `inos` in the mount, in order.
+    /// Returns the sorted paths of the files `inos` in the mount.
     pub fn paths(&self, inos: &[Ino]) -> Vec<String> {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
@@ -234,12 +233,12 @@ impl Vfs {
 
     fn is_first(&self, page: u64) -> bool {
         let mut known = self.findings.lock();
-        let is_new = known.met < MOST && known.pages.insert(page);
+        let is_new = known.met < MAX_REPORTED && known.pages.insert(page);
         known.met += usize::from(is_new);
         is_new
     }
 
-    fn place_in_words(&self, staged: &Staged, at: Ino) -> String {
+    fn describe_node(&self, staged: &Staged, at: Ino) -> String {
         let tree = self.merged(staged);
         let path = tree.path(at).unwrap_or_default();
         if path.is_empty() {
@@ -251,7 +250,7 @@ impl Vfs {
         format!("{what} {path}")
     }
 
-    /// The path at the end of these keys from the root, by the names of the mount.
+    /// Formats a sequence of keys from the root as a path in the mount.
     fn shown_path(&self, keys: &[impl AsRef<[u8]>]) -> String {
         naming::shown_path(keys, &self.options.view)
     }

@@ -1,4 +1,4 @@
-//! Going back to what was committed last, and letting go of nodes that the kernel has let go of.
+//! Discards uncommitted edits, and frees unlinked nodes after the kernel's FORGET.
 
 #[cfg(feature = "shuttle")]
 use super::faults::Fault;
@@ -7,25 +7,23 @@ use crate::overlay::{Ino, Staged};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Something staged for a node of which the kernel says that it has forgotten it.
+/// Staged state of an unlinked node for which the kernel has sent FORGET.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leftover {
-    /// The number that the kernel has for it.
+    /// The kernel's inode number for the node.
     pub ino: Ino,
-    /// How many discards there had been.
+    /// The number of discards so far.
     discards: u64,
 }
 
 impl Vfs {
     /// Drops every edit since the last commit.
     ///
-    /// A commit or an edit under way ends first, and none begins before this returns. A file whose
-    /// content was dropped has another inode number then, and whatever is asked of the old one is
-    /// answered [`Error::Stale`].
+    /// Waits for a running commit or edit, and blocks new ones. A file whose content was dropped
+    /// gets a new inode number, and requests for the old number fail with [`Error::Stale`].
     ///
     /// # Returns
-    /// What the kernel must forget: names that may stand for something else now, and nodes whose
-    /// content or attributes may be others.
+    /// The directory entries and inodes to invalidate in the kernel.
     ///
     /// # Errors
     /// [`Error::ReadOnly`], [`Error::Sealed`].
@@ -33,22 +31,22 @@ impl Vfs {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
-        let _long = self.turns.take_long_unsealed()?;
+        let _long = self.edit_lock.take_long_unsealed()?;
         let StagedSnapshot { staged, last, .. } = self.moment();
-        let forgotten = self.forgotten(&staged, last.staged());
+        let invalidations = self.invalidations(&staged, last.staged());
         let reverted = Arc::new(staged.reverted(last.staged()));
         self.staged.replace(Arc::clone(&reverted));
         self.end_journal(None, &reverted);
-        Ok(forgotten)
+        Ok(invalidations)
     }
 
-    /// What the kernel would have to forget after a discard of what is staged now.
+    /// Returns the invalidations that a discard would require now.
     pub fn to_forget(&self) -> Invalidations {
         let StagedSnapshot { staged, last, .. } = self.moment();
-        self.forgotten(&staged, last.staged())
+        self.invalidations(&staged, last.staged())
     }
 
-    /// The node of which the kernel was told this `number`.
+    /// Maps the kernel's inode `number` to a node.
     ///
     /// # Errors
     /// [`Error::Stale`] if its content was discarded since.
@@ -60,12 +58,11 @@ impl Vfs {
         staged.numbers().node(number).ok_or(Error::Stale)
     }
 
-    /// The kernel says that it has forgotten `ino`. That may be long ago: it may have looked the
-    /// node up again since, and a file that was opened and unlinked still reads what is staged for
-    /// it.
+    /// Handles a FORGET for `ino`. The request may be outdated: the kernel may have looked the node
+    /// up again since, and an open but unlinked file still reads its staged content.
     ///
     /// # Returns
-    /// What can be [dropped](Self::drop_leftover) if the kernel really does not know the node.
+    /// The state to [drop](Self::drop_leftover) if the kernel really has no reference left.
     pub fn leftover(&self, ino: Ino) -> Option<Leftover> {
         let staged = self.read_staged();
         let node = self.node_of(&staged, ino).ok()?;
@@ -74,9 +71,9 @@ impl Vfs {
             .then_some(Leftover { ino, discards })
     }
 
-    /// Drops what is staged for a node that was unlinked, and that the kernel does not know any
-    /// more: asked after it was [returned](Self::leftover). Nothing happens if there was a discard
-    /// since, by which it may be in use again.
+    /// Drops the staged state of an unlinked node. The caller must verify, after calling
+    /// [`leftover`](Self::leftover), that the kernel has no reference to the node. Does nothing if
+    /// there was a discard since, which may have put the node back in use.
     pub fn drop_leftover(&self, leftover: Leftover) {
         let Leftover { ino, discards } = leftover;
         #[cfg(feature = "shuttle")]
@@ -87,9 +84,9 @@ impl Vfs {
             }
             return;
         }
-        // On a thread that answers this waits for nothing: it stays until the next discard or
+        // A FUSE worker does not wait for the lock. The node then stays until the next discard or
         // commit.
-        let Ok(_turn) = self.turns.take_even_sealed() else {
+        let Ok(_guard) = self.edit_lock.take_even_sealed() else {
             return;
         };
         let node = {
@@ -98,42 +95,42 @@ impl Vfs {
             node.ok()
                 .filter(|&node| staged.reverts() == discards && self.is_unlinked(&staged, node))
         };
-        // Nobody changes the tree between the look and the drop: we have the turn.
+        // The edit lock keeps the tree unchanged between the check and the drop.
         if let Some(node) = node {
             self.staged.own().forget(node);
         }
     }
 
-    /// The kernel has no reference to `ino` any more, and that is sure.
+    /// Frees `ino` if it is unlinked. The kernel must have no reference to it.
     pub fn forget(&self, ino: Ino) {
         if let Some(leftover) = self.leftover(ino) {
             self.drop_leftover(leftover);
         }
     }
 
-    /// Something is staged for `ino`, which has no place in the tree any more.
+    /// Returns true if `ino` has staged state but is no longer in the tree.
     fn is_unlinked(&self, staged: &Staged, ino: Ino) -> bool {
         let is_known = staged.node(ino).is_some() || staged.is_removed(ino);
         is_known && !self.merged(staged).is_linked(ino)
     }
 
-    fn forgotten(&self, staged: &Staged, last: &Staged) -> Invalidations {
-        let mut forgotten = Invalidations::default();
+    fn invalidations(&self, staged: &Staged, last: &Staged) -> Invalidations {
+        let mut invalidations = Invalidations::default();
         for tree in [staged, last] {
             for dir in tree.dirs() {
                 let naming = self.merged(tree).naming(dir);
                 let keys = tree.entries(dir, Bound::Unbounded).map(|(key, _)| key);
                 let names = keys.map(|key| naming.name(&key));
                 let number = self.number_of_root(dir);
-                forgotten.names.extend(names.map(|name| (number, name)));
-                forgotten.nodes.insert(number);
+                invalidations.names.extend(names.map(|name| (number, name)));
+                invalidations.nodes.insert(number);
             }
             let numbers = staged.numbers();
             let nodes = tree
                 .nodes()
                 .map(|(ino, _)| self.number_of_root(numbers.of(ino)));
-            forgotten.nodes.extend(nodes);
+            invalidations.nodes.extend(nodes);
         }
-        forgotten
+        invalidations
     }
 }

@@ -3,7 +3,7 @@
 //! 1. [`Plan`]: everything that can fail, and everything that has to be read, copied or allocated.
 //!    Readers see no change yet, so the edit can end at any point.
 //! 2. [`Plan::record`]: the operation is appended to the journal, if there is one.
-//! 3. [`Applied`], which only `record` makes: the tree changes in memory. Nothing can fail any
+//! 3. [`Applied`], which only `record` creates: the tree changes in memory. Nothing can fail any
 //!    more.
 
 use super::copy_up::CopyUp;
@@ -16,22 +16,21 @@ use crate::overlay::{Content, Ino, Kind, Staged};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// An edit that has the turn and has changed nothing yet.
+/// An edit that holds the edit lock and has changed nothing yet.
 pub(super) struct Plan<'a> {
     vfs: &'a Vfs,
-    turn: EditGuard<'a>,
-    /// How often the map had lost bytes when the edit began.
+    guard: EditGuard<'a>,
+    /// The memory map's loss counter when the edit began.
     losses: usize,
     need: Need,
 }
 
-/// An edit that is recorded. It gives access to the tree, to change it.
+/// An edit that is journaled. Gives mutable access to the tree.
 pub(super) struct Applied<'a> {
     staged: OwnTree<'a>,
-    /// Where the journal has it: what reads it back, and where it ends there. `None` if there is no
-    /// journal.
+    /// The journal's reader and the end offset of the edit's record. `None` without a journal.
     pub at: Option<(Arc<ContentReader>, u64)>,
-    _turn: EditGuard<'a>,
+    _guard: EditGuard<'a>,
 }
 
 impl Vfs {
@@ -44,38 +43,38 @@ impl Vfs {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
-        let turn = self.turns.take()?;
-        // A database that was cut takes no commit any more.
+        let guard = self.edit_lock.take()?;
+        // A truncated database cannot be committed to.
         if self.snapshot().map().cut().is_some() {
             return Err(Error::Lost);
         }
-        // A plan prepares content in the tree, which must be its own then.
+        // A plan prepares content in the tree, so the tree must not be shared.
         if self.staged.is_kept() {
             drop(self.staged.own());
         }
         Ok(Plan {
             vfs: self,
             losses: self.snapshot().map().losses(),
-            turn,
+            guard,
             need: Need::Takes,
         })
     }
 }
 
 impl<'a> Plan<'a> {
-    /// An edit that removes something: a full disk takes it, too.
+    /// Marks the edit as a removal, which is accepted even on a full disk.
     pub fn freeing(self) -> Plan<'a> {
         let need = Need::Frees;
         Plan { need, ..self }
     }
 
-    /// The current tree. To be released before the edit is recorded.
+    /// Returns the current tree. Release it before the edit is recorded.
     pub fn tree(&self) -> Reading {
         self.vfs.read_staged()
     }
 
-    /// Begins the journal if there should be one. After that it is known whether the edit will be
-    /// in a journal.
+    /// Starts the journal if one is needed. Afterwards it is known whether the edit will be
+    /// journaled.
     ///
     /// # Errors
     /// [`Error::Journal`], and [`Error::Busy`] on a thread that is [answering](super::answering).
@@ -91,10 +90,10 @@ impl<'a> Plan<'a> {
     /// Runs a step that can wait for a disk. No other edit comes between, and no lock is held.
     ///
     /// # Errors
-    /// That of `step`, and [`Error::Busy`] on a thread that is [answering](super::answering).
+    /// The error of `step`, and [`Error::Busy`] on a thread that is [answering](super::answering).
     pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(Plan<'a>, T)> {
-        let (turn, done) = self.turn.while_long(step)?;
-        Ok((Plan { turn, ..self }, done))
+        let (guard, done) = self.guard.while_long(step)?;
+        Ok((Plan { guard, ..self }, done))
     }
 
     /// Appends operations to the journal, all or none, and goes on to the last step. `ops` is
@@ -116,17 +115,17 @@ impl<'a> Plan<'a> {
     /// has them.
     ///
     /// # Errors
-    /// [`Error::Lost`], as there.
+    /// [`Error::Lost`], as for `record`.
     pub fn record_nothing(self) -> Result<Applied<'a>> {
         self.verify_steady()?;
         Ok(self.apply(None))
     }
 
-    /// Like [`record`](Self::record), for operations that change nothing but tell the journal what
-    /// is there.
+    /// Like [`record`](Self::record), for operations that change nothing and only journal existing
+    /// content.
     ///
     /// # Errors
-    /// As there.
+    /// See [`record`](Self::record).
     pub fn record_known<'o, Ops: IntoIterator<Item = Op<'o>>>(
         self,
         ops: impl FnOnce(&mut Names<'_>) -> Ops,
@@ -156,7 +155,7 @@ impl<'a> Plan<'a> {
         Applied {
             staged: self.vfs.staged.own(),
             at,
-            _turn: self.turn,
+            _guard: self.guard,
         }
     }
 
@@ -184,16 +183,16 @@ impl DerefMut for Applied<'_> {
 }
 
 impl Applied<'_> {
-    /// Gives nodes of the base an entry in their directories, from the top down.
-    pub fn enter(&mut self, entering: Vec<CopyUp>) {
+    /// Copies up base nodes: stages their directory entries, from the top down.
+    pub fn copy_up(&mut self, copy_ups: Vec<CopyUp>) {
         for CopyUp {
             dir,
             key,
             ino,
             in_base,
-        } in entering
+        } in copy_ups
         {
-            // A rename enters two paths, which share their upper part.
+            // A rename copies up two paths, which can share ancestors.
             if self.entry(dir, &key).is_none() {
                 self.set(dir, key, ino, in_base);
             }

@@ -1,39 +1,39 @@
-//! Decides whose turn it is to change what is staged.
+//! The edit lock, which serializes changes to the staged tree.
 //!
-//! One edit at a time has the turn, and holds a lock for as long as it takes to append a record to
-//! the journal. A long operation (a commit, a discard, the start of a journal: all that waits for a
-//! disk) has the turn too, but holds no lock. It sets a mark that the others see.
+//! An ordinary edit holds the mutex for as long as it takes to append a record to the journal. A
+//! long operation (a commit, a discard, the start of a journal: anything that waits for a disk)
+//! holds the edit lock without holding the mutex, by setting a flag that other threads check.
 
 use super::{Error, Result};
 use crate::sync::{self, Condvar, Mutex, MutexGuard};
 use std::cell::Cell;
 use std::time::Duration;
 
-/// How long a thread that answers requests waits for the turn of another edit.
-const PATIENCE: Duration = Duration::from_millis(20);
+/// How long a FUSE worker waits for another edit to release the lock.
+const MAX_WAIT: Duration = Duration::from_millis(20);
 
 thread_local! {
-    /// This thread answers requests: see [`answering`].
-    static ANSWERS: Cell<bool> = const { Cell::new(false) };
+    /// True on a thread that must not block: see [`answering`].
+    static NON_BLOCKING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `answer` on a thread that must not wait. An edit that would have to wait for a commit, a
 /// discard, the start of a journal or an edit that reads from a slow disk returns [`Error::Busy`]
 /// and changes nothing. The caller must repeat it on another thread.
 ///
-/// This is for the threads that answer the kernel: there are few, and readers need them.
+/// This is for the FUSE worker threads: there are few, and readers need them.
 pub fn answering<T>(answer: impl FnOnce() -> T) -> T {
     struct Before(bool);
     impl Drop for Before {
         fn drop(&mut self) {
-            ANSWERS.set(self.0);
+            NON_BLOCKING.set(self.0);
         }
     }
-    let _before = Before(ANSWERS.replace(true));
+    let _before = Before(NON_BLOCKING.replace(true));
     answer()
 }
 
-/// Gives turns.
+/// The lock that an edit, a commit or a discard holds.
 #[derive(Default)]
 pub(super) struct EditLock {
     state: Mutex<EditLockState>,
@@ -41,70 +41,73 @@ pub(super) struct EditLock {
     over: Condvar,
 }
 
-/// What is known about turns.
+/// The flags that the mutex protects.
 #[derive(Default)]
 pub(super) struct EditLockState {
-    /// A long operation has the turn.
+    /// A long operation holds the edit lock.
     long: bool,
-    /// No more edits are taken.
+    /// No more edits are accepted.
     sealed: bool,
 }
 
-/// The turn of one edit.
+/// The edit lock, held by one edit.
 pub(super) struct EditGuard<'a> {
-    turns: &'a EditLock,
+    edit_lock: &'a EditLock,
     state: MutexGuard<'a, EditLockState>,
 }
 
-/// The turn of a long operation.
+/// The edit lock, held by a long operation.
 pub(super) struct LongEditGuard<'a> {
-    turns: &'a EditLock,
+    edit_lock: &'a EditLock,
 }
 
 impl EditLock {
-    /// Waits for the turn of an edit.
+    /// Acquires the lock for an edit.
     ///
     /// # Errors
     /// [`Error::Sealed`]; [`Error::Busy`] on a thread that is [answering].
     pub fn take(&self) -> Result<EditGuard<'_>> {
-        let turn = self.take_even_sealed()?;
-        if turn.state.sealed {
+        let guard = self.take_even_sealed()?;
+        if guard.state.sealed {
             return Err(Error::Sealed);
         }
-        Ok(turn)
+        Ok(guard)
     }
 
-    /// Like [`take`](Self::take), even if no more edits are taken.
+    /// Like [`take`](Self::take), even if the lock is sealed.
     ///
     /// # Errors
     /// [`Error::Busy`] on a thread that is [answering].
     pub fn take_even_sealed(&self) -> Result<EditGuard<'_>> {
-        let mut state = if ANSWERS.get() {
-            // The edit that has the turn may read pages from a slow disk.
-            sync::lock_within(&self.state, PATIENCE).ok_or(Error::Busy)?
+        let mut state = if NON_BLOCKING.get() {
+            // The current holder may be reading pages from a slow disk.
+            sync::lock_within(&self.state, MAX_WAIT).ok_or(Error::Busy)?
         } else {
             self.state.lock()
         };
         while state.long {
-            if ANSWERS.get() {
+            if NON_BLOCKING.get() {
                 return Err(Error::Busy);
             }
             state = self.over.wait(state);
         }
-        Ok(EditGuard { turns: self, state })
+        Ok(EditGuard {
+            edit_lock: self,
+            state,
+        })
     }
 
-    /// Waits for the turn of a long operation, even if no more edits are taken.
+    /// Acquires the lock for a long operation, even if it is sealed.
     pub fn take_long(&self) -> LongEditGuard<'_> {
         let mut state = self.state.lock();
         while state.long {
             state = self.over.wait(state);
         }
         state.long = true;
-        LongEditGuard { turns: self }
+        LongEditGuard { edit_lock: self }
     }
 
-    /// As [`take_long`](Self::take_long).
+    /// Like [`take_long`](Self::take_long), but fails if the lock is sealed.
     ///
     /// # Errors
     /// [`Error::Sealed`].
@@ -117,7 +120,7 @@ impl EditLock {
         }
     }
 
-    /// Refuses all edits from now on. With `wait`, nobody has the turn any more when this returns.
+    /// Refuses all edits from now on. With `wait`, also waits until the lock is free.
     pub fn seal(&self, wait: bool) {
         let mut state = self.state.lock();
         state.sealed = true;
@@ -126,38 +129,41 @@ impl EditLock {
         }
     }
 
-    /// Whether no more edits are taken.
+    /// Returns true if no more edits are accepted.
     pub fn is_sealed(&self) -> bool {
         self.state.lock().sealed
     }
 }
 
 impl<'a> EditGuard<'a> {
-    /// Runs a long step in the turn of this edit. Nobody else gets the turn in between.
+    /// Runs a slow step with the mutex released. The edit lock stays held throughout.
     ///
     /// # Errors
-    /// [`Error::Busy`] on a thread that is [answering], or that of `step`.
+    /// [`Error::Busy`] on a thread that is [answering], or the error of `step`.
     pub fn while_long<T>(self, step: impl FnOnce() -> Result<T>) -> Result<(EditGuard<'a>, T)> {
-        if ANSWERS.get() {
+        if NON_BLOCKING.get() {
             return Err(Error::Busy);
         }
-        let EditGuard { turns, mut state } = self;
+        let EditGuard {
+            edit_lock,
+            mut state,
+        } = self;
         state.long = true;
         drop(state);
-        let long = LongEditGuard { turns };
+        let long = LongEditGuard { edit_lock };
         let done = step()?;
-        // The long turn becomes a short one without an end in between.
+        // Convert the long guard back without releasing the edit lock.
         std::mem::forget(long);
-        let mut state = turns.state.lock();
+        let mut state = edit_lock.state.lock();
         state.long = false;
-        turns.over.notify_all();
-        Ok((EditGuard { turns, state }, done))
+        edit_lock.over.notify_all();
+        Ok((EditGuard { edit_lock, state }, done))
     }
 }
 
 impl Drop for LongEditGuard<'_> {
     fn drop(&mut self) {
-        self.turns.state.lock().long = false;
-        self.turns.over.notify_all();
+        self.edit_lock.state.lock().long = false;
+        self.edit_lock.over.notify_all();
     }
 }

@@ -1,4 +1,4 @@
-//! Why a file-system operation is refused, in words. `fuse` has the one table to errno.
+//! Errors of file system operations. `fuse` maps them to errno values.
 
 use crate::bolt;
 use crate::view::name::NameError;
@@ -6,104 +6,89 @@ use crate::view::name::NameError;
 /// A result of a file-system operation.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why an operation is refused.
-#[derive(Debug)]
+/// The reason why an operation failed.
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// No such key or bucket.
+    #[error("no such key or bucket")]
     NotFound,
-    /// The database does not have this revision: it is compacted, or not made yet.
+    /// The revision is compacted or in the future.
+    #[error("the database does not have this revision")]
     NoRevision,
-    /// The name is taken.
+    /// The name already exists.
+    #[error("the name is taken")]
     Exists,
     /// A key where a bucket is needed.
+    #[error("a key, not a bucket")]
     NotDirectory,
     /// A bucket where a key is needed.
+    #[error("a bucket, not a key")]
     IsDirectory,
     /// The bucket is not empty.
+    #[error("the bucket is not empty")]
     NotEmpty,
-    /// Its permissions let nobody execute it.
+    /// The file has no execute bit.
+    #[error("the file is not executable")]
     NotExecutable,
-    /// The format cannot store it: a key in the root, a link, a device.
+    /// The format cannot store the node: a key in the root, a link, a device.
+    #[error("not possible in a bbolt database")]
     NotPermitted,
-    /// A directory of a tree of keys cannot be moved, nor anything into or out of such a tree: it
-    /// has to be copied.
+    /// A rename of a directory of a key tree, or into or out of a key tree. Copying works.
+    #[error("it can be copied, not moved")]
     OtherTree,
     /// The mount, or this part of it, is read-only.
+    #[error("read-only")]
     ReadOnly,
-    /// No key can have this name: too long.
+    /// The name is too long for a key.
+    #[error("the name is too long")]
     NameTooLong,
     /// No key can have this name, or the arguments contradict each other.
+    #[error("no key can have this name")]
     Invalid,
-    /// Past bbolt's limit for a value.
+    /// The value exceeds bbolt's size limit.
+    #[error("past bbolt's limit for a value")]
     TooBig,
     /// The database is damaged here.
+    #[error("{0}")]
     Damaged(bolt::Error),
-    /// The database lost bytes while they were read: another program cut it, or its disk fails.
-    /// Also the answer to an edit of a database that was cut, which takes no commit any more.
+    /// Mapped bytes were lost during a read: another process truncated the database, or its disk is
+    /// failing. Also returned for an edit of a truncated database, which cannot be committed to.
+    #[error("the database was truncated while it was mounted")]
     Lost,
-    /// What was written to the file cannot be read back from the journal.
+    /// The file's written content cannot be read back from the journal.
+    #[error("the written data cannot be read back from the journal: {0}")]
     LostEdit(std::io::Error),
-    /// The listing of a damaged bucket ends here: all that is readable has been listed.
+    /// The listing of a damaged bucket ends here: all readable entries have been listed.
+    #[error("the bucket is damaged and cannot be listed in full")]
     Incomplete,
     /// No such extended attribute.
+    #[error("no such attribute")]
     NoAttribute,
-    /// Not a kind of operation that this file system has.
+    /// The file system does not support the operation.
+    #[error("not supported")]
     NotSupported,
-    /// A number that was never given out, or whose node is gone.
+    /// The inode number was never assigned, or its node is gone.
+    #[error("no such node")]
     Stale,
     /// The edit cannot be written to the journal, so it was not made.
+    #[error("the journal cannot be written: {0}")]
     Journal(std::io::Error),
-    /// An edit of an earlier mount that started from another value than the database has.
+    /// A replayed edit started from a value that differs from the database's.
+    #[error("the value in the database has changed since it was edited")]
     OtherValue,
-    /// A commit failed; what was staged still is.
+    /// A commit failed; the edits remain staged.
+    #[error("not committed")]
     NotCommitted,
-    /// The mount is ending and takes no more edits.
+    /// The mount is ending and accepts no more edits.
+    #[error("the mount is ending")]
     Sealed,
-    /// There is not enough memory for what is to be staged.
+    /// There is not enough memory to stage the edit.
+    #[error("not enough memory")]
     NoMemory,
-    /// A long operation has the turn, and this thread [must not wait](super::answering).
+    /// A long operation holds the edit lock, and this thread [must not wait](super::answering).
+    #[error("another operation is in progress")]
     Busy,
 }
-
-impl std::fmt::Display for Error {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Error::NotFound => "no such key or bucket",
-            Error::NoRevision => "the database does not have this revision",
-            Error::Exists => "the name is taken",
-            Error::NotDirectory => "a key, not a bucket",
-            Error::IsDirectory => "a bucket, not a key",
-            Error::NotEmpty => "the bucket is not empty",
-            Error::NotExecutable => "nobody may execute it",
-            Error::NotPermitted => "not possible in a bbolt database",
-            Error::OtherTree => "it can be copied, not moved",
-            Error::ReadOnly => "read-only",
-            Error::NameTooLong => "the name is too long",
-            Error::Invalid => "no key can have this name",
-            Error::TooBig => "past bbolt's limit for a value",
-            Error::Damaged(e) => return e.fmt(f),
-            Error::LostEdit(e) => {
-                return write!(
-                    f,
-                    "what was written cannot be read back from the journal: {e}"
-                );
-            }
-            Error::Lost => "the database was cut short while it was mounted",
-            Error::Incomplete => "the bucket is damaged and cannot be listed in full",
-            Error::NoAttribute => "no such attribute",
-            Error::NotSupported => "not supported",
-            Error::Stale => "no such node",
-            Error::Journal(e) => return write!(f, "the journal cannot be written: {e}"),
-            Error::OtherValue => "the database has another value here than when it was edited",
-            Error::NotCommitted => "not committed",
-            Error::Sealed => "the mount is ending",
-            Error::NoMemory => "not enough memory",
-            Error::Busy => "something else is under way",
-        })
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl From<bolt::Error> for Error {
     fn from(e: bolt::Error) -> Self {

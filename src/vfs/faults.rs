@@ -1,16 +1,15 @@
-//! Two faults that were repaired. A test switches them on again, to show that exploring the
-//! interleavings finds them. They are in no program.
+//! Fault injection: two fixed race conditions that a test re-enables, to show that exploring thread
+//! interleavings finds them. Compiled only with the `shuttle` feature.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A fault.
+/// An injectable race condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Fault {
-    /// Whether a node can be dropped is decided under one lock, and it is dropped under a later
-    /// one.
+    /// A node is checked under one lock and dropped under a later one.
     DropInTwoSteps = 1,
-    /// The number that a file had before its content was discarded is still taken for it.
+    /// A file's inode number is still accepted after its content was discarded.
     OldNumber = 2,
 }
 

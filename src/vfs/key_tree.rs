@@ -1,4 +1,4 @@
-//! The tree of keys that another program keeps in the database.
+//! Operations on the key tree: an application's keys (etcd's MVCC keyspace) shown as directories.
 
 use super::control_dir::nodes;
 use super::{Error, Result, Vfs};
@@ -10,27 +10,27 @@ use crate::programs;
 use crate::view::name::MAX_NAME;
 use std::sync::Arc;
 
-/// Whether a look-up of `name` in `dir` may open a tree of keys, which can take a second.
+/// Returns true if a lookup of `name` in `dir` may open a key tree, which can take a second.
 pub fn may_open_tree(dir: Ino, name: &[u8]) -> bool {
     dir.is_root() && programs::is_tree(name)
 }
 
-/// What can be said of a tree of keys at mounting.
+/// The facts about a key tree that are cheap to get at mount time.
 pub struct KeysAtHand {
     /// Its name in the root; empty if it is the root itself.
     pub name: &'static str,
     /// The latest revision.
     pub revision: i64,
-    /// Number of keys, where counting them takes no time.
+    /// Number of keys, if counting them is fast.
     pub keys: Option<usize>,
 }
 
-/// The end of the names of objects that are shown for `kubectl apply`, which takes no other files.
+/// The file name suffix of objects shown for `kubectl apply`, which ignores files without one.
 const APPLY: &[u8] = b".yaml";
 
 impl Vfs {
-    /// The node that is shown as `ino`. For a root it is that of the tree of keys where this is all
-    /// that the mount shows.
+    /// Maps the kernel's `ino` to a node. If the mount shows only the key tree, a root maps to the
+    /// root of that tree.
     pub(super) fn root_shown(&self, ino: Ino) -> Ino {
         if !self.options.view.keys_alone || !ino.is_root() {
             return ino;
@@ -38,13 +38,13 @@ impl Vfs {
         self.base.latest_tree_in(ino).unwrap_or(ino)
     }
 
-    /// The number that the kernel has for the directory `ino`: the reverse.
+    /// Returns the kernel's inode number for the directory `ino`: the inverse of `root_shown`.
     pub(super) fn number_of_root(&self, ino: Ino) -> Ino {
         let is_shown = self.options.view.keys_alone && self.root_shown(Ino::ROOT) == ino;
         if is_shown { Ino::ROOT } else { ino }
     }
 
-    /// The directory that an edit of the entry `name` of `dir` goes to.
+    /// Returns the directory that an edit of the entry `name` of `dir` goes to.
     pub(super) fn dir_to_edit(&self, dir: Ino, name: &[u8]) -> Ino {
         match nodes::lookup(dir, name) {
             Some(_) => dir, // which refuses it
@@ -52,7 +52,7 @@ impl Vfs {
         }
     }
 
-    /// Whether the files in `dir` have [`APPLY`] at the end of their names.
+    /// Returns true if the file names in `dir` end in [`APPLY`].
     fn is_for_apply(&self, dir: Ino) -> bool {
         dir.is_in_tree() && self.options.view.objects == ObjectFormat::Apply
     }
@@ -65,7 +65,7 @@ impl Vfs {
         }
     }
 
-    /// The step to what is called `name` in the directory `dir` of a tree.
+    /// Returns the step (key segment) of the entry `name` in the key tree directory `dir`.
     pub(super) fn step(&self, staged: &Staged, dir: Ino, name: &[u8]) -> Result<Option<Vec<u8>>> {
         let tree = self.merged(staged);
         let file = name.strip_suffix(APPLY).filter(|_| self.is_for_apply(dir));
@@ -80,11 +80,11 @@ impl Vfs {
         Ok(tree.step(dir, name)?)
     }
 
-    /// The tree of keys, if the database has one.
+    /// Describes the key tree, if the database has one.
     pub fn keys_at_hand(&self) -> Option<KeysAtHand> {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
-        /// Bytes of a database whose keys are counted while somebody waits: 10 ms.
+        /// Largest database, in bytes, whose keys are counted while the user waits: 10 ms.
         const FEW: u64 = 16 << 20;
         let in_use = self.snapshot().meta().bytes_in_use();
         if in_use.is_some_and(|bytes| bytes <= FEW) {
@@ -98,8 +98,8 @@ impl Vfs {
         })
     }
 
-    /// Number of members that the database names, as it is edited. One that has never started holds
-    /// no data, and does not count. A former one may.
+    /// Counts the cluster members in the database, including staged edits. A member that never
+    /// started holds no data and is not counted. A former member may hold data.
     pub fn members(&self) -> usize {
         let Some(program) = self.base.program() else {
             return 0;
@@ -121,31 +121,31 @@ impl Vfs {
         listing.map_or(0, |members| members.flatten().filter(has_started).count())
     }
 
-    /// The name of the tree in the root; empty if it is the root itself.
+    /// Returns the name of the key tree in the root; empty if the tree is the root.
     pub(super) fn tree_name(&self) -> &'static str {
         let names = self.base.names();
         let names = names.filter(|_| !self.options.view.keys_alone);
         names.map_or("", |names| names.tree)
     }
 
-    /// Opens the tree of keys, if it is not open yet, as it is and as it was. Can take a second.
+    /// Opens the key tree in the mount and in `.boltfs/base`, if necessary. Can take a second.
     ///
     /// # Errors
-    /// Why it cannot be opened.
+    /// The database has no key tree, or the tree cannot be opened.
     pub fn open_keys(&self) -> std::result::Result<(), OpenError> {
         let tree = self.base.names().ok_or(OpenError::None)?.tree.as_bytes();
         self.base.open_tree(Ino::ROOT, tree)?;
         self.base.open_tree(Ino::BASE_ROOT, tree)?;
-        self.tell_of_closed();
+        self.warn_if_undecryptable();
         let opened = self.base.latest_tree();
         opened.map(drop).ok_or(OpenError::None)
     }
 
-    /// Verifies that what is edited at `key` of the root is not edited in another view already: the
-    /// records of a program, and the tree of keys that they make.
+    /// Verifies that the data at `key` of the root is not already edited through its other view.
+    /// The application's records and the key tree show the same data.
     ///
     /// # Errors
-    /// [`Error::ReadOnly`] if it is.
+    /// [`Error::ReadOnly`] if the other view is edited.
     pub(super) fn verify_one_view(&self, staged: &Staged, key: &[u8]) -> Result<()> {
         let Some(program) = self.base.program() else {
             return Ok(());
@@ -166,13 +166,13 @@ impl Vfs {
             return Ok(());
         }
         log::warn!(
-            "{key}/ is read-only in this mount, as {other}/ was edited, which shows the \
-             same: unmount first, or discard"
+            "{key}/ is read-only in this mount because {other}/, another view of the same data, \
+                        was edited: unmount or discard first"
         );
         Err(Error::ReadOnly)
     }
 
-    /// The extended attributes of a node in a tree of keys.
+    /// Returns the extended attributes of a node in a key tree.
     pub(super) fn tree_attributes(&self, ino: Ino) -> Result<Vec<(&'static str, Vec<u8>)>> {
         let staged = self.read_staged();
         let tree = self.merged(&staged);
@@ -194,24 +194,24 @@ impl Vfs {
             .collect())
     }
 
-    /// Has `past` tell of revisions that the database has dropped.
+    /// Sets the source of revisions that were compacted out of the database.
     pub fn keep_past(&self, past: Arc<dyn HistorySource>) {
         self.base.keep_past(past);
     }
 
-    /// Finds out how far back revisions can be seen, for [`info`](Self::info). Can take seconds.
+    /// Determines the oldest visible revision, for [`info`](Self::info). Can take seconds.
     pub fn look_back(&self) {
         self.base.past().and_then(HistorySource::oldest);
     }
 
-    /// Opens the tree called `name` in `dir`, if it is one. To be called without a lock.
+    /// Opens `name` in `dir` if it is a key tree. The caller must not hold a lock.
     pub(super) fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<()> {
         match self.base.open_tree(dir, name) {
             Ok(()) => {
                 if self.base.are_trees_damaged() {
                     self.note_damaged_records();
                 }
-                self.tell_of_closed();
+                self.warn_if_undecryptable();
                 Ok(())
             }
             Err(OpenError::None) => Ok(()),

@@ -1,33 +1,39 @@
-//! A file system by inode number. It knows nothing of FUSE, so tests drive it without a mount.
+//! The file system, addressed by inode number and independent of FUSE, so that tests can drive it
+//! without a mount.
 //!
 //! Every method of [`Vfs`] is one operation. Several threads may call them at the same time. A
 //! method that returns an error has changed nothing.
 //!
+//! - [`ops`]: the system calls. `edit` and `copy_up` have the steps that all edits share.
+//! - [`journaling`]: writes edits to the journal and replays them.
+//! - `commit`, `discard`: end a series of edits.
+//! - [`control_dir`]: the `.boltfs` directory.
+//! - [`cache`]: rendered text, read-ahead and kernel invalidation.
+//!
 //! # Locks
 //!
-//! They are taken in this order. A reader (look-up, listing, attributes, content) takes only 3 to
-//! 6, and holds none of them while it reads pages of the database or of the journal. So a slow disk
-//! makes those wait who read from it, and nobody else.
+//! Locks are taken in this order. A reader (lookup, listing, attributes, content) takes only 3 to
+//! 6, and holds none of them while it reads pages of the database or of the journal. A slow disk
+//! therefore delays only the threads that read from it.
 //!
-//! 1. `turns`: who may change what is staged, and whether edits are taken. Held while one edit is
-//!    planned, which reads pages of the database, appended to the journal (a write without a sync)
-//!    and applied. A thread that answers requests does not wait long for it. An operation that
-//!    syncs has the turn by a mark, and holds no lock: see `turn.rs`.
-//! 2. `journal`: the journal that is being written, and the numbers of directories in it. Held
-//!    while records are appended; never while the journal is begun, synced or removed.
-//! 3. `staged`: the tree that readers see. Held to take a share of it, and to change it once the
+//! 1. `edit_lock`: the right to change the staged tree, and whether edits are accepted. Held while
+//!    one edit is planned, which reads pages of the database, appended to the journal (a write
+//!    without a sync) and applied. A FUSE worker waits for it only briefly. An operation that syncs
+//!    holds it through a flag, without the mutex: see `edit_lock.rs`.
+//! 2. `journal`: the journal that is being written, and its directory numbers. Held while records
+//!    are appended; never while the journal is started, synced or removed.
+//! 3. `staged`: the tree that readers see. Held to clone its `Arc`, and to change the tree once the
 //!    edit is recorded: see `shared_tree.rs`.
-//! 4. `committed`: what the last commit has left. Held to take a share, and to put in a new one.
-//! 5. `texts`, `control_dir::damage_findings`, `cache::text_cache`, `saved`, `key_stats`,
-//!    `removed_by_commit`: text that was made for readers, what edited objects mean, what a commit
-//!    changed, and damage that was reported. Held for work in memory alone; no thread holds two of
-//!    them.
+//! 4. `committed`: the result of the last commit. Held to clone or replace its `Arc`.
+//! 5. `texts`, `findings`, `text_cache`, `object_cache`, `key_stats`, `removed_by_commit`: rendered
+//!    text, reported damage, encoded objects, and the changes of a commit. Held only for work in
+//!    memory; no thread holds two of them.
 //! 6. The locks inside [`Base`](crate::overlay::Base), [`LastCommit`](crate::overlay::LastCommit)
-//!    and the journal's [`ContentReader`](crate::journal::ContentReader): what was found in the
-//!    base, and where written bytes are in the journal. Held for work in memory alone.
+//!    and the journal's [`ContentReader`](crate::journal::ContentReader): cached lookups in the
+//!    base, and the offsets of written bytes in the journal. Held only for work in memory.
 //!
-//! An operation that takes long works on a [`StagedSnapshot`]: shares of 3 and 4, which later edits
-//! leave as they are.
+//! A long operation works on a [`StagedSnapshot`]: references to 3 and 4, which later edits do not
+//! modify.
 
 mod alias;
 pub mod cache;

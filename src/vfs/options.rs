@@ -1,38 +1,38 @@
-//! How a mount looks and what it may do.
+//! The options of a file system.
 
 use crate::overlay::ViewOptions;
 use crate::view::info::MountInfo;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// How a mount looks and what it may do.
+/// The view options, default attributes and mount information of a file system.
 #[derive(Clone)]
 pub struct VfsOptions {
-    /// What the command line asks for. [`Vfs::open_keys`](super::Vfs::open_keys) must have opened
-    /// the tree of keys that is to be shown alone, or whose revision is to be raised.
+    /// The view options from the command line. If the key tree is shown alone or its revision is
+    /// bumped, [`Vfs::open_keys`](super::Vfs::open_keys) must have opened it.
     pub view: Arc<ViewOptions>,
-    /// Owner of every node at first: the database file's.
+    /// Initial owner of every node: the database file's.
     pub uid: u32,
-    /// Group of every node at first: the database file's.
+    /// Initial group of every node: the database file's.
     pub gid: u32,
-    /// Permission bits of keys at first: the database file's.
+    /// Initial permission bits of keys: the database file's.
     pub file_mode: u16,
-    /// Permission bits of buckets at first: those of keys, and whoever may read may search.
+    /// Initial permission bits of buckets: those of keys, plus search permission for readers.
     pub dir_mode: u16,
-    /// All times at first: the database file's last change.
+    /// Initial timestamps: the database file's modification time.
     pub time: SystemTime,
-    /// What is mounted where: for `.boltfs/info` and messages.
+    /// Information about the mount, for `.boltfs/info` and messages.
     pub about: MountInfo,
     /// Returns the free bytes of the file system that the commits go to: all, and those for
     /// ordinary users.
     pub space: Option<Arc<Space>>,
 }
 
-/// A way to ask for free space.
+/// A callback that returns free disk space.
 pub type Space = dyn Fn() -> Option<(u64, u64)> + Send + Sync;
 
 impl VfsOptions {
-    /// Attributes that follow those of a database file with this owner, mode and time.
+    /// Returns options whose initial attributes follow those of the database file.
     pub fn of_file(uid: u32, gid: u32, mode: u32, time: SystemTime) -> VfsOptions {
         let file_mode = (mode & 0o666) as u16;
         let dir_mode = file_mode | (file_mode & 0o444) >> 2;

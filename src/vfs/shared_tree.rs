@@ -1,11 +1,11 @@
-//! The staged tree, for many who read it and one who changes it.
+//! The staged tree, shared copy-on-write between many readers and one writer.
 //!
-//! Whoever reads takes a share of the tree, and holds no lock while reading: the pages of the
-//! database are read too, and a slow disk can make that take seconds. An edit changes the tree in
-//! place if nobody has a share. Otherwise it changes a copy, which takes the place of the tree:
+//! A reader clones the tree's `Arc` and holds no lock while reading, because it also reads pages of
+//! the database, which can take seconds on a slow disk. An edit changes the tree in place if there
+//! is no other reference. Otherwise it changes a copy, which replaces the tree:
 //!
-//! - A *reader* is mostly done in microseconds, so an edit waits for readers, but not for long.
-//! - Whoever *keeps* the tree, such as a commit, is not waited for at all.
+//! - A *reader* usually finishes in microseconds, so an edit waits briefly for readers.
+//! - An edit never waits for an operation that *keeps* the tree, such as a commit.
 //!
 //! Only the entries are copied: the copies share the contents of files.
 
@@ -15,51 +15,51 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long an edit waits for readers. Look-ups wait as long: no person notices that.
-const PATIENCE: Duration = Duration::from_millis(20);
+/// How long an edit waits for readers. Lookups are blocked meanwhile, too briefly to notice.
+const MAX_WAIT: Duration = Duration::from_millis(20);
 
-/// The staged tree. Readers have a share of what is in the lock.
+/// The staged tree. Readers clone the outer `Arc`.
 #[derive(Default)]
 pub(super) struct SharedTree(RwLock<Arc<Tree>>);
 
-/// A tree, of which those have a share who keep it.
+/// The inner `Arc`, cloned by operations that keep the tree.
 #[derive(Clone, Default)]
 struct Tree(Arc<Staged>);
 
-/// The share of a reader.
+/// A reader's reference to the tree.
 pub(super) struct Reading(Arc<Tree>);
 
-/// The tree, of which nobody else has a share.
+/// Exclusive access to the tree.
 pub(super) struct OwnTree<'a> {
     tree: RwLockWriteGuard<'a, Arc<Tree>>,
-    /// What the tree was copied from. Freeing it can take long, so that comes after the lock.
+    /// The tree that was copied. Freeing it can be slow, so it is dropped after the lock guard.
     _before: Option<Reading>,
 }
 
 impl SharedTree {
-    /// The tree, for a request that reads it once.
+    /// Returns the tree for one short request.
     pub fn read(&self) -> Reading {
         Reading(Arc::clone(&self.0.read()))
     }
 
-    /// The tree, to keep it, and what `read` returns. No edit comes between.
+    /// Returns the tree for long use, and the result of `read`, with no edit in between.
     pub fn keep_with<T>(&self, read: impl FnOnce() -> T) -> (Arc<Staged>, T) {
         let tree = self.0.read();
         (Arc::clone(&tree.0), read())
     }
 
-    /// Somebody keeps the tree.
+    /// Returns true if a long operation keeps the tree.
     pub fn is_kept(&self) -> bool {
         Arc::strong_count(&self.0.read().0) > 1
     }
 
-    /// Puts another tree in its place. The caller has the turn.
+    /// Replaces the tree. The caller holds the edit lock.
     pub fn replace(&self, tree: Arc<Staged>) {
         let before = std::mem::replace(&mut *self.0.write(), Arc::new(Tree(tree)));
         drop(before);
     }
 
-    /// The tree, to change it. The caller has the turn.
+    /// Returns the tree for modification. The caller holds the edit lock.
     pub fn own(&self) -> OwnTree<'_> {
         if !self.is_kept() {
             let mut tree = self.0.write();
@@ -67,7 +67,7 @@ impl SharedTree {
                 let tree = Arc::get_mut(&mut tree);
                 tree.is_some_and(|tree| Arc::get_mut(&mut tree.0).is_some())
             };
-            if sync::wait_briefly(PATIENCE, is_own) {
+            if sync::wait_briefly(MAX_WAIT, is_own) {
                 let _before = None;
                 return OwnTree { tree, _before };
             }
@@ -101,8 +101,8 @@ impl Deref for OwnTree<'_> {
 
 impl DerefMut for OwnTree<'_> {
     fn deref_mut(&mut self) -> &mut Staged {
-        // Nobody has a share, and nobody can take one while the tree is locked: this copies
-        // nothing.
+        // There is no other reference, and none can be taken while the tree is locked, so this
+        // copies nothing.
         Arc::make_mut(&mut Arc::make_mut(&mut self.tree).0)
     }
 }

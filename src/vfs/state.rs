@@ -1,10 +1,10 @@
-//! The state of the file system, and what every operation needs of it.
+//! The [`Vfs`] type, and the helpers that all operations share.
 
 use super::cache::text_cache::TextCache;
 use super::control_dir::damage_findings::Findings;
 use super::control_dir::nodes::{self, Texts};
 use super::edit_lock::EditLock;
-use super::journaling::journal_file::Journaled;
+use super::journaling::journal_file::ActiveJournal;
 use super::shared_tree::{Reading, SharedTree};
 use super::{Error, Invalidations, Result, VfsOptions};
 use crate::bolt::Snapshot;
@@ -22,30 +22,30 @@ pub struct Vfs {
     pub(super) staged: SharedTree,
     /// The last commit of this mount.
     pub(super) committed: RwLock<Arc<LastCommit>>,
-    /// What the last commit, or copy, has changed in a tree of keys.
+    /// Counts of the keys that the last commit or copy changed in a key tree.
     pub(super) key_stats: Mutex<Option<KeyStats>>,
     /// Files that a commit has removed and that the kernel may still have in its cache.
     pub(super) removed_by_commit: Mutex<Invalidations>,
     pub(super) options: VfsOptions,
-    pub(super) shown: TextCache,
-    /// What edited objects mean, for the next one who asks.
-    pub(super) saved: ObjectCache,
-    /// What was found out about damage.
+    pub(super) text_cache: TextCache,
+    /// The encoded form of edited objects.
+    pub(super) object_cache: ObjectCache,
+    /// The damage found so far.
     pub(super) findings: Mutex<Findings>,
-    /// A panic has interrupted a request, so what is staged may be half changed.
+    /// A panic interrupted a request, so the staged tree may be inconsistent.
     pub(super) broken: AtomicBool,
-    pub(super) turns: EditLock,
-    pub(super) journal: Mutex<Journaled>,
+    pub(super) edit_lock: EditLock,
+    pub(super) journal: Mutex<ActiveJournal>,
     /// The content of the files in `.boltfs`.
     pub(super) texts: Texts,
-    /// The revisions to be left out that an earlier mount was told of.
+    /// The revision bump recovered from an earlier mount's journal.
     pub(super) recovered_bump: OnceLock<i64>,
-    /// What the base consists of, once it was counted. `None`: counting would take too long.
+    /// The bucket and key counts of the base. `None` if counting would take too long.
     pub(super) counts: OnceLock<Option<Counts>>,
 }
 
 impl Vfs {
-    /// The file system of a mount of `snapshot`.
+    /// Creates a file system over `snapshot`.
     pub fn new(snapshot: Snapshot, options: VfsOptions) -> Vfs {
         Vfs {
             base: Base::new(snapshot, options.view.clone()),
@@ -54,11 +54,11 @@ impl Vfs {
             key_stats: Mutex::default(),
             removed_by_commit: Mutex::default(),
             options,
-            shown: TextCache::default(),
-            saved: ObjectCache::default(),
+            text_cache: TextCache::default(),
+            object_cache: ObjectCache::default(),
             findings: Mutex::default(),
             broken: AtomicBool::new(false),
-            turns: EditLock::default(),
+            edit_lock: EditLock::default(),
             journal: Mutex::default(),
             texts: Texts::default(),
             recovered_bump: OnceLock::new(),
@@ -66,12 +66,12 @@ impl Vfs {
         }
     }
 
-    /// The mounted snapshot.
+    /// Returns the mounted snapshot.
     pub fn snapshot(&self) -> &Snapshot {
         self.base.snapshot()
     }
 
-    /// How it was mounted.
+    /// Returns the mount's options.
     pub fn options(&self) -> &VfsOptions {
         &self.options
     }
@@ -79,27 +79,24 @@ impl Vfs {
     /// Refuses all edits from now on. When this returns, no edit, commit or discard is under way,
     /// and a commit sees all that is staged.
     pub fn seal(&self) {
-        self.turns.seal(true);
+        self.edit_lock.seal(true);
     }
 
-    /// Notes that a fault in our own code has interrupted a request. What is staged may be half
-    /// changed, so no more edits are taken, and nothing may be committed.
-    ///
-    /// # Returns
-    /// Whether it is the first such request.
+    /// Records that a panic interrupted a request. The staged tree may be inconsistent, so edits
+    /// are refused and nothing may be committed. Returns true for the first such request.
     pub fn give_up(&self) -> bool {
-        self.turns.seal(false);
+        self.edit_lock.seal(false);
         !self.broken.swap(true, Ordering::AcqRel)
     }
 
-    /// Whether a request [was given up](Self::give_up).
+    /// Returns true if a request [panicked](Self::give_up).
     pub fn is_broken(&self) -> bool {
         self.broken.load(Ordering::Acquire)
     }
 
-    /// Whether edits are refused from now on.
+    /// Returns true if edits are refused.
     pub fn is_sealed(&self) -> bool {
-        self.turns.is_sealed()
+        self.edit_lock.is_sealed()
     }
 
     pub(super) fn merged<'a>(&'a self, staged: &'a Staged) -> Merged<'a> {
@@ -109,13 +106,13 @@ impl Vfs {
         }
     }
 
-    /// The staged tree as it is now. Whoever reads it holds no lock, and may read pages.
+    /// Returns the current staged tree. The reader holds no lock and may read pages.
     pub(super) fn read_staged(&self) -> Reading {
         self.staged.read()
     }
 
-    /// Returns what `read` returns, and runs it again if the database lost bytes meanwhile. `read`
-    /// must change nothing.
+    /// Runs `read`, and repeats it if mapped bytes were lost meanwhile. `read` must have no side
+    /// effects.
     pub(super) fn steady<T>(&self, read: impl FnMut() -> T) -> T {
         self.snapshot().map().steady(read)
     }
@@ -130,12 +127,12 @@ impl Vfs {
         Ok(())
     }
 
-    /// How the value of `ino` is shown.
+    /// Returns the form in which the value of `ino` is shown.
     pub(super) fn form(&self, ino: Ino) -> Form {
         self.options.view.form(ino)
     }
 
-    /// The attributes that every node starts with.
+    /// Returns the initial attributes of a node.
     pub(super) fn first_attrs(&self, kind: Kind) -> Attrs {
         let VfsOptions {
             uid,

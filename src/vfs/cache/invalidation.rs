@@ -3,11 +3,11 @@
 use crate::overlay::Ino;
 use std::collections::HashSet;
 
-/// The names and nodes that the kernel must forget.
+/// The directory entries and inodes to invalidate in the kernel.
 #[derive(Debug, Default)]
 pub struct Invalidations {
-    /// Directories and names in them.
+    /// Directory entries, as parent inode and name.
     pub names: Vec<(Ino, Vec<u8>)>,
-    /// Nodes.
+    /// Inodes.
     pub nodes: HashSet<Ino>,
 }

@@ -1,32 +1,32 @@
-//! Keeps the texts of objects that were listed a moment ago.
+//! A cache of the rendered text of recently listed objects.
 //!
-//! A listing tells the length of each file, so an object has to be printed for it. Who lists a
-//! directory mostly reads its files next (`grep -r`, `cp -r`): they need not be printed again.
+//! A listing includes file sizes, so it has to render each object. Programs usually read the files
+//! next (`grep -r`, `cp -r`), and the cache saves rendering them again.
 
 use crate::overlay::Form;
 use crate::sync::Mutex;
 use std::collections::{HashMap, VecDeque};
 
-/// Most bytes that are kept.
-const MOST: usize = 16 << 20;
+/// Cache capacity in bytes.
+const CAPACITY: usize = 16 << 20;
 
-/// How an object is shown, and where its value lies in the database.
+/// The form of an object, and the offset of its value in the database.
 type Key = (Form, u64);
 
-/// The texts that were listed last.
+/// The most recently listed texts.
 #[derive(Default)]
 pub struct ListingCache(Mutex<Texts>);
 
 #[derive(Default)]
 struct Texts {
     by_key: HashMap<Key, Vec<u8>>,
-    /// In the order in which they came; some were taken since.
+    /// Insertion order. May include keys that were taken since.
     order: VecDeque<Key>,
     bytes: usize,
 }
 
 impl ListingCache {
-    /// Keeps the text of an object, and forgets the oldest ones.
+    /// Caches the text of an object and evicts the oldest texts.
     pub fn put(&self, key: Key, text: Vec<u8>) {
         let texts = &mut *self.0.lock();
         texts.bytes += text.len();
@@ -34,7 +34,7 @@ impl ListingCache {
         if let Some(before) = texts.by_key.insert(key, text) {
             texts.bytes -= before.len();
         }
-        while texts.bytes > MOST || texts.order.len() > 2 * texts.by_key.len() + 64 {
+        while texts.bytes > CAPACITY || texts.order.len() > 2 * texts.by_key.len() + 64 {
             let Some(oldest) = texts.order.pop_front() else {
                 return;
             };
@@ -44,12 +44,12 @@ impl ListingCache {
         }
     }
 
-    /// Length in bytes of a text that is kept.
+    /// Returns the length in bytes of a cached text.
     pub fn len(&self, key: Key) -> Option<usize> {
         self.0.lock().by_key.get(&key).map(Vec::len)
     }
 
-    /// Takes a text out: the kernel keeps what it has read.
+    /// Removes and returns a text. After a read, the kernel's page cache holds it.
     pub fn take(&self, key: Key) -> Option<Vec<u8>> {
         let texts = &mut *self.0.lock();
         let text = texts.by_key.remove(&key)?;
@@ -66,7 +66,7 @@ mod tests {
     fn the_latest_texts_are_kept_once() {
         let listed = ListingCache::default();
         for number in 0..100 {
-            listed.put((Form::Text, number), vec![b'x'; MOST / 10]);
+            listed.put((Form::Text, number), vec![b'x'; CAPACITY / 10]);
         }
         let kept = (0..100).filter(|&number| listed.take((Form::Text, number)).is_some());
         assert_eq!(kept.collect::<Vec<_>>(), Vec::from_iter(90..100));

@@ -1,27 +1,27 @@
-//! Finds the files that a reader will want next.
+//! Read-ahead: finds the files that a reader is likely to open next.
 
 use crate::overlay::Ino;
 use crate::overlay::base::listing_order::Elements;
 use crate::vfs::{Result, Vfs};
 
-/// A file as it was at mounting, which nobody has edited.
+/// An unedited file of the base.
 pub struct Sibling<'a> {
-    /// The node.
+    /// The inode number.
     pub ino: Ino,
-    /// [Where](Vfs::place_of) it is in the database.
+    /// Its [location](Vfs::place_of) in the database.
     pub place: u64,
-    /// All that is shown of it.
+    /// The complete rendered content.
     pub content: &'a [u8],
 }
 
 impl Vfs {
-    /// The number of the page of the database that the element of `ino` is on; `None` for a node
-    /// that is not of the base. In a tree of keys neighbours are on different pages, so there each
-    /// record has a number of its own, beyond those of pages. Few share one.
+    /// Returns the ID of the page that holds the element of `ino`, or `None` if the node is not in
+    /// the base. In a key tree, adjacent files are on different pages, so each record gets its own
+    /// number above all page IDs. Collisions are rare.
     pub fn place_of(&self, ino: Ino) -> Option<u64> {
-        /// Numbers for the records of a page.
+        /// Numbers reserved for the records of one page.
         const RECORDS: u64 = 64;
-        /// Bytes of an element at the start of a leaf page.
+        /// Size in bytes of a leaf element header.
         const ELEMENT: u64 = 16;
         let (_, offset) = ino.element().filter(|_| ino.undecoded().is_none())?;
         let page = self.snapshot().pgid_at(offset);
@@ -35,8 +35,8 @@ impl Vfs {
         Some(first.saturating_add(record))
     }
 
-    /// Calls `each` with the files from `first` on, in the order of a listing, until it returns
-    /// `false`. Only unedited files of the base count that have 1 to `longest` bytes.
+    /// Calls `each` with the files from `first` on, in listing order, until it returns `false`.
+    /// Includes only unedited base files of 1 to `longest` bytes.
     ///
     /// # Errors
     /// Damage at `first`. Damage further on ends the walk.
@@ -64,14 +64,14 @@ impl Vfs {
             let ino = dir.ino(&element)?;
             let form = self.form(ino);
             let is_staged = self.read_staged().node(ino).is_some();
-            let fits = || self.shown.len(&element, form) <= longest as u64;
+            let fits = || self.text_cache.len(&element, form) <= longest as u64;
             if is_staged || !fits() {
                 continue;
             }
             let Some(place) = self.place_of(ino) else {
                 continue;
             };
-            let more = self.shown.read(&element, form, 0, longest, |content| {
+            let more = self.text_cache.read(&element, form, 0, longest, |content| {
                 each(Sibling {
                     ino,
                     place,

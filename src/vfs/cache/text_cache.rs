@@ -1,4 +1,4 @@
-//! Keeps the text of long JSON values while somebody reads them piece by piece.
+//! A cache of the rendered text of large values, which the kernel reads in chunks.
 
 use super::listing_cache::ListingCache;
 use crate::bolt::Element;
@@ -7,29 +7,29 @@ use crate::sync::Mutex;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Values up to this length, in bytes, are formatted for each read: that costs less than a look-up,
-/// even where deep nesting makes 2 MiB of text of one.
+/// Values up to this length, in bytes, are rendered for each read. That is cheaper than a cache
+/// lookup, even if deep nesting expands one to 2 MiB of text.
 const SMALL: usize = 4 << 10;
-/// Texts up to this length, in bytes, are not kept: they are read in one or two pieces.
+/// Texts up to this length, in bytes, are not cached: they are read in one or two chunks.
 const SHORT: usize = 64 << 10;
-/// Most bytes of shown text that are kept.
-const KEPT: usize = 16 << 20;
+/// Cache capacity in bytes.
+const CAPACITY: usize = 16 << 20;
 
-/// The long texts that were read last.
+/// The most recently read large texts.
 #[derive(Default)]
 pub struct TextCache {
-    /// Latest last.
+    /// Oldest first.
     texts: Mutex<Vec<(TextId, Arc<[u8]>)>>,
-    /// Objects whose length was told, and that nobody has read since.
-    listed: ListingCache,
-    /// What an edited value can be, which was asked for last.
+    /// Objects whose size was reported and that have not been read since.
+    listing_cache: ListingCache,
+    /// The decoded text of the most recently requested edited value.
     edited: Mutex<Option<(EditId, Arc<[u8]>)>>,
 }
 
 /// A file, and the version of the staged tree.
 type EditId = (Ino, u64);
 
-/// How a value is shown, where it lies in the database, and its length, both in bytes.
+/// The form of a value, and its offset and length in the database, in bytes.
 type TextId = (Form, u64, usize);
 
 fn id(element: &Element<'_>, form: Form) -> TextId {
@@ -37,7 +37,7 @@ fn id(element: &Element<'_>, form: Form) -> TextId {
 }
 
 impl TextCache {
-    /// Length in bytes of the value of `element` as it is shown.
+    /// Returns the rendered length in bytes of the value of `element`.
     pub fn len(&self, element: &Element<'_>, form: Form) -> u64 {
         if element.value.len() > SMALL
             && let Some(text) = self.get(element, form)
@@ -48,19 +48,18 @@ impl TextCache {
             return form.shown_len(element.value);
         }
         let key = (form, element.value_offset);
-        if let Some(len) = self.listed.len(key) {
+        if let Some(len) = self.listing_cache.len(key) {
             return len as u64;
         }
         let text = form.shown(element.value);
         let len = text.len() as u64;
         if let Cow::Owned(text) = text {
-            self.listed.put(key, text);
+            self.listing_cache.put(key, text);
         }
         len
     }
 
-    /// Hands the bytes `[offset, offset + size)` of the value of `element`, as it is shown, to
-    /// `reply`.
+    /// Passes the bytes `[offset, offset + size)` of the rendered value of `element` to `reply`.
     pub fn read<T>(
         &self,
         element: &Element<'_>,
@@ -76,7 +75,9 @@ impl TextCache {
             return reply(cut(&text, offset, size));
         }
         let listed = match form {
-            Form::Objects(_) | Form::Decoded => self.listed.take((form, element.value_offset)),
+            Form::Objects(_) | Form::Decoded => {
+                self.listing_cache.take((form, element.value_offset))
+            }
             _ => None,
         };
         match listed.map_or_else(|| form.shown(value), Cow::Owned) {
@@ -91,14 +92,14 @@ impl TextCache {
         }
     }
 
-    /// What [`put_edited`](Self::put_edited) has kept of it.
+    /// Returns the text that [`put_edited`](Self::put_edited) cached for `id`.
     pub fn edited(&self, id: EditId) -> Option<Arc<[u8]>> {
         let last = self.edited.lock();
         let last = last.as_ref().filter(|(known, _)| *known == id);
         last.map(|(_, text)| Arc::clone(text))
     }
 
-    /// Keeps what an edited value can be until the next one: it is read in pieces.
+    /// Caches the decoded text of one edited value, since it is read in chunks.
     pub fn put_edited(&self, id: EditId, text: &Arc<[u8]>) {
         *self.edited.lock() = Some((id, Arc::clone(text)));
     }
@@ -121,13 +122,13 @@ impl TextCache {
         // The latest text stays whatever its length, or reading it in pieces would take quadratic
         // time.
         let mut kept: usize = texts.iter().map(|(_, text)| text.len()).sum();
-        while kept > KEPT && texts.len() > 1 {
+        while kept > CAPACITY && texts.len() > 1 {
             kept -= texts.remove(0).1.len();
         }
     }
 }
 
-/// The part of `bytes` that a read of `size` bytes at `offset` returns.
+/// Returns the part of `bytes` that a read of `size` bytes at `offset` covers.
 pub fn cut(bytes: &[u8], offset: u64, size: usize) -> &[u8] {
     let start = usize::try_from(offset)
         .unwrap_or(usize::MAX)
@@ -167,7 +168,7 @@ mod tests {
                 |bytes| {
                     pieces.extend_from_slice(bytes);
                     if offset > 0 {
-                        // Where the text starts in memory: it stays the same one.
+                        // The text's address must not change between reads.
                         let start = bytes.as_ptr() as usize - offset;
                         assert_eq!(*first.get_or_insert(start), start);
                     }

@@ -1,31 +1,31 @@
-//! What is known of damage in the mounted database.
+//! The known damage in the mounted database, as listed in `.boltfs/damage`.
 
 use crate::overlay::Ino;
 use std::collections::BTreeSet;
 
-/// Damage that was found, each place once.
+/// The damage found so far, without duplicates.
 #[derive(Default)]
 pub(in crate::vfs) struct Findings {
-    /// The page of each place, if it has one, and the place in words.
+    /// The page ID, if any, and the description of each finding.
     pub lines: Vec<(Option<u64>, String)>,
     /// Pages that were reported.
     pub pages: BTreeSet<u64>,
-    /// How many of them requests have come upon.
+    /// Number of reported pages that requests ran into.
     pub met: usize,
-    /// Places that a check has counted, and that are not in `lines`.
+    /// Findings that a check counted but that are not in `lines`.
     pub more: u64,
-    /// The findings of a full check are among them.
+    /// True if the findings of a full check are included.
     pub checked: bool,
     /// Files whose content the journal has lost.
     pub lost: BTreeSet<Ino>,
-    /// What was refused of changes to mapped files, until a commit reports it.
+    /// Rejected writes to memory-mapped files, kept until a commit reports them.
     pub refused_mappings: BTreeSet<String>,
-    /// Grows with each change of what is known of the database.
+    /// Incremented whenever the findings change.
     pub version: u64,
 }
 
 impl Findings {
-    /// Adds a place.
+    /// Adds a finding.
     pub fn add(&mut self, page: Option<u64>, line: String) {
         self.lines.push((page, line));
         self.version += 1;

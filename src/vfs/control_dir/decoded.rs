@@ -1,7 +1,7 @@
-//! `.boltfs/decoded`: the tree as it is staged, in which a value that is no text is shown as what
-//! it can be. Each node is one of the tree with another number.
+//! `.boltfs/decoded`: a read-only mirror of the staged tree that shows binary values decoded (a
+//! best guess). Each node mirrors a node of the tree under another inode number.
 //!
-//! The kernel keeps nothing of it: an edit tells it of the node that was edited alone.
+//! The kernel must not cache the mirror, because an edit updates only the edited inode.
 
 use super::nodes;
 use crate::bolt::Element;
@@ -12,7 +12,7 @@ use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
 use std::sync::Arc;
 
 impl Vfs {
-    /// The attributes there of a node.
+    /// Converts a node's attributes to those of its mirror.
     fn decoded_attr(&self, attr: Attr) -> Result<Attr> {
         let size = match attr.kind {
             Kind::Directory => 0,
@@ -21,7 +21,7 @@ impl Vfs {
                 None => {
                     let key_line = self.key_line(attr.ino)?;
                     self.decoded_value(attr.ino, |element| {
-                        let len = self.shown.len(element, Form::Decoded);
+                        let len = self.text_cache.len(element, Form::Decoded);
                         len + after(element.value, &key_line).len() as u64
                     })?
                 }
@@ -29,8 +29,8 @@ impl Vfs {
         };
         let mut attrs = attr.attrs;
         attrs.mode &= 0o555;
-        // The kernel takes its pages for those of today as long as this is the same, and the user
-        // can set it back.
+        // The kernel trusts its cached pages while mtime is unchanged. A user can reset mtime, but
+        // not ctime.
         attrs.mtime = attrs.ctime;
         Ok(Attr {
             ino: attr.ino.decoded(),
@@ -41,7 +41,7 @@ impl Vfs {
         })
     }
 
-    /// Returns the line that says what the binary key of `ino` can be; empty if there is none.
+    /// Returns the line that decodes the binary key of `ino`; empty if there is none.
     fn key_line(&self, ino: Ino) -> Result<Vec<u8>> {
         let staged = self.read_staged();
         let ino = self.node_of(&staged, ino)?;
@@ -52,7 +52,7 @@ impl Vfs {
         Ok(line.unwrap_or_default().into_bytes())
     }
 
-    /// What `read` makes of the value that the base has for the file `ino`.
+    /// Applies `read` to the base element of the file `ino`.
     fn decoded_value<T>(&self, ino: Ino, read: impl Fn(&Element<'_>) -> T) -> Result<T> {
         let ino = self.node_of(&self.read_staged(), ino)?;
         self.steady(|| match self.base.element(ino)? {
@@ -63,29 +63,29 @@ impl Vfs {
         })
     }
 
-    /// What the value can be that a commit stores for the file `ino`; `None` if nobody has written
-    /// to it.
+    /// Decodes the value that a commit would store for the file `ino`. Returns `None` if the file
+    /// was not written to.
     fn decoded_edit(&self, ino: Ino) -> Result<Option<Arc<[u8]>>> {
-        let moment = self.moment();
-        let staged = &moment.staged;
+        let snapshot = self.moment();
+        let staged = &snapshot.staged;
         let ino = self.node_of(staged, ino)?;
         if staged.node(ino).is_none_or(|node| node.content.is_none()) {
             return Ok(None);
         }
         let version = staged.version();
-        if let Some(text) = self.shown.edited((ino, version)) {
+        if let Some(text) = self.text_cache.edited((ino, version)) {
             return Ok(Some(text));
         }
-        let rules = self.rules(&moment.last);
+        let rules = self.rules(&snapshot.last);
         let value = self.steady(|| overlay::value_to_store(self.merged(staged), ino, rules))?;
         let (value, key_line) = (value.unwrap_or_default(), self.key_line(ino)?);
         let text = [&Form::Decoded.shown(&value), after(&value, &key_line)].concat();
         let text: Arc<[u8]> = text.into();
-        self.shown.put_edited((ino, version), &text);
+        self.text_cache.put_edited((ino, version), &text);
         Ok(Some(text))
     }
 
-    /// [`Vfs::lookup`] there; `dir` is the node of the tree.
+    /// Implements [`Vfs::lookup`] for the mirror; `dir` is the mirrored node.
     pub(in crate::vfs) fn lookup_decoded(&self, dir: Ino, name: &[u8]) -> Result<Attr> {
         if nodes::lookup(dir, name).is_some() {
             return Err(Error::NotFound);
@@ -93,12 +93,12 @@ impl Vfs {
         self.decoded_attr(self.lookup(dir, name)?)
     }
 
-    /// [`Vfs::getattr`] there.
+    /// Implements [`Vfs::getattr`] for the mirror.
     pub(in crate::vfs) fn getattr_decoded(&self, ino: Ino) -> Result<Attr> {
         self.decoded_attr(self.getattr(ino)?)
     }
 
-    /// [`Vfs::readdir`] there.
+    /// Implements [`Vfs::readdir`] for the mirror.
     pub(in crate::vfs) fn readdir_decoded(
         &self,
         dir: Ino,
@@ -120,7 +120,7 @@ impl Vfs {
         failed.map_or(Ok(()), Err)
     }
 
-    /// [`Vfs::read`] there.
+    /// Implements [`Vfs::read`] for the mirror.
     pub(in crate::vfs) fn read_decoded<T>(
         &self,
         ino: Ino,
@@ -134,10 +134,10 @@ impl Vfs {
         let key_line = self.key_line(ino)?;
         let piece = self.decoded_value(ino, |element| {
             let (form, whole) = (Form::Decoded, |bytes: &[u8]| bytes.to_vec());
-            let mut piece = self.shown.read(element, form, offset, size, whole);
+            let mut piece = self.text_cache.read(element, form, offset, size, whole);
             let line = after(element.value, &key_line);
             if !line.is_empty() && piece.len() < size {
-                let start = offset.saturating_sub(self.shown.len(element, form));
+                let start = offset.saturating_sub(self.text_cache.len(element, form));
                 piece.extend_from_slice(cut(line, start, size - piece.len()));
             }
             piece
@@ -146,8 +146,8 @@ impl Vfs {
     }
 }
 
-/// Returns the text that follows the readings of `value`. Nothing follows text and JSON, which
-/// programs such as `jq` read from here.
+/// Returns the text that follows the decoded `value`. Nothing follows text and JSON, so that
+/// programs such as `jq` can parse them.
 fn after<'a>(value: &[u8], key_line: &'a [u8]) -> &'a [u8] {
     match key_line.is_empty() || is_passed_through(value) {
         true => &[],

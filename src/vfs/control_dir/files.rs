@@ -1,6 +1,6 @@
-//! The directory `.boltfs` in the root. It is there, but not listed. It has the list of pending
-//! changes, facts about the mount, what is damaged, the tree as it was mounted, and a file that
-//! takes commands.
+//! Attributes, listing and file contents of `.boltfs`, a directory that can be looked up in the
+//! root but is not listed. Its files are `pending` (uncommitted changes), `info` (facts about the
+//! mount), `damage`, and `control`, which accepts commands.
 
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ impl Vfs {
             CONTROL => self.options.file_mode & 0o666,
             _ => self.options.file_mode & 0o444,
         };
-        // The kernel keeps what it has read of such a file until its size or time changes.
+        // The kernel caches such a file until its size or time changes.
         let attrs = Attrs {
             mode,
             mtime: time,
@@ -88,7 +88,7 @@ impl Vfs {
         Ok(())
     }
 
-    /// The bucket for what has lost its place, if there is one.
+    /// Returns the bucket of orphaned keys, if there is one.
     pub(in crate::vfs) fn lost_and_found(&self) -> Result<Option<Attr>> {
         let Some(key) = &self.options.view.lost_and_found else {
             return Ok(None);
@@ -100,16 +100,16 @@ impl Vfs {
         })
     }
 
-    /// The key `key` of the directory `dir` is shown in `.boltfs`, not there.
+    /// Returns true if `key` of the directory `dir` is shown in `.boltfs` instead.
     pub(in crate::vfs) fn is_elsewhere(&self, dir: Ino, key: &[u8]) -> bool {
         let elsewhere = self.options.view.lost_and_found.as_deref();
         elsewhere == Some(key) && dir.is_root()
     }
 
-    /// The content of a fixed file. It is made again only if something was staged or committed
-    /// since the last time, so a reader gets all pieces of one content.
+    /// Returns the content of a file in `.boltfs`. The content is regenerated only after an edit or
+    /// a commit, so the chunks that a reader gets are consistent.
     pub(in crate::vfs) fn fixed_text(&self, ino: Ino) -> Result<Text> {
-        let moment = self.moment();
+        let snapshot = self.moment();
         let state = match ino {
             DIR => return Err(Error::IsDirectory),
             CONTROL => ControlState::default(), // stays until the next command
@@ -119,8 +119,8 @@ impl Vfs {
             },
             _ => ControlState {
                 bumps: self.has_to_bump().is_some(),
-                staged: moment.staged.version(),
-                committed: moment.last.staged().version(),
+                staged: snapshot.staged.version(),
+                committed: snapshot.last.staged().version(),
                 damage: 0,
             },
         };
@@ -133,7 +133,7 @@ impl Vfs {
             DAMAGE => self.damage_text().into_bytes(),
             PENDING => {
                 let mut lines = String::new();
-                self.pending_at(&moment, Selection::All, &mut |item| {
+                self.pending_at(&snapshot, Selection::All, &mut |item| {
                     lines.push_str(&visible(&item.pending.to_string()));
                     lines.push('\n');
                 })?;
@@ -147,7 +147,7 @@ impl Vfs {
         Ok(text)
     }
 
-    /// The line of `pending` for the revisions that the commit leaves out.
+    /// Formats the line of `pending` for a revision bump.
     fn pending_bump(&self, by: i64) -> String {
         let name = match self.tree_name() {
             "" => ".",
@@ -156,16 +156,16 @@ impl Vfs {
         format!("changed\t{name}/\t-\t-\trevision raised by {by}, older ones compacted\n")
     }
 
-    /// Sets the content of the control file: the outcome of the last command, in words.
+    /// Sets the content of the control file: the outcome of the last command.
     pub fn set_outcome(&self, outcome: &str) {
         let text = Text::new(ControlState::default(), format!("{outcome}\n").into_bytes());
         self.texts.0.lock().insert(CONTROL, text);
     }
 
-    /// What is mounted, how, and what is staged: the content of `.boltfs/info`.
+    /// Returns the content of `.boltfs/info`: the database, the mount options, the pending count.
     ///
     /// # Errors
-    /// Damage of the base where something is staged.
+    /// Damage in an edited part of the base.
     pub fn info(&self) -> Result<Value> {
         let snapshot = self.base.snapshot();
         let meta = snapshot.meta();
@@ -209,7 +209,7 @@ impl Vfs {
             "pages": meta.hwm,
             "file_size": snapshot.file_len(),
             "freelist_stored": meta.freelist != NO_FREELIST,
-            // Inline ones included. Neither is known if counting takes too long.
+            // Includes inline buckets. Both counts are null if counting would take too long.
             "buckets": counts.map(|counts| counts.buckets + counts.inline_buckets),
             "keys": counts.map(|counts| counts.keys),
             "etcd": program,

@@ -1,4 +1,4 @@
-//! The nodes of `.boltfs`, which are always there, and the last content of its files.
+//! The fixed inodes of `.boltfs`, and the cached content of its files.
 
 use crate::overlay::Ino;
 use crate::sync::Mutex;
@@ -15,10 +15,10 @@ pub(in crate::vfs) const INFO: Ino = Ino(DIR.0 + 2);
 pub(in crate::vfs) const CONTROL: Ino = Ino(DIR.0 + 3);
 pub(in crate::vfs) const DAMAGE: Ino = Ino(DIR.0 + 4);
 
-/// The name in there of the bucket for what has lost its place in a damaged database.
+/// The name, in `.boltfs`, of the bucket that holds the orphaned keys of a damaged database.
 pub(in crate::vfs) const LOST_AND_FOUND: &[u8] = b"lost+found";
 
-/// The entries that are always in the directory. The tree as it was mounted is a node of the base.
+/// The entries that `.boltfs` always has. `base`, the tree as mounted, is a node of the base.
 pub(in crate::vfs) const ENTRIES: [(&[u8], Ino); 6] = [
     (b"base", Ino::BASE_ROOT),
     (b"control", CONTROL),
@@ -28,7 +28,7 @@ pub(in crate::vfs) const ENTRIES: [(&[u8], Ino); 6] = [
     (b"pending", PENDING),
 ];
 
-/// The fixed files with the content that was read last.
+/// The most recently generated content of each fixed file.
 #[derive(Default)]
 pub(in crate::vfs) struct Texts(pub(in crate::vfs) Mutex<HashMap<Ino, Text>>);
 
@@ -50,28 +50,28 @@ impl Text {
     }
 }
 
-/// What a content was made from: the versions of the staged tree, of the last commit, and of what
-/// is known of damage.
+/// The versions that a content was generated from: of the staged tree, the last commit and the
+/// damage findings.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::vfs) struct ControlState {
     pub staged: u64,
     pub committed: u64,
-    /// The next commit leaves revisions out.
+    /// True if the next commit bumps the revision.
     pub bumps: bool,
     pub damage: u64,
 }
 
-/// Whether a node is neither of the base nor staged, but always there.
+/// Returns true for `.boltfs` and its files, which are neither in the base nor staged.
 pub fn is_fixed(ino: Ino) -> bool {
     (DIR..=DAMAGE).contains(&ino)
 }
 
-/// Whether this is the file that takes commands.
+/// Returns true for `.boltfs/control`.
 pub fn is_control(ino: Ino) -> bool {
     ino == CONTROL
 }
 
-/// The fixed node called `name` in `dir`.
+/// Looks up the fixed node `name` in `dir`.
 pub(in crate::vfs) fn lookup(dir: Ino, name: &[u8]) -> Option<Ino> {
     match dir {
         Ino::ROOT => (name == NAME).then_some(DIR),

@@ -1,4 +1,4 @@
-//! Appends edits to the journal. Each edit is there before it is acknowledged, whole or not at all.
+//! Appends edits to the journal. Each edit is journaled atomically before it is acknowledged.
 
 use crate::journal::{self, ContentReader, DirKey, Need, Op};
 use crate::overlay::{Ino, Merged};
@@ -7,23 +7,23 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// Finds how an operation names its files and directories in the journal.
+/// Translates the inodes of an operation to the journal's directory numbers and keys.
 pub(in crate::vfs) struct Names<'a> {
     vfs: &'a Vfs,
     tree: Merged<'a>,
     dirs: &'a HashMap<Ino, u64>,
-    /// Directories that get a number with this operation, each after the one it is in.
+    /// Directories that get a number with this operation, parents first.
     new: Vec<(Ino, Op<'static>)>,
-    /// Files whose content the journal does not know, though it is staged.
+    /// Files whose staged content is not in this journal.
     older: &'a HashSet<Ino>,
     /// Committed values that the operation changes or removes.
     stored: Vec<Op<'static>>,
-    /// The file whose content the journal knows completely after the operation.
+    /// The file whose complete content is in the journal after the operation.
     known: Option<Ino>,
 }
 
 impl Names<'_> {
-    /// The place of `key` in `dir`; `None` for a directory that was removed.
+    /// Returns the journal's name for `key` in `dir`; `None` if the directory was removed.
     pub fn entry<'k>(&mut self, dir: Ino, key: &'k [u8]) -> Option<DirKey<'k>> {
         let at = DirKey {
             dir: self.number(dir)?,
@@ -35,7 +35,7 @@ impl Names<'_> {
         Some(at)
     }
 
-    /// The place of `ino`; `None` for a node that was unlinked.
+    /// Returns the journal's name for `ino`; `None` if the node was unlinked.
     pub fn node(&mut self, ino: Ino) -> Option<DirKey<'static>> {
         let (dir, key) = self.tree.place(ino).filter(|_| self.tree.is_linked(ino))?;
         let key = Cow::Owned(key.into_owned());
@@ -45,8 +45,8 @@ impl Names<'_> {
         Some(at)
     }
 
-    /// Notes the committed value of the file `ino`, which is at this place, if the journal has no
-    /// content for it yet.
+    /// Records the committed value of the file `ino` at `at`, if the journal has no content for the
+    /// file yet.
     fn note_stored(&mut self, ino: Ino, at: &DirKey<'_>) {
         let staged = self.tree.staged.node(ino);
         let is_known = staged.is_some_and(|node| node.content.is_some());
@@ -60,7 +60,7 @@ impl Names<'_> {
         }
     }
 
-    /// Notes that this operation tells the journal from what content later edits of `ino` start.
+    /// Records that this operation journals the complete content of `ino`.
     pub fn knows_content(&mut self, ino: Ino) {
         self.known = Some(ino);
     }
@@ -95,11 +95,10 @@ impl Names<'_> {
 
 impl Vfs {
     /// Appends operations to the journal, all or none. `ops` is called only if there is a journal.
-    /// If `verify` fails after that, nothing is appended. The caller has the turn.
+    /// If `verify` then fails, nothing is appended. The caller holds the edit lock.
     ///
     /// # Returns
-    /// Where they can be read back, and where the last one ends there. `None` if there is no
-    /// journal.
+    /// The journal's reader and the end offset of the last operation. `None` without a journal.
     pub(in crate::vfs) fn append_to_journal<'o, Ops: IntoIterator<Item = Op<'o>>>(
         &self,
         need: Need,
@@ -126,12 +125,12 @@ impl Vfs {
             new, stored, known, ..
         } = names;
         drop(staged);
-        // Operations that were made from lost bytes must not get into the journal.
+        // Operations that were built from lost bytes must not reach the journal.
         verify()?;
         if ops.is_empty() {
             return Ok(None);
         }
-        // A number alone changes nothing.
+        // Numbering a directory changes nothing, so it need not be atomic with the edit.
         for (ino, directory) in new {
             let appended = journal.append_with(&[directory], need);
             appended.map_err(Error::Journal)?;
@@ -146,7 +145,7 @@ impl Vfs {
         Ok(Some((Arc::clone(journal.content_reader()), journal.end())))
     }
 
-    /// Where content that is recorded now can be read back; `None` without a journal.
+    /// Returns the reader for content that is journaled now; `None` without a journal.
     pub(in crate::vfs) fn content_reader(&self) -> Option<Arc<ContentReader>> {
         let journaled = self.journal.lock();
         journaled

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 impl Vfs {
     /// Makes `staged` agree with the database, which has the records `appended`. The result becomes
-    /// the current tree and is returned. The caller has the turn.
+    /// the current tree and is returned. The caller holds the edit lock.
     pub(in crate::vfs) fn align_with_commit(
         &self,
         staged: &Arc<Staged>,

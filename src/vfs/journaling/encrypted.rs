@@ -1,7 +1,7 @@
-//! Edits of encrypted objects in the journal. Where the cluster's keys open what is stored, they
-//! close what is written: no journal has an object in the clear that the database has not.
+//! Encrypts edits in the journal. If the keyring decrypts the stored objects, it also encrypts the
+//! written data, so that a journal never holds plaintext of an object that the database encrypts.
 //!
-//! This holds for all files of the tree of keys. An editor's own files lie beside the object.
+//! This applies to all files of the key tree, since editors put temporary files next to the object.
 
 use crate::keyspace::keyring::Keyring;
 use crate::overlay::Ino;
@@ -10,30 +10,30 @@ use std::borrow::Cow;
 use std::io;
 use std::sync::{Arc, Once};
 
-/// In the number of a journal that says how objects are shown: what is written is encrypted. A
-/// boltfs that does not know it refuses the journal.
+/// Flag in the object format byte of a journal's header: written data is encrypted. A boltfs that
+/// does not know the flag refuses the journal.
 pub const ENCRYPTS: u8 = 0x80;
 
 impl Vfs {
-    /// What edits are encrypted with in the journal.
-    fn sealing(&self) -> Option<Arc<dyn Keyring>> {
+    /// Returns the keyring that encrypts edits in the journal.
+    fn journal_keyring(&self) -> Option<Arc<dyn Keyring>> {
         let keyring = self.options.view.opening();
         keyring.filter(|keyring| keyring.can_encrypt())
     }
 
-    /// [`ENCRYPTS`] if this mount encrypts what is written.
+    /// Returns [`ENCRYPTS`] if this mount encrypts written data, otherwise 0.
     pub fn encrypts_mark(&self) -> u8 {
-        match self.sealing() {
+        match self.journal_keyring() {
             None => 0,
             Some(_) => ENCRYPTS,
         }
     }
 
-    /// Logs once which key is missing, if the tree of keys has encrypted objects and there is no
-    /// key file.
-    pub(in crate::vfs) fn tell_of_closed(&self) {
+    /// Logs once which encryption key is missing, if the key tree has encrypted objects and no keys
+    /// were given.
+    pub(in crate::vfs) fn warn_if_undecryptable(&self) {
         /// Some commands open a database twice.
-        static TOLD: Once = Once::new();
+        static WARNED: Once = Once::new();
         let view = &self.options.view;
         let Some((_, tree)) = self.base.latest_tree() else {
             return;
@@ -45,28 +45,29 @@ impl Vfs {
         };
         let has_keys = view.keyring.as_ref().is_some_and(|keys| !keys.is_empty());
         if !has_keys && !view.raw {
-            TOLD.call_once(tell);
+            WARNED.call_once(tell);
         }
     }
 
-    /// Whether content of the file `ino` is encrypted in the journal. It is held in memory, too.
+    /// Returns true if the file `ino` is encrypted in the journal. Such content also stays in
+    /// memory.
     pub(in crate::vfs) fn encrypts(&self, ino: Ino) -> bool {
-        ino.is_in_tree() && self.sealing().is_some()
+        ino.is_in_tree() && self.journal_keyring().is_some()
     }
 
-    /// What the journal gets of `data`, which is written to the file `ino`.
+    /// Returns `data`, written to the file `ino`, in the form that the journal stores.
     pub(in crate::vfs) fn encrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Cow<'d, [u8]> {
-        let keyring = self.sealing().filter(|_| ino.is_in_tree());
+        let keyring = self.journal_keyring().filter(|_| ino.is_in_tree());
         let sealed = keyring.and_then(|keyring| keyring.encrypt_edit(data));
         sealed.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
-    /// Writes what was written to the file `ino` when the journal got `data`.
+    /// Replays a write to the file `ino`, decrypting the journal's `data` if necessary.
     ///
     /// # Errors
-    /// None of the keys opens it; and as [`write`](Self::write).
-    pub(in crate::vfs) fn write_again(&self, ino: Ino, offset: u64, data: &[u8]) -> Result<()> {
-        let Some(keyring) = self.sealing().filter(|_| ino.is_in_tree()) else {
+    /// No key of the keyring decrypts `data`, or [`write`](Self::write) fails.
+    pub(in crate::vfs) fn replay_write(&self, ino: Ino, offset: u64, data: &[u8]) -> Result<()> {
+        let Some(keyring) = self.journal_keyring().filter(|_| ino.is_in_tree()) else {
             return self.write(ino, offset, data, false);
         };
         let opened = keyring.decrypt_edit(data);

@@ -1,4 +1,4 @@
-//! The file that a journal is in, and what is known about it.
+//! The journal's file, and the state of a mount's journal.
 
 use os_display::Quotable;
 
@@ -11,19 +11,19 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Where the journal of a mount lies. It is there only while something is staged.
+/// Storage for a mount's journal file, which exists only while edits are staged.
 pub trait JournalStorage: Send {
-    /// Makes an empty journal file.
+    /// Creates an empty journal file.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An I/O error.
     fn create(&mut self) -> io::Result<Box<dyn Disk>>;
 
-    /// Puts a new file in the place of the journal. `fill` writes it and makes it durable. The old
-    /// one is as it was if this fails.
+    /// Replaces the journal with a new file, which `fill` writes and syncs. On failure the old file
+    /// is unchanged.
     ///
     /// # Errors
-    /// What the operating system says, and those of `fill`.
+    /// An I/O error, or the error of `fill`.
     fn replace(
         &mut self,
         fill: &mut dyn FnMut(&dyn Disk) -> io::Result<()>,
@@ -32,52 +32,52 @@ pub trait JournalStorage: Send {
     /// Removes the journal file.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// An I/O error.
     fn remove(&mut self) -> io::Result<()>;
 
-    /// Where it is, for messages.
+    /// Returns the path of the journal, for messages.
     fn path(&self) -> &std::path::Path;
 }
 
-/// A file that has taken the place of the journal.
+/// A file that has replaced the journal.
 pub struct Replaced {
     /// The file.
     pub disk: Box<dyn Disk>,
-    /// Whether it is sure to have the journal's name after a power cut, or why not.
+    /// `Ok` if the rename is durable across a power failure.
     pub named: io::Result<()>,
 }
 
 /// Creates and removes the journal file. It has a lock of its own, since that waits for the disk,
 /// and no other lock may be held meanwhile.
-pub(in crate::vfs) struct Site {
+pub(in crate::vfs) struct JournalFile {
     pub path: PathBuf,
     pub place: Mutex<Box<dyn JournalStorage>>,
 }
 
 /// The journal of a mount.
 #[derive(Default)]
-pub(in crate::vfs) struct Journaled {
-    pub place: Option<Arc<Site>>,
+pub(in crate::vfs) struct ActiveJournal {
+    pub place: Option<Arc<JournalFile>>,
     pub journal: Option<Journal>,
-    /// No file could be made for the journal: it ends with this process.
+    /// No file could be created, so the journal is lost when this process exits.
     pub in_memory: bool,
-    /// The log says so.
-    pub told_in_memory: bool,
-    /// Where the replayed edits of an earlier mount end in it, in bytes, as long as it has them.
+    /// The warning about the in-memory journal was logged.
+    pub warned_in_memory: bool,
+    /// End offset of the edits recovered from an earlier mount, while the journal has them.
     pub recovered: Option<u64>,
     pub origin: Option<Origin>,
     /// The last transaction that was committed.
     pub committed: Option<u64>,
     /// The number that each directory has in the journal.
     pub dirs: HashMap<Ino, u64>,
-    /// Files whose content was staged before this journal began. What the database shows of them
-    /// may differ in white space and line ends.
+    /// Files whose content was staged before this journal began. Their rendering from the database
+    /// may differ in white space and line endings.
     pub older: HashSet<Ino>,
 }
 
-impl Site {
-    pub fn new(place: Box<dyn JournalStorage>) -> Site {
-        Site {
+impl JournalFile {
+    pub fn new(place: Box<dyn JournalStorage>) -> JournalFile {
+        JournalFile {
             path: place.path().to_owned(),
             place: Mutex::new(place),
         }
@@ -97,20 +97,19 @@ impl Site {
         begun.inspect_err(|_| drop(place.remove()))
     }
 
-    /// Writes the whole journal to a fresh file, which takes the place of the one that could not be
-    /// synced.
+    /// Writes the whole journal to a new file, which replaces the one that could not be synced.
     ///
     /// # Errors
-    /// What the operating system says. The next sync fails, too, and this is to be tried again.
+    /// An I/O error. The next sync then fails too, and the caller must retry.
     pub fn renew(&self, mover: Mover) -> io::Result<()> {
         let replaced = self.place.lock().replace(&mut |disk| mover.copy_to(disk))?;
-        // The old file has lost its name: after a kill nobody would find what is appended to it.
+        // The old file is unlinked: records appended to it would be lost in a crash.
         mover.switch(replaced.disk, replaced.named.is_ok());
         replaced.named
     }
 }
 
-impl Journaled {
+impl ActiveJournal {
     /// Prepares to move the journal to the disk, if it is in memory.
     pub fn out_of_memory(&self) -> Option<Mover> {
         let journal = self.journal.as_ref().filter(|_| self.in_memory);
@@ -118,20 +117,20 @@ impl Journaled {
     }
 
     /// Logs once that there is no journal on the disk, and why.
-    pub fn tell_in_memory(&mut self, e: &io::Error) {
-        if !std::mem::replace(&mut self.told_in_memory, true) {
+    pub fn warn_in_memory(&mut self, e: &io::Error) {
+        if !std::mem::replace(&mut self.warned_in_memory, true) {
             log::warn!(
-                "no journal can be written beside the database ({e}): edits are kept in memory \
-                 alone, and are lost if boltfs is killed before they are committed. fsync fails \
-                 until one can be written"
+                "no journal can be written next to the database ({e}): edits are kept only in \
+                                memory and are lost if boltfs is killed before they are committed. fsync fails \
+                                until a journal can be written"
             );
         }
     }
 
-    /// Notes that the journal is on the disk. Logs it if the log says otherwise.
+    /// Marks the journal as on disk, and logs that if it was reported as in memory.
     pub fn note_on_disk(&mut self) {
         self.in_memory = false;
-        if std::mem::take(&mut self.told_in_memory)
+        if std::mem::take(&mut self.warned_in_memory)
             && let Some(site) = &self.place
         {
             let path = site.path.maybe_quote();

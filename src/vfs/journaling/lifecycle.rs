@@ -1,17 +1,16 @@
 //! Creates the journal, makes it durable, and removes it.
 //!
-//! What holds:
-//! 1. Every edit is in a journal before it is acknowledged. Where no file can be made for it, the
-//!    journal is in memory; the next edit and the next `fsync` try again to make the file, and it
-//!    then holds all edits.
+//! Invariants:
+//! 1. Every edit is journaled before it is acknowledged. If no file can be created, the journal is
+//!    in memory; the next edit and the next `fsync` retry creating the file, which then holds all
+//!    edits.
 //! 2. [`Vfs::sync`] succeeds only if all acknowledged edits are on the disk.
 //! 3. After a failed sync nothing in that file can be trusted, since the kernel may drop pages that
-//!    never reached the disk. The whole journal is written to a fresh file, which takes the place
-//!    of the first.
+//!    never reached the disk. The whole journal is written to a new file, which replaces the old.
 
 use os_display::Quotable;
 
-use super::journal_file::{Journaled, Site};
+use super::journal_file::{ActiveJournal, JournalFile};
 use crate::bolt::{self, Meta};
 use crate::journal::{Journal, Need, Op, Origin};
 use crate::overlay::Staged;
@@ -20,26 +19,26 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What a later mount would find of a journal.
+/// The state in which a later mount would find the journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JournalState {
     /// There is none on the disk.
     None,
-    /// All of it, also after a power cut.
+    /// Complete and durable.
     Safe,
-    /// Somebody has changed or cut it.
+    /// Modified or truncated by another process.
     Damaged,
     /// The disk fails to read it or to make it durable.
     Unknown,
 }
 
 impl Vfs {
-    /// What a journal says of the state that `meta` describes, and of how values are shown.
+    /// Returns the journal header for the database state `meta` and this mount's view options.
     pub fn origin(&self, meta: &Meta) -> Origin {
         Origin {
             objects: self.options.view.objects as u8 | self.encrypts_mark(),
             bump: match self.bump() {
-                // A later state has it.
+                // Later states already include the bump.
                 Some(by) if meta.txid == self.snapshot().meta().txid => by.unsigned_abs(),
                 _ => 0,
             },
@@ -47,13 +46,13 @@ impl Vfs {
         }
     }
 
-    /// Keeps a journal at `place` from now on.
+    /// Journals all further edits in `place`.
     pub fn keep_journal(&self, place: Box<dyn JournalStorage>, resumed: Option<Resumed>) {
         let origin = Some(self.origin(self.snapshot().meta()));
-        let mut journaled = Journaled {
-            place: Some(Arc::new(Site::new(place))),
+        let mut journaled = ActiveJournal {
+            place: Some(Arc::new(JournalFile::new(place))),
             origin,
-            ..Journaled::default()
+            ..ActiveJournal::default()
         };
         if let Some(Resumed { journal, replayed }) = resumed {
             journaled.recovered = Some(journal.end());
@@ -67,22 +66,22 @@ impl Vfs {
         *self.journal.lock() = journaled;
     }
 
-    /// Whether a journal should be on the disk and is not.
+    /// Returns true if a journal should be on disk but is not.
     pub(in crate::vfs) fn lacks_journal(&self) -> bool {
         let journaled = self.journal.lock();
         journaled.place.is_some() && (journaled.journal.is_none() || journaled.in_memory)
     }
 
-    /// Begins a journal, or moves it from memory to the disk. This waits for the disk. The caller
-    /// has the turn, so no edit comes between.
+    /// Starts a journal, or moves it from memory to disk, and waits for the disk. The caller holds
+    /// the edit lock.
     ///
     /// # Errors
-    /// [`Error::Journal`]: the edit that it is begun for cannot be made.
+    /// [`Error::Journal`]: the edit that needs the journal must fail.
     pub(in crate::vfs) fn begin_journal(&self, need: Need) -> Result<()> {
         match self.journal_to_disk() {
             Ok(()) => Ok(()),
-            // There will be room again, and edits that are only in memory are at risk. But a
-            // removal can make that room, and may be lost: what it removes is there again then.
+            // A full disk is temporary, and edits held only in memory are at risk, so refuse.
+            // Accept a removal: it can free space, and losing it only brings the removed data back.
             Err(e) if is_full(&e) && need == Need::Takes => Err(Error::Journal(e)),
             Err(e) => {
                 let mut journaled = self.journal.lock();
@@ -93,13 +92,13 @@ impl Vfs {
                     journaled.journal = Some(Journal::in_memory(origin).map_err(Error::Journal)?);
                     journaled.in_memory = true;
                 }
-                journaled.tell_in_memory(&e);
+                journaled.warn_in_memory(&e);
                 Ok(())
             }
         }
     }
 
-    /// Makes sure that a journal with all edits is on the disk. The caller has the turn.
+    /// Ensures that a journal with all edits is on disk. The caller holds the edit lock.
     fn journal_to_disk(&self) -> io::Result<()> {
         let (site, origin, moved) = {
             let journaled = self.journal.lock();
@@ -124,21 +123,21 @@ impl Vfs {
     /// Makes every edit that was acknowledged durable.
     ///
     /// # Errors
-    /// [`Error::Journal`]: what is on the disk of the edits since the last success is not known.
+    /// [`Error::Journal`]: the edits since the last successful sync may not be on disk.
     pub fn sync(&self) -> Result<()> {
-        // Edits and look-ups go on while this waits for the disk.
-        if self.sync_as_it_is().is_ok() {
+        // Edits and lookups go on while this waits for the disk.
+        if self.sync_file().is_ok() {
             return Ok(());
         }
-        let _long = self.turns.take_long();
-        self.mend_journal().map_err(Error::Journal)
+        let _long = self.edit_lock.take_long();
+        self.rewrite_journal().map_err(Error::Journal)
     }
 
     /// Syncs the file of the journal.
     ///
     /// # Errors
-    /// That of the disk; `None` if there is no file.
-    fn sync_as_it_is(&self) -> std::result::Result<(), Option<io::Error>> {
+    /// The I/O error; `None` if there is no file.
+    fn sync_file(&self) -> std::result::Result<(), Option<io::Error>> {
         let syncing = {
             let journaled = self.journal.lock();
             match &journaled.journal {
@@ -150,11 +149,8 @@ impl Vfs {
         syncing.sync().map_err(Some)
     }
 
-    /// Makes the journal durable in another file. The caller has the turn.
-    ///
-    /// # Errors
-    /// What the operating system says.
-    fn mend_journal(&self) -> io::Result<()> {
+    /// Makes the journal durable by rewriting it to a new file. The caller holds the edit lock.
+    fn rewrite_journal(&self) -> io::Result<()> {
         let (site, mover) = {
             let journaled = self.journal.lock();
             match (&journaled.place, &journaled.journal) {
@@ -171,17 +167,17 @@ impl Vfs {
         };
         site.renew(mover)?;
         log::warn!(
-            "the disk failed to make {} durable; all of it was written to a fresh file, which took \
-             its place",
+            "the disk failed to sync {}; the journal was rewritten to a new file, which took its \
+                        place",
             site.path.maybe_quote()
         );
         Ok(())
     }
 
-    /// Notes in the journal that the state with `meta`, which has all edits, is about to become
-    /// visible, and that it has these `bytes`: places in the file, and what [`journal::mark`] says
-    /// of what is there. The writer must call this before it writes the meta. If the journal is
-    /// found later, it says by that whether its edits are in the database. No edit is under way.
+    /// Records in the journal that the state `meta`, which includes all edits, is about to become
+    /// visible. `bytes` identifies that state by file offsets and the [`journal::mark`] of the data
+    /// at each. The writer must call this before it writes the meta page, so that a later mount can
+    /// determine whether the journal's edits are committed. No edit may be in progress.
     ///
     /// # Errors
     /// [`bolt::Error::Io`]: the commit must not go on.
@@ -198,13 +194,13 @@ impl Vfs {
                 Some(journal) if !in_memory => {
                     journal.append_commit(commit, bytes).map_err(unwritten)?
                 }
-                // No later mount finds it.
+                // No later mount will find this journal.
                 _ => return Ok(()),
             }
         }
-        match self.sync_as_it_is() {
+        match self.sync_file() {
             Ok(()) => Ok(()),
-            Err(_) => self.mend_journal().map_err(unwritten),
+            Err(_) => self.rewrite_journal().map_err(unwritten),
         }
     }
 
@@ -236,12 +232,12 @@ impl Vfs {
         journal.finish();
     }
 
-    /// Removes the journal, and drops its edits by that.
+    /// Removes the journal, which drops its edits.
     pub fn drop_journal(&self) {
         self.end_journal(None, &self.read_staged());
     }
 
-    /// Whether the journal has replayed edits of an earlier mount.
+    /// Returns true if the journal has edits recovered from an earlier mount.
     pub fn has_recovered(&self) -> bool {
         self.journal.lock().recovered.is_some()
     }
@@ -253,11 +249,11 @@ impl Vfs {
     /// The path of the journal; `None` if it has no such edits, or they are committed or dropped.
     ///
     /// # Errors
-    /// What the disk says: the journal may hold all edits then.
+    /// An I/O error. The journal may then still hold all edits.
     pub fn keep_recovered(&self) -> io::Result<Option<PathBuf>> {
         let (syncing, path) = {
             let mut journaled = self.journal.lock();
-            let Journaled {
+            let ActiveJournal {
                 place: Some(place),
                 journal: Some(journal),
                 recovered: Some(end),
@@ -279,8 +275,8 @@ impl Vfs {
         }
     }
 
-    /// Whether a later mount would find every edit since the last commit in the journal, also after
-    /// a power cut. Reads it from start to end, and syncs it.
+    /// Checks whether a later mount would find every uncommitted edit in the journal, even after a
+    /// power failure. Reads the whole journal and syncs it.
     pub fn journal_state(&self) -> JournalState {
         let expected = {
             let journaled = self.journal.lock();
@@ -295,23 +291,23 @@ impl Vfs {
         }
     }
 
-    /// Whether the journal is [safe](JournalState::Safe).
+    /// Returns true if the journal is [safe](JournalState::Safe).
     pub fn has_safe_journal(&self) -> bool {
         self.journal_state() == JournalState::Safe
     }
 
-    /// There is a journal on the disk with all edits since the last commit.
+    /// Returns true if a journal on disk has all edits since the last commit.
     pub fn has_journal(&self) -> bool {
         let journaled = self.journal.lock();
         journaled.journal.is_some() && !journaled.in_memory
     }
 
-    /// The last transaction that this mount has committed.
+    /// Returns the ID of the last transaction that this mount committed.
     pub fn committed_txid(&self) -> Option<u64> {
         self.journal.lock().committed
     }
 
-    /// Where the journal is, while there is one on the disk.
+    /// Returns the path of the journal while it is on disk.
     pub fn journal_path(&self) -> Option<PathBuf> {
         let journaled = self.journal.lock();
         let place = journaled.place.as_ref()?;
@@ -323,7 +319,7 @@ impl Vfs {
     }
 }
 
-/// Whether the disk or the memory is full, or a limit of this user or process is reached.
+/// Returns true if the disk or memory is full, or a quota or resource limit is reached.
 fn is_full(e: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, OutOfMemory, QuotaExceeded, StorageFull};
     matches!(

@@ -11,7 +11,7 @@ use crate::journal::{self, DirKey, Op, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
 use crate::programs;
-use crate::vfs::ops::dir::Called;
+use crate::vfs::ops::dir::EntryRef;
 use crate::vfs::ops::xattr::SEQUENCE;
 use crate::vfs::{Error, Replayed, Result, Vfs};
 use std::collections::{HashMap, HashSet};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 /// The edits of a journal, divided into those that fit the database and those that do not.
 pub struct Selected<'a> {
-    /// The records that fit, as a journal of their own has them.
+    /// The records that fit, renumbered to form a journal of their own.
     pub records: Vec<Vec<Op<'a>>>,
     /// The record that failed in each group that is left out, by its index from 0, and the reason.
     pub misfits: Vec<(usize, Error)>,
@@ -28,12 +28,12 @@ pub struct Selected<'a> {
 /// A directory's number and a key in it. Both names of a key of a tree (`p`, `p%`) are one slot.
 type Slot = (u64, Vec<u8>);
 
-/// Which records of a journal belong together.
+/// The groups of journal records that belong together.
 #[derive(Default)]
 struct Groups {
     /// A union-find forest over the indexes of records.
     parent: Vec<usize>,
-    /// The directories of a tree of keys.
+    /// The directories of a key tree.
     in_tree: HashSet<u64>,
 }
 
@@ -87,7 +87,7 @@ impl Groups {
     }
 }
 
-/// Returns where an operation makes an entry, and where it leaves none.
+/// Returns the entry that an operation creates and the entry that it removes.
 fn created_and_vacated<'o, 'a>(op: &'o Op<'a>) -> (Option<&'o DirKey<'a>>, Option<&'o DirKey<'a>>) {
     match op {
         Op::Create { at } | Op::Mkdir { at } => (Some(at), None),
@@ -97,7 +97,7 @@ fn created_and_vacated<'o, 'a>(op: &'o Op<'a>) -> (Option<&'o DirKey<'a>>, Optio
     }
 }
 
-/// One replay on trial.
+/// The state of one trial replay.
 #[derive(Default)]
 struct Trial<'a> {
     replayed: Replayed,
@@ -229,7 +229,7 @@ impl Vfs {
         let (dir, staged) = (trial.replayed.dir(place)?, self.read_staged());
         Ok(match self.merged(&staged).find(dir, &place.key)? {
             Some(found) => (found.kind == Kind::File).then_some(found.ino),
-            None => self.twin(&staged, dir, &place.key)?.map(|twin| twin.ino),
+            None => self.alias(&staged, dir, &place.key)?.map(|alias| alias.ino),
         })
     }
 
@@ -243,7 +243,7 @@ impl Vfs {
                     && file.is_staged()
                 {
                     // If this fails, a later group is left out that would have fitted.
-                    let _ = self.remove(dir, Called::Key(&place.key), Kind::File);
+                    let _ = self.remove(dir, EntryRef::Key(&place.key), Kind::File);
                 }
             }
         }

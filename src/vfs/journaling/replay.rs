@@ -3,7 +3,7 @@
 use crate::journal::{self, DirKey, Journal, Op, Reader};
 use crate::keyspace::step;
 use crate::overlay::{Ino, Kind};
-use crate::vfs::ops::dir::Called;
+use crate::vfs::ops::dir::EntryRef;
 use crate::vfs::{Error, RenameMode, Result, SetAttr, Vfs};
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use std::collections::HashMap;
 pub struct Resumed {
     /// The journal, after its last operation.
     pub journal: Journal,
-    /// What [`Vfs::replay`] has returned.
+    /// The result of [`Vfs::replay`].
     pub replayed: Replayed,
 }
 
@@ -68,8 +68,8 @@ impl Vfs {
                 } else {
                     RenameMode::Replace
                 };
-                let is_twin = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
-                if replayed.dir(to)?.is_in_tree() && step::other(&from.key).is_some_and(is_twin) {
+                let is_alias = |other: Vec<u8>| from.dir == to.dir && other == *to.key;
+                if replayed.dir(to)?.is_in_tree() && step::other(&from.key).is_some_and(is_alias) {
                     // Both names stand for one key.
                     return self.node_at(to, replayed).map(drop);
                 }
@@ -77,7 +77,7 @@ impl Vfs {
                 self.move_entry(from, to, mode)
             }
             Op::Write { at, offset, data } => {
-                self.write_again(self.node_at(at, replayed)?, *offset, data)
+                self.replay_write(self.node_at(at, replayed)?, *offset, data)
             }
             Op::Resize { at, size } => {
                 let set = SetAttr {
@@ -104,7 +104,7 @@ impl Vfs {
     /// Gives the directory at `place` its number.
     fn number(&self, place: &DirKey<'_>, number: u64, replayed: &mut Replayed) -> Result<()> {
         let ino = match self.node_at(place, replayed) {
-            // No commit stores an empty directory of a tree of keys.
+            // No commit stores an empty directory of a key tree.
             Err(Error::NotFound) if replayed.dir(place)?.is_in_tree() => {
                 self.make_directory(place, replayed)?
             }
@@ -127,7 +127,7 @@ impl Vfs {
         is_there.then_some(()).ok_or(Error::OtherValue)
     }
 
-    /// The node at `place`.
+    /// Returns the node at `place`.
     pub(in crate::vfs) fn node_at(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         self.open_tree(replayed.dir(place)?, &place.key)?;
         let (dir, _) = self.aligned(place, replayed)?;
@@ -139,18 +139,22 @@ impl Vfs {
     /// Returns the directory and the key of `place`, after giving its file the name that the
     /// earlier mount had for it. A key that was shown as `p%` before a commit is `p` in a new mount
     /// if there is no directory `p`.
-    fn aligned<'a>(&self, place: &'a DirKey<'_>, replayed: &Replayed) -> Result<(Ino, Called<'a>)> {
+    fn aligned<'a>(
+        &self,
+        place: &'a DirKey<'_>,
+        replayed: &Replayed,
+    ) -> Result<(Ino, EntryRef<'a>)> {
         let (dir, key) = replayed.entry(place)?;
-        let twin = self.twin(&self.read_staged(), dir, &place.key)?;
-        if let Some(twin) = twin {
-            let from = (dir, Called::Key(&twin.key));
+        let alias = self.alias(&self.read_staged(), dir, &place.key)?;
+        if let Some(alias) = alias {
+            let from = (dir, EntryRef::Key(&alias.key));
             self.move_entry(from, (dir, key), RenameMode::NoReplace)?;
         }
         Ok((dir, key))
     }
 
-    /// Makes a directory. In a tree of keys, a file of the same name moves to where a key is shown
-    /// that is also a prefix: beside the directory, or into it if the name is too long for that.
+    /// Creates a directory. In a key tree, a file of the same name moves to where a key that is
+    /// also a prefix is shown: next to the directory, or inside it if the name is too long.
     fn make_directory(&self, place: &DirKey<'_>, replayed: &Replayed) -> Result<Ino> {
         let (dir, key) = replayed.entry(place)?;
         let (uid, gid) = (self.options.uid, self.options.gid);
@@ -166,10 +170,10 @@ impl Vfs {
         };
         if let Some(beside) = step::other(file).filter(|_| is_there) {
             let to = match is_inside {
-                true => (made, Called::Key(step::TO_INSIDE)),
-                false => (dir, Called::Key(&beside)),
+                true => (made, EntryRef::Key(step::TO_INSIDE)),
+                false => (dir, EntryRef::Key(&beside)),
             };
-            self.move_entry((dir, Called::Key(file)), to, RenameMode::NoReplace)?;
+            self.move_entry((dir, EntryRef::Key(file)), to, RenameMode::NoReplace)?;
         }
         Ok(made)
     }
@@ -183,9 +187,9 @@ impl Replayed {
         }
     }
 
-    /// The directory and the key of the entry at `place`. A name would not do: the name of a long
-    /// key finds it only as long as it is there.
-    fn entry<'a>(&self, place: &'a DirKey<'_>) -> Result<(Ino, Called<'a>)> {
-        Ok((self.dir(place)?, Called::Key(&place.key)))
+    /// Returns the directory and the key of the entry at `place`. A name would not do: the hashed
+    /// name of a long key resolves only while the key exists.
+    fn entry<'a>(&self, place: &'a DirKey<'_>) -> Result<(Ino, EntryRef<'a>)> {
+        Ok((self.dir(place)?, EntryRef::Key(&place.key)))
     }
 }

@@ -5,30 +5,30 @@ use crate::vfs::control_dir::nodes;
 use crate::vfs::{Error, Result, Vfs};
 use std::time::SystemTime;
 
-/// What stat(2) answers.
+/// The result of stat(2).
 #[derive(Debug, Clone, Copy)]
 pub struct Attr {
-    /// The node.
+    /// The inode number.
     pub ino: Ino,
-    /// What it is.
+    /// File or directory.
     pub kind: Kind,
-    /// Length of the content as it is shown, in bytes; 0 for a directory.
+    /// Rendered length of the content in bytes; 0 for a directory.
     pub size: u64,
     /// Owner, mode and times.
     pub attrs: Attrs,
     /// 1, since no key has two names, and 0 once it is unlinked. For a directory, 1 means that its
     /// sub-directories are not counted: that would take a walk through the bucket.
     pub nlink: u32,
-    /// The content can change by itself, so it must not be cached.
+    /// The content can change without a write, so the kernel must not cache it.
     pub volatile: bool,
 }
 
-/// A new time.
+/// A timestamp to set.
 #[derive(Debug, Clone, Copy)]
 pub enum SetTime {
-    /// The moment of the call.
+    /// The current time.
     Now,
-    /// This one.
+    /// The given time.
     At(SystemTime),
 }
 
@@ -41,7 +41,7 @@ impl SetTime {
     }
 }
 
-/// What setattr changes.
+/// The attributes that setattr changes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SetAttr {
     /// Permission bits.
@@ -61,10 +61,10 @@ pub struct SetAttr {
 }
 
 impl Vfs {
-    /// Attributes of `ino`.
+    /// Returns the attributes of `ino`.
     ///
     /// # Errors
-    /// [`Error::Stale`] for a number that was never given out.
+    /// [`Error::Stale`] for an inode number that was never assigned.
     pub fn getattr(&self, ino: Ino) -> Result<Attr> {
         if let Some(ino) = ino.undecoded() {
             return self.getattr_decoded(ino);
@@ -121,7 +121,7 @@ impl Vfs {
         Ok(attr)
     }
 
-    /// Attributes of a node that was found in a directory.
+    /// Returns the attributes of a node that was found in a directory.
     pub(in crate::vfs) fn attr(&self, staged: &Staged, found: &Found<'_>) -> Attr {
         let Found { ino, kind, element } = *found;
         let node = if staged.is_empty() {
@@ -135,7 +135,7 @@ impl Vfs {
         let size = match (kind, content, element) {
             (Kind::Directory, ..) => 0,
             (_, Some(content), _) => content.len() as u64,
-            (_, None, Some(element)) => self.shown.len(&element, self.form(ino)),
+            (_, None, Some(element)) => self.text_cache.len(&element, self.form(ino)),
             (_, None, None) => 0,
         };
         Attr {
@@ -148,7 +148,7 @@ impl Vfs {
         }
     }
 
-    /// Changes attributes, and cuts or extends a file.
+    /// Changes attributes, and truncates or extends a file.
     ///
     /// # Errors
     /// [`Error::IsDirectory`] and [`Error::TooBig`] for a length, [`Error::ReadOnly`].
@@ -193,7 +193,7 @@ impl Vfs {
         self.getattr(number)
     }
 
-    /// The attributes of `ino`, to change them.
+    /// Returns the attributes of `ino` for modification.
     pub(in crate::vfs) fn attrs_mut<'a>(
         &self,
         staged: &'a mut Staged,
@@ -207,12 +207,12 @@ impl Vfs {
             .get_or_insert_with(|| Box::new(first))
     }
 
-    /// An attribute of `ino`, or its name, has just changed.
+    /// Updates the ctime of `ino`, after an attribute or its name changed.
     pub(in crate::vfs) fn touch_attrs(&self, staged: &mut Staged, ino: Ino, kind: Kind) {
         self.attrs_mut(staged, ino, kind).ctime = SystemTime::now();
     }
 
-    /// The content of `ino`, or what is in it, has just changed.
+    /// Updates the mtime and ctime of `ino`, after its content or entries changed.
     pub(in crate::vfs) fn touch(&self, staged: &mut Staged, ino: Ino, kind: Kind) {
         let now = SystemTime::now();
         let attrs = self.attrs_mut(staged, ino, kind);
@@ -231,7 +231,7 @@ pub(in crate::vfs) fn drop_set_ids(attrs: &mut Attrs) {
     }
 }
 
-/// What statfs(2) answers.
+/// The result of statfs(2).
 #[derive(Debug, Clone, Copy)]
 pub struct StatFs {
     /// Bytes of a block: the database's page size.
@@ -247,7 +247,7 @@ pub struct StatFs {
 }
 
 impl Vfs {
-    /// The size of the database, and how far it can grow.
+    /// Returns the size of the database and the space available for it to grow.
     pub fn statfs(&self) -> StatFs {
         let meta = self.snapshot().meta();
         let block_size = meta.page_size;

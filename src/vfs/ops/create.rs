@@ -1,6 +1,6 @@
-//! New files and directories.
+//! Creates files and directories.
 
-use super::dir::Called;
+use super::dir::EntryRef;
 use crate::journal::Op;
 use crate::overlay::{Attrs, Ino, Key, Kind, Node, Staged};
 use crate::vfs::{Attr, Error, Result, Vfs};
@@ -9,36 +9,36 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 impl Vfs {
-    /// Makes an empty file.
+    /// Creates an empty file.
     ///
     /// # Errors
     /// [`Error::NotPermitted`] in the root, where only buckets can be; [`Error::Exists`],
-    /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not the one name of its key.
+    /// [`Error::NameTooLong`], [`Error::Invalid`] for a name that is not canonical.
     pub fn create(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(dir, Called::Name(name), Kind::File, mode, uid, gid)
+        self.make(dir, EntryRef::Name(name), Kind::File, mode, uid, gid)
     }
 
-    /// Makes an empty directory: a bucket.
+    /// Creates an empty directory: a bucket.
     ///
     /// # Errors
     /// As [`create`](Self::create), but buckets are allowed in the root.
     pub fn mkdir(&self, dir: Ino, name: &[u8], mode: u32, uid: u32, gid: u32) -> Result<Attr> {
         let dir = self.dir_to_edit(dir, name);
-        self.make(dir, Called::Name(name), Kind::Directory, mode, uid, gid)
+        self.make(dir, EntryRef::Name(name), Kind::Directory, mode, uid, gid)
     }
 
-    /// Makes the entry `called` in `dir`, empty.
+    /// Creates the empty file or directory `entry_ref` in `dir`.
     pub(in crate::vfs) fn make(
         &self,
         dir: Ino,
-        called: Called<'_>,
+        entry_ref: EntryRef<'_>,
         kind: Kind,
         mode: u32,
         uid: u32,
         gid: u32,
     ) -> Result<Attr> {
-        if called.is_fixed(dir) {
+        if entry_ref.is_fixed(dir) {
             return Err(Error::Exists);
         }
         self.must_be_editable(dir)?;
@@ -46,27 +46,27 @@ impl Vfs {
             return Err(Error::NotPermitted);
         }
         let plan = self.plan()?;
-        let (key, in_base, way, twin) = {
+        let (key, in_base, copy_ups, alias) = {
             let staged = plan.tree();
             self.must_be_directory(&staged, dir)?;
-            let key = self.new_key(&staged, dir, called, kind)?;
+            let key = self.new_key(&staged, dir, entry_ref, kind)?;
             if self.merged(&staged).find(dir, &key)?.is_some() {
                 return Err(Error::Exists);
             }
             let in_base = self.verify_edit(&staged, dir, &key)?;
-            let twin = match kind {
-                Kind::File => self.twin(&staged, dir, &key)?,
+            let alias = match kind {
+                Kind::File => self.alias(&staged, dir, &key)?,
                 Kind::Directory => None,
             };
-            (key, in_base, self.way_to(&staged, dir)?, twin)
+            (key, in_base, self.copy_ups_for_dir(&staged, dir)?, alias)
         };
-        let lease = twin
+        let lease = alias
             .as_ref()
-            .map(|twin| self.merged(&plan.tree()).lease(twin.ino));
+            .map(|alias| self.merged(&plan.tree()).lease(alias.ino));
         let mut edit = plan.record(|names| {
-            if let Some(twin) = &twin {
+            if let Some(alias) = &alias {
                 // This notes the value that the new file replaces.
-                names.entry(dir, &twin.key);
+                names.entry(dir, &alias.key);
             }
             let at = names.entry(dir, &key)?;
             Some(match kind {
@@ -74,9 +74,9 @@ impl Vfs {
                 Kind::Directory => Op::Mkdir { at },
             })
         })?;
-        edit.enter(way);
-        if let Some(twin) = twin {
-            edit.retire(dir, &twin.key, twin.ino, twin.in_base);
+        edit.copy_up(copy_ups);
+        if let Some(alias) = alias {
+            edit.retire(dir, &alias.key, alias.ino, alias.in_base);
         }
         let attrs = first_attrs(&edit, dir, kind, (mode, uid, gid));
         let mut node = Node::new(kind);
@@ -99,15 +99,15 @@ impl Vfs {
         })
     }
 
-    /// The key of a new entry `called`, which is of this kind.
+    /// Returns the key for a new entry `entry_ref` of the given kind.
     pub(in crate::vfs) fn new_key(
         &self,
         staged: &Staged,
         dir: Ino,
-        called: Called<'_>,
+        entry_ref: EntryRef<'_>,
         kind: Kind,
     ) -> Result<Key> {
-        if let (Called::Name(name), true) = (called, dir.is_in_tree()) {
+        if let (EntryRef::Name(name), true) = (entry_ref, dir.is_in_tree()) {
             let tree = self.merged(staged);
             let step = match tree.step(dir, name)? {
                 Some(step) => Some(step),
@@ -115,23 +115,23 @@ impl Vfs {
             };
             return step.map(Key::from).ok_or(Error::Invalid);
         }
-        let cut = match called {
-            Called::Name(name) => {
+        let cut = match entry_ref {
+            EntryRef::Name(name) => {
                 let names = self.options.view.names;
                 matches!(names.decode(name, dir.is_root())?, Decoded::Hashed { .. })
             }
-            Called::Key(_) => false,
+            EntryRef::Key(_) => false,
         };
-        match self.key(staged, dir, called)? {
+        match self.key(staged, dir, entry_ref)? {
             Some(key) => Ok(key.into()),
-            // A cut name can stand for an existing key, but no new key can be made from it.
+            // A hashed name can refer to an existing key, but cannot be decoded to a new one.
             None if cut => Err(Error::NameTooLong),
             None => Err(Error::Invalid),
         }
     }
 }
 
-/// The attributes of a node that is made now in `dir`.
+/// Returns the initial attributes of a new node in `dir`.
 fn first_attrs(staged: &Staged, dir: Ino, kind: Kind, (mode, uid, gid): (u32, u32, u32)) -> Attrs {
     let now = SystemTime::now();
     let mut attrs = Attrs {
@@ -142,7 +142,7 @@ fn first_attrs(staged: &Staged, dir: Ino, kind: Kind, (mode, uid, gid): (u32, u3
         mtime: now,
         ctime: now,
     };
-    // A node that is made in a set-group-id directory belongs to the directory's group.
+    // A node that is created in a set-group-id directory inherits the directory's group.
     let above = staged.node(dir).and_then(|node| node.attrs.as_deref());
     if let Some(above) = above.filter(|above| above.mode & 0o2000 != 0) {
         attrs.gid = above.gid;

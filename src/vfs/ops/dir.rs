@@ -1,4 +1,4 @@
-//! Directories: look up, list, create, remove.
+//! Directory operations: lookup, readdir, unlink, rmdir.
 
 mod whole_bucket;
 
@@ -17,7 +17,7 @@ pub struct DirEntry<'a> {
     pub name: &'a [u8],
     /// Position after this entry: the next call of `readdir` continues there.
     pub cookie: u64,
-    /// What stat(2) returns for it.
+    /// The entry's attributes.
     pub attr: Attr,
 }
 
@@ -43,25 +43,25 @@ fn cookie(position: Position) -> u64 {
     }
 }
 
-/// How an operation names an entry of a directory: by its file name or, in a journal, by its key.
+/// A reference to a directory entry: by file name or, in a journal, by key.
 #[derive(Clone, Copy)]
-pub(in crate::vfs) enum Called<'a> {
+pub(in crate::vfs) enum EntryRef<'a> {
     Name(&'a [u8]),
     Key(&'a [u8]),
 }
 
-impl Called<'_> {
-    /// Whether this is a name in `dir` that stands for no key.
+impl EntryRef<'_> {
+    /// Returns true if this names `.boltfs` or one of its entries, not a key.
     pub fn is_fixed(self, dir: Ino) -> bool {
         match self {
-            Called::Name(name) => nodes::lookup(dir, name).is_some(),
-            Called::Key(_) => false,
+            EntryRef::Name(name) => nodes::lookup(dir, name).is_some(),
+            EntryRef::Key(_) => false,
         }
     }
 }
 
 impl Vfs {
-    /// The node called `name` in the directory `dir`.
+    /// Looks up `name` in the directory `dir`.
     ///
     /// # Errors
     /// [`Error::NotFound`], also for a name that no key can have.
@@ -79,7 +79,7 @@ impl Vfs {
         }
         let root = self.root_shown(dir);
         match self.lookup_in(root, name) {
-            // Older revisions are there too where the tree of keys is all that is shown.
+            // Older revisions are also available if the mount shows only the key tree.
             Err(Error::NotFound) if root != dir && programs::is_older_tree(name) => {
                 self.lookup_in(dir, name)
             }
@@ -93,7 +93,7 @@ impl Vfs {
             let staged = self.read_staged();
             let found = match self.find(&staged, dir, name) {
                 Err(Error::Damaged(e)) if is_displaced(&e) => {
-                    let key = self.key(&staged, dir, Called::Name(name))?;
+                    let key = self.key(&staged, dir, EntryRef::Name(name))?;
                     let key = key.ok_or(Error::NotFound)?;
                     self.merged(&staged).displaced(dir, &key)
                 }
@@ -104,30 +104,30 @@ impl Vfs {
         })
     }
 
-    /// The node called `name` in `dir`.
+    /// Finds the node `name` in `dir`.
     pub(in crate::vfs) fn find<'a>(
         &'a self,
         staged: &'a Staged,
         dir: Ino,
         name: &[u8],
     ) -> Result<Option<Found<'a>>> {
-        match self.key(staged, dir, Called::Name(name))? {
+        match self.key(staged, dir, EntryRef::Name(name))? {
             Some(key) => Ok(self.merged(staged).find(dir, &key)?),
             None => Ok(None),
         }
     }
 
-    /// The key of the entry `called` in `dir`; `None` for a name that no key there has.
+    /// Returns the key of the entry `entry_ref` in `dir`; `None` if no key there has that name.
     pub(in crate::vfs) fn key(
         &self,
         staged: &Staged,
         dir: Ino,
-        called: Called<'_>,
+        entry_ref: EntryRef<'_>,
     ) -> Result<Option<Vec<u8>>> {
-        let name = match called {
-            Called::Name(name) => name,
-            Called::Key(key) if key.len() > MAX_KEY => return Err(Error::NameTooLong),
-            Called::Key(key) => return Ok(Some(key.to_vec())),
+        let name = match entry_ref {
+            EntryRef::Name(name) => name,
+            EntryRef::Key(key) if key.len() > MAX_KEY => return Err(Error::NameTooLong),
+            EntryRef::Key(key) => return Ok(Some(key.to_vec())),
         };
         if dir.is_in_tree() {
             return self.step(staged, dir, name);
@@ -140,8 +140,8 @@ impl Vfs {
             Err(name::NameError::TooLong) => return Err(Error::NameTooLong),
             Err(name::NameError::NotCanonical) => return Ok(None),
         };
-        // The base has an index of such names. A key that only this mount has rarely has one, since
-        // no file can be created by a cut name.
+        // The base has an index of hashed names. Staged keys rarely have one, since no file can be
+        // created under a hashed name.
         let in_base = match self.base.dir(dir)? {
             Some(base_dir) => self.base.find_long(&base_dir, name, hash),
             None => Ok(None),
@@ -202,8 +202,8 @@ impl Vfs {
         let map = self.snapshot().map();
         let losses = map.losses();
         let listed = self.list(dir, cookie_from, &mut |entry| {
-            // An entry that may have been made from the zeros in the place of lost bytes is not
-            // handed out.
+            // Do not return an entry that may have been read from the zeros that replace lost
+            // pages.
             map.losses() == losses && each(entry)
         });
         if map.has_lost_since(losses) {
@@ -282,7 +282,7 @@ impl Vfs {
     /// [`Error::NotFound`], [`Error::IsDirectory`].
     pub fn unlink(&self, dir: Ino, name: &[u8]) -> Result<()> {
         let dir = self.dir_to_edit(dir, name);
-        self.remove(dir, Called::Name(name), Kind::File)
+        self.remove(dir, EntryRef::Name(name), Kind::File)
     }
 
     /// Removes an empty directory.
@@ -291,16 +291,21 @@ impl Vfs {
     /// [`Error::NotFound`], [`Error::NotDirectory`], [`Error::NotEmpty`].
     pub fn rmdir(&self, dir: Ino, name: &[u8]) -> Result<()> {
         let dir = self.dir_to_edit(dir, name);
-        self.remove(dir, Called::Name(name), Kind::Directory)
+        self.remove(dir, EntryRef::Name(name), Kind::Directory)
     }
 
-    /// Removes the entry `called` in `dir`. A directory must be empty.
-    pub(in crate::vfs) fn remove(&self, dir: Ino, called: Called<'_>, kind: Kind) -> Result<()> {
-        if called.is_fixed(dir) {
+    /// Removes the entry `entry_ref` in `dir`. A directory must be empty.
+    pub(in crate::vfs) fn remove(
+        &self,
+        dir: Ino,
+        entry_ref: EntryRef<'_>,
+        kind: Kind,
+    ) -> Result<()> {
+        if entry_ref.is_fixed(dir) {
             return Err(Error::NotPermitted);
         }
         self.must_be_editable(dir)?;
-        let removed = self.remove_entry(dir, called, kind);
+        let removed = self.remove_entry(dir, entry_ref, kind);
         if matches!(removed, Err(Error::Damaged(_)))
             && let Some(dir) = self.base.dir(dir)?
         {
@@ -309,11 +314,11 @@ impl Vfs {
         removed
     }
 
-    fn remove_entry(&self, dir: Ino, called: Called<'_>, kind: Kind) -> Result<()> {
+    fn remove_entry(&self, dir: Ino, entry_ref: EntryRef<'_>, kind: Kind) -> Result<()> {
         let plan = self.plan()?.freeing();
-        let (key, ino, in_base, way) = {
+        let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
-            let key = self.key(&staged, dir, called)?.ok_or(Error::NotFound)?;
+            let key = self.key(&staged, dir, entry_ref)?.ok_or(Error::NotFound)?;
             let found = self
                 .merged(&staged)
                 .find(dir, &key)?
@@ -322,11 +327,13 @@ impl Vfs {
             match (kind, found.kind) {
                 (Kind::File, Kind::Directory) => return Err(Error::IsDirectory),
                 (Kind::Directory, Kind::File) => return Err(Error::NotDirectory),
-                (Kind::Directory, Kind::Directory) => self.must_be_empty(&staged, ino, called)?,
+                (Kind::Directory, Kind::Directory) => {
+                    self.must_be_empty(&staged, ino, entry_ref)?
+                }
                 (Kind::File, Kind::File) => {}
             }
             let in_base = self.verify_edit(&staged, dir, &key)?;
-            (key, ino, in_base, self.way_to(&staged, dir)?)
+            (key, ino, in_base, self.copy_ups_for_dir(&staged, dir)?)
         };
         let mut edit = plan.record(|names| {
             let at = names.entry(dir, &key)?;
@@ -335,7 +342,7 @@ impl Vfs {
                 Kind::Directory => Op::Rmdir { at },
             })
         })?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         edit.clear(dir, &key, in_base);
         if kind == Kind::Directory {
             edit.remove_dir(ino);
@@ -344,15 +351,15 @@ impl Vfs {
         Ok(())
     }
 
-    /// Verifies that a bucket is empty. Entries that cannot be read do not count: a user who has
-    /// removed all that is readable, and then removes the bucket by name, means it. Nor do entries
-    /// that damage keeps from being removed, once that was refused. A journal names the bucket by
-    /// its key: there the user has decided already.
+    /// Verifies that a bucket is empty. Unreadable entries do not count: a user who removes all
+    /// readable entries and then the bucket intends to remove it. Entries that damage makes
+    /// unremovable do not count either, once a removal has failed or when a journal is replayed,
+    /// where the user has already decided.
     pub(in crate::vfs) fn must_be_empty(
         &self,
         staged: &Staged,
         dir: Ino,
-        called: Called<'_>,
+        entry_ref: EntryRef<'_>,
     ) -> Result<()> {
         let listing = match self.merged(staged).list(dir, Position::Start) {
             Ok(listing) => listing,
@@ -360,7 +367,7 @@ impl Vfs {
         };
         let base_dir = self.base.dir(dir).ok().flatten();
         let refused = base_dir.is_some_and(|base_dir| self.base.has_refused(&base_dir));
-        let spare = refused || matches!(called, Called::Key(_));
+        let spare = refused || matches!(entry_ref, EntryRef::Key(_));
         let counts = |key: &[u8]| !spare || self.verify_edit(staged, dir, key).is_ok();
         let mut entries = listing.filter_map(Result::ok);
         if entries.any(|entry| counts(entry.key)) {

@@ -15,13 +15,12 @@ use std::sync::Arc;
 /// The mode of fallocate(2) that keeps the length of a file (linux/falloc.h).
 const FALLOC_FL_KEEP_SIZE: i32 = 1;
 
-/// Most bytes that an edit reads back from the journal while other edits wait at a lock. Longer
-/// content is read without one.
-const AT_ONCE: usize = 1 << 20;
+/// Maximum number of bytes that an edit reads back from the journal while holding the mutex of the
+/// edit lock. Longer content is read as a long operation.
+const MAX_LOCKED_READ: usize = 1 << 20;
 
 thread_local! {
-    /// A buffer for the bytes of an answer, one for each thread that answers reads. It holds at
-    /// most what the kernel asks for at once.
+    /// A reply buffer for each thread that serves reads. Holds at most one kernel request.
     static COPY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -49,8 +48,8 @@ impl Vfs {
             let ino = self.node_of(&staged, ino)?;
             let content = staged.node(ino).and_then(|node| node.content.as_ref());
             match content.map(|content| content.in_memory().ok_or(content)) {
-                // The next write waits until the answer is sent. If this took a share of the
-                // content, it would copy that.
+                // The next write waits until the reply is sent. Cloning the content's `Arc` instead
+                // would force that write to copy the content.
                 Some(Ok(bytes)) => return Ok(reply(cut(bytes, offset, size))),
                 Some(Err(content)) => (ino, content.part(offset, size)),
                 None => (ino, None),
@@ -75,7 +74,7 @@ impl Vfs {
                 copy.clear();
                 let keep = |bytes: &[u8]| copy.extend_from_slice(bytes);
                 let form = self.form(ino);
-                self.shown.read(&element, form, offset, size, keep);
+                self.text_cache.read(&element, form, offset, size, keep);
                 Ok(())
             }
             None if ino.is_staged() => Err(Error::Stale),
@@ -98,7 +97,7 @@ impl Vfs {
         let end = end.filter(|&end| end <= MAX_VALUE).ok_or(Error::TooBig)? as usize;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
-        let way = self.way_to_content(&plan.tree(), ino)?;
+        let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         let start = offset as usize; // not greater than end
         // Content can be kept as pieces only if there is a journal.
         let mut plan = plan.begin_journal()?;
@@ -120,7 +119,7 @@ impl Vfs {
                 data: self.encrypted(ino, data),
             })
         })?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         if let Some(ready) = ready {
             edit.set_content(ino, ready);
         }
@@ -149,7 +148,8 @@ impl Vfs {
         Ok(())
     }
 
-    /// Gives the empty file `ino` this content, which is in memory, and is shared, not copied.
+    /// Sets the content of the empty file `ino`. `content` must be in memory; it is shared, not
+    /// copied.
     ///
     /// # Errors
     /// As [`write`](Self::write).
@@ -161,7 +161,7 @@ impl Vfs {
         self.must_be_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
-        let way = self.way_to_content(&plan.tree(), ino)?;
+        let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         let plan = plan.begin_journal()?;
         let mut edit = plan.record(|names| {
             Some(Op::Write {
@@ -170,13 +170,13 @@ impl Vfs {
                 data: self.encrypted(ino, data),
             })
         })?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         edit.node_mut(ino, Kind::File).content = Some(Arc::clone(&content));
         self.touch(&mut edit, ino, Kind::File);
         Ok(())
     }
 
-    /// What is staged for the file `ino`.
+    /// Returns the staged content of the file `ino`.
     pub fn staged_content(&self, ino: Ino) -> Option<Arc<Content>> {
         let staged = self.read_staged();
         let ino = self.node_of(&staged, ino).ok()?;
@@ -195,7 +195,7 @@ impl Vfs {
                 self.must_be_editable(ino)?;
                 let plan = self.plan()?;
                 let ino = self.node_of(&plan.tree(), ino)?;
-                // This edit has the turn, so the file cannot grow between this look and the change.
+                // The edit lock keeps the file from growing between this check and the resize.
                 let len = self.content_len(&plan.tree(), ino)?;
                 if end > len {
                     self.resize(plan, ino, end).map(drop)
@@ -208,7 +208,7 @@ impl Vfs {
         }
     }
 
-    /// Cuts or extends the file `ino` to `size` bytes.
+    /// Truncates or extends the file `ino` to `size` bytes.
     pub(in crate::vfs) fn resize<'a>(
         &self,
         plan: Plan<'a>,
@@ -218,7 +218,7 @@ impl Vfs {
         if size > MAX_VALUE {
             return Err(Error::TooBig);
         }
-        let way = self.way_to_content(&plan.tree(), ino)?;
+        let copy_ups = self.copy_ups_for_content(&plan.tree(), ino)?;
         // Emptying a file needs nothing of its old content.
         let (mut plan, mut ready) = (plan, None);
         if size > 0 {
@@ -226,7 +226,7 @@ impl Vfs {
             (plan, ready) = if size > len {
                 self.make_room(plan, ino, size as usize)?
             } else {
-                self.cut_copy(plan, ino, size as usize)?
+                self.truncated_copy(plan, ino, size as usize)?
             };
             plan = self.record_content(plan, ino)?;
         }
@@ -239,7 +239,7 @@ impl Vfs {
                 size,
             })
         })?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         let size = size as usize;
         if size == 0 {
             edit.set_content(ino, Content::default());
@@ -262,23 +262,23 @@ impl Vfs {
         Ok(edit)
     }
 
-    /// The nodes that need an entry before the content of `ino` is staged. Refuses a node that is
-    /// no file, and one that damage keeps from being written back.
-    fn way_to_content(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
+    /// Returns the nodes to copy up before the content of `ino` is staged. Fails for a directory,
+    /// and if damage would prevent the commit.
+    fn copy_ups_for_content(&self, staged: &Staged, ino: Ino) -> Result<Vec<CopyUp>> {
         let kind = match staged.node(ino) {
             Some(node) if node.content.is_some() => return Ok(Vec::new()),
             Some(node) => Some(node.kind),
             None => self.merged(staged).kind(ino)?,
         };
         match kind {
-            Some(Kind::File) => self.way_into(staged, ino),
+            Some(Kind::File) => self.copy_ups_for_node(staged, ino),
             Some(Kind::Directory) => Err(Error::IsDirectory),
             None => Err(Error::Stale),
         }
     }
 
-    /// The value of the base file `ino` as it is shown, or the first `size` bytes of it, with room
-    /// for `room` bytes in all.
+    /// Returns up to `size` bytes of the rendered value of the base file `ino`, with capacity for
+    /// `room` bytes.
     fn shown_content(&self, ino: Ino, size: usize, room: usize) -> Result<Content> {
         let shown = self.steady(|| match self.base.element(ino)? {
             Some(element) => {
@@ -293,11 +293,11 @@ impl Vfs {
         Ok(content)
     }
 
-    /// Whether the content of the file `ino` can stay in the journal alone after `data` is written
-    /// at `offset`.
+    /// Returns true if the content of the file `ino` need not be held in memory after `data` is
+    /// written at `offset`.
     fn can_stay_in_journal(&self, staged: &Staged, ino: Ino, offset: u64, data: &[u8]) -> bool {
         let content = staged.node(ino).and_then(|node| node.content.as_ref());
-        // What is written to a file that was unlinked goes into no journal.
+        // Writes to an unlinked file are not journaled.
         content.is_some_and(|content| {
             let reader = self.content_reader();
             reader.is_some_and(|reader| content.takes(offset, data, &reader))
@@ -316,7 +316,7 @@ impl Vfs {
             return Ok(plan);
         };
         let read = || content.bytes().map_err(unreadable);
-        let (plan, bytes) = if content.in_memory().is_none() && content.len() > AT_ONCE {
+        let (plan, bytes) = if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
             plan.while_long(read)?
         } else {
             (plan, read()?)
@@ -334,13 +334,13 @@ impl Vfs {
         })
     }
 
-    /// Length in bytes of the content of the file `ino`, as it is shown.
+    /// Returns the rendered length in bytes of the file `ino`.
     fn content_len(&self, staged: &Staged, ino: Ino) -> Result<u64> {
         match staged.node(ino).and_then(|node| node.content.as_ref()) {
             Some(content) => Ok(content.len() as u64),
             None => self.steady(|| {
                 let element = self.base.element(ino)?;
-                Ok(element.map_or(0, |e| self.shown.len(&e, self.form(ino))))
+                Ok(element.map_or(0, |e| self.text_cache.len(&e, self.form(ino))))
             }),
         }
     }
@@ -365,14 +365,14 @@ impl Vfs {
         }
     }
 
-    /// A copy of the first `size` bytes of the content of the file `ino`, if it cannot be cut in
-    /// place because it is not in memory or is shared. The content is at least that long.
-    fn cut_copy<'a>(&self, plan: Plan<'a>, ino: Ino, size: usize) -> Result<Ready<'a>> {
+    /// Copies the first `size` bytes of the file `ino` if its content cannot be truncated in place
+    /// because it is shared or not in memory. The content has at least `size` bytes.
+    fn truncated_copy<'a>(&self, plan: Plan<'a>, ino: Ino, size: usize) -> Result<Ready<'a>> {
         let Some(content) = staged_content(&plan, ino) else {
             let shown = self.shown_content(ino, size, size)?;
             return Ok((plan, Some(shown)));
         };
-        // Two shares: the tree's and this one.
+        // Two references: the tree's and this one.
         let is_own = content.in_memory().is_some() && Arc::strong_count(&content) == 2;
         if is_own || content.len() == size {
             return Ok((plan, None));
@@ -381,8 +381,8 @@ impl Vfs {
         self.copy_of(plan, ino, move |content| content.first(size))
     }
 
-    /// A copy of what is staged for the file `ino`. If much has to be read back, no lock is held
-    /// meanwhile.
+    /// Copies the staged content of the file `ino`. Releases the mutex if much has to be read back
+    /// from the journal.
     fn copy_of<'a>(
         &self,
         plan: Plan<'a>,
@@ -393,7 +393,7 @@ impl Vfs {
             return Ok((plan, None));
         };
         let step = || copy(&content).map(Some).map_err(unreadable);
-        if content.in_memory().is_none() && content.len() > AT_ONCE {
+        if content.in_memory().is_none() && content.len() > MAX_LOCKED_READ {
             plan.while_long(step)
         } else {
             step().map(|copy| (plan, copy))
@@ -401,15 +401,15 @@ impl Vfs {
     }
 }
 
-/// An edit, and the content that will replace what is staged.
+/// An edit, and the content that will replace the staged content.
 type Ready<'a> = (Plan<'a>, Option<Content>);
 
-/// A share of the content that is staged for the file `ino`.
+/// Returns a reference to the staged content of the file `ino`.
 fn staged_content(plan: &Plan<'_>, ino: Ino) -> Option<Arc<Content>> {
     plan.tree().node(ino)?.content.clone()
 }
 
-/// Why content cannot be loaded into memory.
+/// Converts an error from loading content into memory.
 fn unreadable(e: ReadError) -> Error {
     match e {
         ReadError::NoMemory => Error::NoMemory,

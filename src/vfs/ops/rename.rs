@@ -1,6 +1,6 @@
-//! Renames: entries move, never bytes.
+//! rename(2). Moves directory entries and never copies content.
 
-use super::dir::Called;
+use super::dir::EntryRef;
 use crate::journal::Op;
 use crate::overlay::{Ino, Key, Kind, Staged};
 use crate::vfs::alias::Alias;
@@ -8,7 +8,7 @@ use crate::vfs::copy_up::CopyUp;
 use crate::vfs::edit::Applied;
 use crate::vfs::{Error, Result, Vfs};
 
-/// What to do if the new name is taken.
+/// The behavior of a rename whose target exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RenameMode {
     /// Replace the old file, or the empty directory.
@@ -25,21 +25,21 @@ struct End {
     key: Key,
 }
 
-/// One side of a rename: where it is, what is there, and whether the base has that key.
+/// One side of a rename: its entry, the node there, and whether the base has the key.
 struct Side {
     end: End,
     node: Option<(Ino, Kind)>,
     in_base: bool,
-    /// The file of the same key that gives way.
-    twin: Option<Alias>,
+    /// The file of the same key under its other name, which is replaced.
+    alias: Option<Alias>,
 }
 
-/// A rename that can be done.
+/// A validated rename.
 struct Move {
     source: Side,
     target: Side,
-    /// The nodes that need an entry, for both sides.
-    ways: [Vec<CopyUp>; 2],
+    /// The nodes to copy up, for both sides.
+    copy_ups: [Vec<CopyUp>; 2],
 }
 
 impl Vfs {
@@ -57,15 +57,15 @@ impl Vfs {
     ) -> Result<()> {
         let dir = self.dir_to_edit(dir, name);
         let new_dir = self.dir_to_edit(new_dir, new_name);
-        let (from, to) = (Called::Name(name), Called::Name(new_name));
+        let (from, to) = (EntryRef::Name(name), EntryRef::Name(new_name));
         self.move_entry((dir, from), (new_dir, to), mode)
     }
 
     /// Renames an entry, which may be named by its key.
     pub(in crate::vfs) fn move_entry(
         &self,
-        (dir, name): (Ino, Called<'_>),
-        (new_dir, new_name): (Ino, Called<'_>),
+        (dir, name): (Ino, EntryRef<'_>),
+        (new_dir, new_name): (Ino, EntryRef<'_>),
         mode: RenameMode,
     ) -> Result<()> {
         if name.is_fixed(dir) || new_name.is_fixed(new_dir) {
@@ -80,7 +80,7 @@ impl Vfs {
         let Some(Move {
             source,
             target,
-            ways,
+            copy_ups,
         }) = self.plan_move(&plan.tree(), (dir, name), (new_dir, new_name), mode)?
         else {
             return Ok(()); // both names are one
@@ -88,9 +88,9 @@ impl Vfs {
         let lease = self.lease_kept(&plan.tree(), &source, &target, mode);
         let (from, to) = (&source.end, &target.end);
         let mut edit = plan.record(|names| {
-            // A twin is replaced under the new name, so that the key is never without a file.
-            let twin = target.twin.iter().map(|twin| (to.dir, &twin.key));
-            let renames = twin.chain([(from.dir, &from.key)]).map(|(dir, key)| {
+            // An alias is first renamed to the new name, so that the key always has a file.
+            let alias = target.alias.iter().map(|alias| (to.dir, &alias.key));
+            let renames = alias.chain([(from.dir, &from.key)]).map(|(dir, key)| {
                 Some(Op::Rename {
                     from: names.entry(dir, key)?,
                     to: names.entry(to.dir, &to.key)?,
@@ -99,9 +99,11 @@ impl Vfs {
             });
             renames.flatten().collect::<Vec<_>>()
         })?;
-        ways.into_iter().for_each(|way| edit.enter(way));
-        if let Some(twin) = &target.twin {
-            edit.retire(to.dir, &twin.key, twin.ino, twin.in_base);
+        copy_ups
+            .into_iter()
+            .for_each(|copy_ups| edit.copy_up(copy_ups));
+        if let Some(alias) = &target.alias {
+            edit.retire(to.dir, &alias.key, alias.ino, alias.in_base);
         }
         match (mode, target.node) {
             (RenameMode::Exchange, Some((other, kind))) => {
@@ -127,8 +129,8 @@ impl Vfs {
         Ok(())
     }
 
-    /// The lease that a file takes over from the one that it replaces, if it has none: editors save
-    /// so.
+    /// Returns the lease that a file without one inherits from the file that it replaces. Editors
+    /// save by renaming a new file over the old one.
     fn lease_kept(
         &self,
         staged: &Staged,
@@ -137,21 +139,21 @@ impl Vfs {
         mode: RenameMode,
     ) -> Option<i64> {
         let tree = self.merged(staged);
-        let lease = |side: &Side| match (side.node, &side.twin) {
+        let lease = |side: &Side| match (side.node, &side.alias) {
             (Some((ino, Kind::File)), _) if ino.is_in_tree() => tree.lease(ino),
-            (None, Some(twin)) => tree.lease(twin.ino),
+            (None, Some(alias)) => tree.lease(alias.ino),
             _ => 0,
         };
         let replaces = mode != RenameMode::Exchange && lease(source) == 0;
         Some(lease(target)).filter(|&lease| replaces && lease != 0)
     }
 
-    /// Does everything that can refuse a rename. Returns `None` if both names are the same node.
+    /// Validates a rename. Returns `None` if both names are the same node.
     fn plan_move(
         &self,
         staged: &Staged,
-        (dir, name): (Ino, Called<'_>),
-        (new_dir, new_name): (Ino, Called<'_>),
+        (dir, name): (Ino, EntryRef<'_>),
+        (new_dir, new_name): (Ino, EntryRef<'_>),
         mode: RenameMode,
     ) -> Result<Option<Move>> {
         self.must_be_directory(staged, new_dir)?;
@@ -165,12 +167,12 @@ impl Vfs {
             return Ok(None);
         }
         self.may_move(staged, source, source_kind, new_dir)?;
-        let twin = match target {
-            None => self.twin(staged, new_dir, &new_key)?,
+        let alias = match target {
+            None => self.alias(staged, new_dir, &new_key)?,
             Some(_) => None,
         };
         // A file can be moved to the other name of its own key.
-        let twin = twin.filter(|twin| twin.ino != source);
+        let alias = alias.filter(|alias| alias.ino != source);
         match (mode, target) {
             (RenameMode::NoReplace, Some(_)) => return Err(Error::Exists),
             (RenameMode::Exchange, None) => return Err(Error::NotFound),
@@ -187,20 +189,23 @@ impl Vfs {
             },
             (_, None) => {}
         }
-        let side = |dir, key: Key, node, twin| {
+        let side = |dir, key: Key, node, alias| {
             let in_base = self.verify_edit(staged, dir, &key)?;
             let end = End { dir, key };
             Ok::<_, Error>(Side {
                 end,
                 node,
                 in_base,
-                twin,
+                alias,
             })
         };
         Ok(Some(Move {
             source: side(dir, key.into(), Some((source, source_kind)), None)?,
-            target: side(new_dir, new_key, target, twin)?,
-            ways: [self.way_to(staged, dir)?, self.way_to(staged, new_dir)?],
+            target: side(new_dir, new_key, target, alias)?,
+            copy_ups: [
+                self.copy_ups_for_dir(staged, dir)?,
+                self.copy_ups_for_dir(staged, new_dir)?,
+            ],
         }))
     }
 
@@ -209,7 +214,7 @@ impl Vfs {
         if kind == Kind::File && dir == Ino::ROOT {
             return Err(Error::NotPermitted);
         }
-        // All keys in it would be others. Whoever moves it copies it then.
+        // Every key in the directory would change. `mv` falls back to copying.
         if kind == Kind::Directory && dir.is_in_tree() {
             return Err(Error::OtherTree);
         }

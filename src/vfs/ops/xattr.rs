@@ -1,5 +1,5 @@
-//! Extended attributes: the key's bytes, a bucket's sequence number, and what a
-//! program keeps beside the value of a key of its own.
+//! Extended attributes: a key's bytes, a bucket's sequence number, and the metadata of a key in a
+//! key tree (revisions, lease).
 
 use crate::codec::hex;
 use crate::journal::Op;
@@ -15,7 +15,7 @@ const KEY: &[u8] = b"user.bbolt.key";
 /// stores.
 pub(in crate::vfs) const SEQUENCE: &[u8] = b"user.bbolt.sequence";
 
-/// Whether the attribute must exist.
+/// The flags of setxattr(2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetXattr {
     /// Set it in either case.
@@ -27,11 +27,11 @@ pub enum SetXattr {
 }
 
 impl Vfs {
-    /// The value of an extended attribute.
+    /// Returns the value of an extended attribute.
     ///
     /// # Errors
-    /// [`Error::NoAttribute`]; [`Error::NotSupported`] for a name outside `user.`. After that `ls
-    /// -l` does not ask for the access list of every single file.
+    /// [`Error::NoAttribute`]; [`Error::NotSupported`] for a name outside `user.`, which stops `ls
+    /// -l` from requesting the ACL of every file.
     pub fn getxattr(&self, ino: Ino, name: &[u8]) -> Result<Vec<u8>> {
         if !name.starts_with(b"user.") {
             return Err(Error::NotSupported);
@@ -77,10 +77,10 @@ impl Vfs {
         }
     }
 
-    /// The names of the extended attributes, each ended by a zero byte.
+    /// Returns the names of the extended attributes, each NUL-terminated.
     ///
     /// # Errors
-    /// [`Error::Stale`] for a number that was never given out.
+    /// [`Error::Stale`] for an inode number that was never assigned.
     pub fn listxattr(&self, ino: Ino) -> Result<Vec<u8>> {
         let ino = ino.undecoded().unwrap_or(ino);
         if nodes::is_fixed(ino) || ino.is_root() {
@@ -101,12 +101,12 @@ impl Vfs {
         Ok(names)
     }
 
-    /// Sets a bucket's sequence number, or the lease of a new key of a program: `mv` and `cp -a`
-    /// copy it so.
+    /// Sets a bucket's sequence number, or the lease of a new key in a key tree. `mv` and `cp -a`
+    /// preserve both this way.
     ///
     /// # Errors
-    /// [`Error::NotSupported`] for any other attribute, as from a file system without that name
-    /// space; [`Error::Invalid`] for a value that is no number.
+    /// [`Error::NotSupported`] for any other attribute, as from a file system without that
+    /// namespace; [`Error::Invalid`] for a value that is not a number.
     pub fn setxattr(&self, ino: Ino, name: &[u8], value: &[u8], how: SetXattr) -> Result<()> {
         let names = self.base.names().filter(|_| ino.is_in_tree());
         let is_beside = names.is_some_and(|names| name.starts_with(names.attributes.as_bytes()));
@@ -153,19 +153,19 @@ impl Vfs {
         self.set_sequence(ino, lease)
     }
 
-    /// Sets the sequence number of the bucket `ino`, or the lease of a key of a program.
+    /// Sets the sequence number of the bucket `ino`, or the lease of a key in a key tree.
     pub(in crate::vfs) fn set_sequence(&self, ino: Ino, sequence: u64) -> Result<()> {
         self.must_be_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;
-        let way = self.way_into(&plan.tree(), ino)?;
+        let copy_ups = self.copy_ups_for_node(&plan.tree(), ino)?;
         let mut edit = plan.record(|names| {
             Some(Op::Sequence {
                 at: names.node(ino)?,
                 sequence,
             })
         })?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         let kind = if ino.is_in_tree() {
             Kind::File
         } else {

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::ops::Bound;
 
-use super::Called;
+use super::EntryRef;
 use crate::bolt::page::HEADER;
 use crate::overlay::{Entry, Found, Ino, Kind, Staged};
 use crate::vfs::control_dir::nodes;
@@ -17,22 +17,22 @@ impl Vfs {
     /// Removes the bucket `name` of `dir` with all its content, as one edit.
     ///
     /// Returns `false`, and changes nothing, if the entries have to be removed one by one: in a
-    /// tree of keys, where each removal is a record; with a journal, which has no such operation;
+    /// key tree, where each removal is a record; with a journal, which has no such operation;
     /// and if the bucket has staged nodes, which must lose their place.
     ///
     /// # Errors
     /// As [`rmdir`](Self::rmdir).
     pub fn drop_bucket(&self, dir: Ino, name: &[u8]) -> Result<bool> {
-        let (dir, called) = (self.dir_to_edit(dir, name), Called::Name(name));
+        let (dir, entry_ref) = (self.dir_to_edit(dir, name), EntryRef::Name(name));
         let has_journal = self.journal.lock().place.is_some();
-        if has_journal || dir.is_in_tree() || called.is_fixed(dir) {
+        if has_journal || dir.is_in_tree() || entry_ref.is_fixed(dir) {
             return Ok(false);
         }
         self.must_be_editable(dir)?;
         let plan = self.plan()?;
-        let (key, ino, in_base, way) = {
+        let (key, ino, in_base, copy_ups) = {
             let staged = plan.tree();
-            let Some(key) = self.key(&staged, dir, called)? else {
+            let Some(key) = self.key(&staged, dir, entry_ref)? else {
                 return Ok(false);
             };
             let found = self.merged(&staged).find(dir, &key)?;
@@ -40,10 +40,15 @@ impl Vfs {
                 return Ok(false);
             };
             let in_base = self.verify_edit(&staged, dir, &key)?;
-            (key, found.ino, in_base, self.way_to(&staged, dir)?)
+            (
+                key,
+                found.ino,
+                in_base,
+                self.copy_ups_for_dir(&staged, dir)?,
+            )
         };
         let mut edit = plan.record_nothing()?;
-        edit.enter(way);
+        edit.copy_up(copy_ups);
         edit.clear(dir, &key, in_base);
         edit.remove_dir(ino);
         self.touch(&mut edit, dir, Kind::Directory);
@@ -55,7 +60,7 @@ impl Vfs {
     /// the stored size in bytes of each entry of the second bucket.
     ///
     /// Returns `None` if the buckets have to be listed with [`readdir`](Self::readdir): one of them
-    /// is a root, is in a tree of keys, has staged edits, or is damaged.
+    /// is a root, is in a key tree, has staged edits, or is damaged.
     pub fn list_unequal(
         pair: [(&Vfs, Ino); 2],
         compared: &mut dyn FnMut(u64),
@@ -123,7 +128,7 @@ impl Vfs {
             }
             let element = self.base.element(ino).ok()?.filter(|e| !e.is_bucket())?;
             let keep = |bytes: &[u8]| out.extend_from_slice(bytes);
-            self.shown
+            self.text_cache
                 .read(&element, self.form(ino), 0, usize::MAX, keep);
             Some(out.len())
         };
