@@ -1,4 +1,4 @@
-//! The base: the mounted snapshot, by inode number.
+//! The base, the overlay's lower layer: the mounted snapshot, addressed by inode number.
 
 pub mod dir_cache;
 pub mod key_sample;
@@ -18,21 +18,21 @@ use parking_lot::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// A key after those of all records.
+/// A key that sorts after the keys of all MVCC records.
 const LAST_RECORD: &[u8] = &[0xff; 17];
-/// Of a directory that is none of the buckets.
+/// The slot of a directory that is not a bucket.
 pub(super) const NO_SLOT: u32 = u32::MAX;
 
-/// The mounted snapshot and the directories of it that were visited.
+/// The mounted snapshot, with a cache of the visited directories.
 pub struct Base {
     snapshot: Snapshot,
     view: Arc<ViewOptions>,
     dirs: RwLock<DirCache>,
-    /// The program that the database belongs to, and its keys as directories and files.
+    /// The application that owns the database.
     pub(super) program: Option<&'static dyn Program>,
     pub(super) trees: Trees,
-    pub(super) past: OnceLock<Arc<dyn HistorySource>>,
-    /// Pages whose keys are known to be in order, each at its number modulo the length.
+    pub(super) history: OnceLock<Arc<dyn HistorySource>>,
+    /// A direct-mapped cache of the IDs of pages whose keys are known to be sorted.
     in_order: Box<[AtomicU64; 256]>,
 }
 
@@ -40,14 +40,14 @@ pub struct Base {
 #[derive(Clone, Copy)]
 pub struct BaseDir<'a> {
     pub(super) slot: u32,
-    /// Its content; for a directory of a tree of keys, the bucket that all records lie in.
+    /// The directory's bucket; in a key tree, the bucket that holds all records.
     pub bucket: Bucket<'a>,
-    /// Which directory of a tree of keys it is, if it is one.
+    /// The position in a key tree, if the directory is in one.
     pub keys: Option<KeyDir<'a>>,
 }
 
 impl BaseDir<'_> {
-    /// Whether `ino` is the number of an element of this directory.
+    /// Returns true if `ino` is an element of this directory.
     pub fn has(&self, ino: Ino) -> bool {
         let own = match self.keys {
             Some(keys) if ino.is_in_tree() => keys.slot,
@@ -57,7 +57,7 @@ impl BaseDir<'_> {
         ino.element().is_some_and(|(slot, _)| slot == own)
     }
 
-    /// The number of the node that `element` of this directory is.
+    /// Returns the inode number of `element` of this directory.
     ///
     /// # Errors
     /// [`Damage::OutOfRange`] for an element past 1 TiB: no inode number can carry it.
@@ -78,7 +78,7 @@ impl BaseDir<'_> {
 }
 
 impl Base {
-    /// The base of a mount of `snapshot`, which is shown so.
+    /// Creates the base for a mount of `snapshot`.
     pub fn new(snapshot: Snapshot, view: Arc<ViewOptions>) -> Base {
         Base {
             view,
@@ -86,22 +86,22 @@ impl Base {
             program: programs::of(&snapshot),
             snapshot,
             trees: Trees::default(),
-            past: OnceLock::new(),
+            history: OnceLock::new(),
             in_order: Box::new([const { AtomicU64::new(0) }; 256]),
         }
     }
 
-    /// The mounted snapshot.
+    /// Returns the mounted snapshot.
     pub fn snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    /// How it is shown.
+    /// Returns the view options.
     pub fn view(&self) -> &ViewOptions {
         &self.view
     }
 
-    /// The base element of `ino`; `None` for a root and for a staged or fixed node.
+    /// Returns the base element of `ino`; `None` for a root and for a staged or fixed node.
     ///
     /// # Errors
     /// [`Damage::ElementOutside`] for a number that was never given out.
@@ -114,11 +114,10 @@ impl Base {
             .transpose()
     }
 
-    /// The content of the directory `ino` in the base; `None` for a staged or fixed node and for
-    /// one that is no directory.
+    /// Returns the base directory `ino`; `None` for a file and for a staged or fixed node.
     ///
     /// # Errors
-    /// What is wrong with the bucket's value, [`Damage::BucketCycle`] for a bucket inside itself.
+    /// A damaged bucket header, or [`Damage::BucketCycle`] for a bucket inside itself.
     pub fn dir(&self, ino: Ino) -> Result<Option<BaseDir<'_>>> {
         if ino.is_in_tree() {
             return self.dir_of_tree(ino);
@@ -156,8 +155,8 @@ impl Base {
         }))
     }
 
-    /// Where the base has `ino`: its directory and its key. `None` for a root and for a staged or
-    /// fixed node.
+    /// Returns the parent directory and key of `ino` in the base; `None` for a root and for a
+    /// staged or fixed node.
     pub fn origin(&self, ino: Ino) -> Option<(Ino, &[u8])> {
         if ino.is_in_tree() {
             return self.trees.origin(&self.snapshot, ino);
@@ -167,7 +166,7 @@ impl Base {
         Some((parent, self.snapshot.element_at(offset).ok()?.key))
     }
 
-    /// Part of the tree as it was at mounting: staged edits do not apply to it.
+    /// Returns true if `ino` is in a view that edits do not affect, such as `.boltfs/base`.
     pub fn is_pristine(&self, ino: Ino) -> bool {
         if ino.is_in_tree() {
             return !ino.is_staged() && self.trees.is_pristine(ino);
@@ -182,11 +181,11 @@ impl Base {
             .is_some_and(|dir| dir.pristine)
     }
 
-    /// The element of `dir` with this key.
+    /// Looks up `key` in `dir`.
     ///
     /// # Errors
-    /// What is wrong with a page on the way; [`Damage::Displaced`] for a key that is known to be in
-    /// another place.
+    /// A damaged page on the search path; [`Damage::Displaced`] for a key that is known to be on
+    /// the wrong page.
     pub fn find<'a>(&'a self, dir: &BaseDir<'a>, key: &[u8]) -> Result<Option<Element<'a>>> {
         if let Some(keys) = &dir.keys {
             return Ok(keys.tree.find(keys.snapshot, keys.directory, key));
@@ -203,25 +202,25 @@ impl Base {
         Ok(found)
     }
 
-    /// Verifies that an edit at `key` of `dir` can be written back: the pages on the way to it are
-    /// sound and in order. Refusing the edit is better than failing the commit.
+    /// Verifies that an edit at `key` of `dir` can be committed: the B+tree pages on the path to
+    /// the key are intact and sorted. Refusing the edit is better than failing the commit.
     ///
     /// # Errors
-    /// What is wrong with the first page that is not sound.
+    /// The damage of the first bad page.
     pub fn verify_editable(&self, dir: &BaseDir<'_>, key: &[u8]) -> Result<()> {
         let mut visited = Vec::new();
-        // An edit of a tree of keys is appended to the records.
+        // An edit of a key tree is appended to the records.
         let key = if dir.keys.is_some() { LAST_RECORD } else { key };
         dir.bucket.verify_path(key, self.known(&mut visited))?;
         self.set_known(dir, &visited);
         Ok(())
     }
 
-    /// Returns a function that says whether a page is known to be in order, and adds the others to
-    /// `visited`.
+    /// Returns a function that checks whether a page is known to be sorted, and adds the other
+    /// pages to `visited`.
     fn known<'v>(&'v self, visited: &'v mut Vec<u64>) -> impl FnMut(u64) -> bool + 'v {
         move |pgid| {
-            let known = self.place_of(pgid).load(Ordering::Relaxed) == pgid;
+            let known = self.in_order_slot(pgid).load(Ordering::Relaxed) == pgid;
             if !known {
                 visited.push(pgid);
             }
@@ -229,25 +228,25 @@ impl Base {
         }
     }
 
-    /// Notes that the pages `visited` on the way to a key of `dir` were found to be in order.
+    /// Records that the pages `visited` in a search of `dir` are sorted.
     fn set_known(&self, dir: &BaseDir<'_>, visited: &[u64]) {
-        // The page inside a value has no number of its own.
+        // An inline bucket's page has no page ID.
         if !dir.bucket.at().is_inline() {
             for &pgid in visited {
-                self.place_of(pgid).store(pgid, Ordering::Relaxed);
+                self.in_order_slot(pgid).store(pgid, Ordering::Relaxed);
             }
         }
     }
 
-    fn place_of(&self, pgid: u64) -> &AtomicU64 {
+    fn in_order_slot(&self, pgid: u64) -> &AtomicU64 {
         &self.in_order[pgid as usize % self.in_order.len()]
     }
 
-    /// The key of `dir` that is too long for a file name and is shown as `name`: cut, with `hash`
-    /// at the end.
+    /// Finds the key of `dir` that is too long for a file name and is shown as `name`, which is
+    /// truncated and ends in `hash`.
     ///
     /// # Errors
-    /// What is wrong with the bucket, if the key could be in the damaged part.
+    /// Damage in the bucket, if the key could be in the damaged part.
     pub fn find_long(&self, dir: &BaseDir<'_>, name: &[u8], hash: u64) -> Result<Option<Vec<u8>>> {
         let known = self
             .dirs
@@ -284,7 +283,7 @@ impl Base {
         }
     }
 
-    /// The elements of `dir`, in the order of listings.
+    /// Returns the elements of `dir` in listing order.
     pub fn elements<'a>(&'a self, dir: &BaseDir<'a>) -> Elements<'a> {
         match &dir.keys {
             Some(keys) => Elements::Keys(keys.tree.entries(keys.snapshot, keys.directory, None)),
@@ -292,10 +291,10 @@ impl Base {
         }
     }
 
-    /// The elements after the one at `offset`, which a listing has returned.
+    /// Returns the elements after the one at `offset`, which must come from a listing.
     ///
     /// # Errors
-    /// For an offset that no listing has returned.
+    /// There is no element at `offset`.
     pub fn elements_after<'a>(&'a self, dir: &BaseDir<'a>, offset: u64) -> Result<Elements<'a>> {
         if let Some(keys) = &dir.keys {
             let after = keys
@@ -325,7 +324,7 @@ impl Base {
         Ok(Elements::after(&self.snapshot, order, offset))
     }
 
-    /// Notes that a listing of `dir` has met keys out of order.
+    /// Records that a listing of `dir` found keys out of order.
     pub fn set_disordered(&self, dir: &BaseDir<'_>) {
         if let Some(d) = self.dirs.write().slots.get_mut(dir.slot as usize) {
             d.disordered = true;
@@ -343,8 +342,8 @@ impl Base {
         }
     }
 
-    /// The element of `dir` with this key that no look-up finds. Returns `None` also if the bucket
-    /// is not known to have such keys.
+    /// Finds `key` among the misplaced keys of `dir`, which a B+tree search misses. Returns `None`
+    /// if the bucket is not known to have such keys.
     pub fn displaced<'a>(&'a self, dir: &BaseDir<'a>, key: &[u8]) -> Option<Element<'a>> {
         let known = self.of_disordered(dir, |d| d.clone())?;
         let displaced = match known {
@@ -359,7 +358,7 @@ impl Base {
         displaced.find(&self.snapshot, key)
     }
 
-    /// Verifies that `key`, which a look-up in `dir` has not found, is not in another place there.
+    /// Verifies that `key`, which a lookup in `dir` did not find, is not on a wrong page of `dir`.
     ///
     /// # Errors
     /// [`Damage::Displaced`].
@@ -373,22 +372,20 @@ impl Base {
         }
     }
 
-    /// Notes that a check has found keys out of order in the bucket at the end of this path from
-    /// the root.
+    /// Records that a check found keys out of order in the bucket at `path`.
     pub fn note_disordered(&self, path: &[Vec<u8>]) {
         let mut bucket = self.snapshot().root();
         for name in path {
             let below = bucket.get(name).ok().flatten();
             match below.and_then(|element| bucket.sub_bucket(&element).ok()) {
                 Some(below) => bucket = below,
-                None => return, // no look-up will come to it either
+                None => return, // no lookup will come to it either
             }
         }
         self.set_value_disordered(bucket.at().value_offset);
     }
 
-    /// Calls `read` with the known keys of `dir` that no look-up finds, if the bucket has keys out
-    /// of order.
+    /// Calls `read` with the cached misplaced keys of `dir`, if the bucket has keys out of order.
     fn of_disordered<T>(
         &self,
         dir: &BaseDir<'_>,
@@ -401,27 +398,27 @@ impl Base {
         Some(read(&mut self.dirs.write().slots.get_mut(slot)?.displaced))
     }
 
-    /// Notes that damage has kept something in `dir` from being removed.
+    /// Records that damage prevented a removal in `dir`.
     pub fn set_refused(&self, dir: &BaseDir<'_>) {
         if let Some(dir) = self.dirs.write().slots.get_mut(dir.slot as usize) {
             dir.refused = true;
         }
     }
 
-    /// Damage has kept something in `dir` from being removed.
+    /// Returns true if damage prevented a removal in `dir`.
     pub fn has_refused(&self, dir: &BaseDir<'_>) -> bool {
         let dirs = self.dirs.read();
         dirs.slots.get(dir.slot as usize).is_some_and(|d| d.refused)
     }
 
-    /// Notes that a listing of `dir` has met damage.
+    /// Records that a listing of `dir` ran into damage.
     pub fn set_damaged(&self, dir: &BaseDir<'_>) {
         if let Some(dir) = self.dirs.write().slots.get_mut(dir.slot as usize) {
             dir.damaged = true;
         }
     }
 
-    /// A listing of `dir` has met damage: it cannot be complete.
+    /// Returns true if a listing of `dir` ran into damage, so that listings are incomplete.
     pub fn is_damaged(&self, dir: &BaseDir<'_>) -> bool {
         self.dirs
             .read()

@@ -1,7 +1,7 @@
-//! How values are shown.
+//! Converts between stored values and file content.
 //!
-//! [`view::text`](crate::view::text) has the rules for the values of buckets. In a tree of keys the
-//! program's own objects are text too.
+//! [`view::text`](crate::view::text) has the rules for the values of buckets. In a key tree, the
+//! application's objects are also rendered as text.
 
 use std::borrow::Cow;
 
@@ -12,17 +12,16 @@ use crate::programs;
 use crate::view::remark::{self, Remark};
 use crate::view::text::{self, Note, Stored};
 
-/// The remarks on a key of a tree whose value was `old` (`None` for a new key) and will be `new`,
-/// which came from the content as `note` says.
+/// Like [`remarks`], for a key in a key tree.
 pub(super) fn remarks_on_key(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     match programs::review(old, new) {
-        true => Vec::new(), // which looks at all changes
+        true => Vec::new(), // the review of all changes covers this key
         false => remarks(old, new, note),
     }
 }
 
-/// The remarks on a key whose value was `old` (`None` for a new key) and will be `new`, which came
-/// from the content as `note` says.
+/// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`. `note`
+/// describes how the content was converted to `new`.
 pub(super) fn remarks(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     let mut remarks = remark::on_value(old, new, note);
     let broken = old.and_then(|old| broken(old, new));
@@ -34,32 +33,32 @@ pub(super) fn remarks(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark>
     remarks
 }
 
-/// How a value is shown.
+/// The form in which a value is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Form {
     /// As it is stored.
     Raw,
     /// JSON indented, anything else as it is stored.
     Text,
-    /// Objects so, anything else as text.
+    /// Objects in the given format, anything else as [`Form::Text`].
     Objects(ObjectFormat),
-    /// Text as such, anything else as what it can be. Read-only.
+    /// Text as it is, binary values decoded (a best guess). Read-only.
     Decoded,
 }
 
 impl Form {
-    /// The value to store for a key whose value was `previous`, and whose file holds `content` now.
-    /// `saved` knows what objects mean that were asked for before.
+    /// Returns the value to store for a file that holds `content` and whose key had the value
+    /// `previous`. `object_cache` caches encoded objects.
     pub fn stored_of<'a>(
         self,
         content: Cow<'a, [u8]>,
         previous: Option<Cow<'a, [u8]>>,
-        saved: &ObjectCache,
+        object_cache: &ObjectCache,
     ) -> Stored<'a> {
         let raw = match self {
             Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => true,
             Form::Text => false,
-            Form::Objects(_) => match (saved.save(&content, previous.as_deref()), previous) {
+            Form::Objects(_) => match (object_cache.save(&content, previous.as_deref()), previous) {
                 (Some(Saved::Same), Some(previous)) => {
                     return Stored {
                         bytes: previous,
@@ -72,7 +71,7 @@ impl Form {
                         note: Note::AsWritten,
                     };
                 }
-                // Why it is refused is told by whoever asks for remarks.
+                // The reason for the refusal is reported with the warnings.
                 (None, _) => {
                     return Stored {
                         bytes: content,
@@ -85,7 +84,7 @@ impl Form {
         text::stored_of(content, previous, raw)
     }
 
-    /// What is shown of `value`.
+    /// Renders `value` as file content.
     pub fn shown(self, value: &[u8]) -> Cow<'_, [u8]> {
         match self {
             Form::Raw | Form::Objects(ObjectFormat::Raw) => Cow::Borrowed(value),
@@ -98,7 +97,7 @@ impl Form {
         }
     }
 
-    /// The length in bytes of what is shown of `value`.
+    /// Returns the rendered length of `value` in bytes.
     pub fn shown_len(self, value: &[u8]) -> u64 {
         match self {
             Form::Raw => value.len() as u64,

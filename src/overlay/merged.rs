@@ -1,4 +1,4 @@
-//! The tree as it stands: the base with what is staged over it.
+//! The merged view of the overlay: the staged tree on top of the base.
 
 use super::base::listing_order::Elements;
 use super::base::{Base, BaseDir};
@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::io;
 use std::ops::Bound;
 
-/// The base with what is staged over it.
+/// The staged tree on top of the base.
 #[derive(Clone, Copy)]
 pub struct Merged<'a> {
     /// The lower layer.
@@ -24,15 +24,15 @@ pub struct Merged<'a> {
 /// A node found at a key.
 #[derive(Clone, Copy)]
 pub struct Found<'a> {
-    /// The node.
+    /// The inode number.
     pub ino: Ino,
-    /// What it is.
+    /// File or directory.
     pub kind: Kind,
     /// Its element in the base, if it has one.
     pub element: Option<Element<'a>>,
 }
 
-/// The place of a listing: after this entry.
+/// The position at which a listing resumes.
 ///
 /// Edits do not change what a position means: a base element stays where it is, hidden or not, and
 /// the number of a staged entry is never given to another one.
@@ -47,10 +47,10 @@ pub enum Position {
 }
 
 impl<'a> Merged<'a> {
-    /// What `ino` is.
+    /// Returns the kind of `ino`.
     ///
     /// # Errors
-    /// For a number that was never given out.
+    /// The inode number was never assigned.
     pub fn kind(&self, ino: Ino) -> Result<Option<Kind>> {
         if let Some(node) = self.staged.node(ino) {
             return Ok(Some(node.kind));
@@ -61,10 +61,10 @@ impl<'a> Merged<'a> {
         Ok(self.base.element(ino)?.map(|e| kind_of(&e)))
     }
 
-    /// The node at `key` of the directory `dir`.
+    /// Looks up `key` in the directory `dir`.
     ///
     /// # Errors
-    /// Where damage leaves open whether there is one.
+    /// Damage that could hide the key.
     pub fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<Found<'a>>> {
         match self.staged.entry(dir, key) {
             Some(Entry::Whiteout) => return Ok(None),
@@ -81,10 +81,10 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// The node `ino`, wherever it is.
+    /// Returns the node `ino`, wherever it is.
     ///
     /// # Errors
-    /// For a number that was never given out.
+    /// The inode number was never assigned.
     pub fn node(&self, ino: Ino) -> Result<Option<Found<'a>>> {
         let element = self.base.element(ino)?;
         let staged = self.staged.node(ino).map(|node| node.kind);
@@ -100,10 +100,10 @@ impl<'a> Merged<'a> {
         })
     }
 
-    /// The base's element at `key` of `dir`, hidden or not.
+    /// Returns the base element at `key` of `dir`, even if a staged entry hides it.
     ///
     /// # Errors
-    /// Where damage leaves open whether there is one.
+    /// Damage that could hide the key.
     pub fn base_element(&self, dir: Ino, key: &[u8]) -> Result<Option<Element<'a>>> {
         match self.base.dir(dir)? {
             Some(base_dir) => self.base.find(&base_dir, key),
@@ -111,7 +111,7 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// The node at `key` of `dir` if no look-up finds it. It can be read, and not edited.
+    /// Finds `key` among the misplaced keys of `dir`, which can be read but not edited.
     ///
     /// # Errors
     /// As [`find`](Self::find).
@@ -125,7 +125,7 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// Where `ino` is now: its directory and its key. `None` for a root.
+    /// Returns the current parent directory and key of `ino`; `None` for a root.
     pub fn place(&self, ino: Ino) -> Option<(Ino, Cow<'a, [u8]>)> {
         if let Some((dir, key)) = self.staged.node(ino).and_then(|node| node.place.as_ref()) {
             return Some((*dir, Cow::Borrowed(&key[..])));
@@ -135,10 +135,9 @@ impl<'a> Merged<'a> {
             .map(|(dir, key)| (dir, Cow::Borrowed(key)))
     }
 
-    /// Whether `ino` can be reached from the root: neither it nor a directory above it was
-    /// unlinked.
+    /// Returns true if `ino` is reachable from the root: neither it nor an ancestor was unlinked.
     ///
-    /// Every request asks this, so it must not take longer for a deeper node.
+    /// Every request calls this, so its cost must not grow with the node's depth.
     pub fn is_linked(&self, mut ino: Ino) -> bool {
         while ino != Ino::ROOT {
             let Some((dir, key)) = self.place(ino) else {
@@ -162,7 +161,7 @@ impl<'a> Merged<'a> {
         true
     }
 
-    /// Whether `ino` is where the base has it.
+    /// Returns true if `ino` has the same directory and key as in the base.
     pub fn is_at_origin(&self, ino: Ino) -> bool {
         match self.staged.node(ino).and_then(|node| node.place.as_ref()) {
             None => ino.element().is_some() || ino.tree().is_some(),
@@ -170,7 +169,7 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// The keys from the root to `ino`; `None` if it was unlinked.
+    /// Returns the keys from the root to `ino`; `None` if it was unlinked.
     pub fn path(&self, ino: Ino) -> Option<Vec<Cow<'a, [u8]>>> {
         if !self.is_linked(ino) {
             return None;
@@ -185,7 +184,7 @@ impl<'a> Merged<'a> {
         Some(path)
     }
 
-    /// The bytes of `content`, which was written to the file `ino`.
+    /// Returns the bytes of `content`, which was written to the file `ino`.
     ///
     /// # Errors
     /// [`Error::LostEdit`] if they [cannot be read back](Content::bytes).
@@ -205,7 +204,7 @@ impl<'a> Merged<'a> {
         })
     }
 
-    /// Whether `ino` is `dir` or lies below it.
+    /// Returns true if `ino` is `dir` or a descendant of it.
     pub fn is_inside(&self, mut ino: Ino, dir: Ino) -> bool {
         loop {
             if ino == dir {
@@ -218,15 +217,15 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// The entries of `dir` after `position`: first those that the base does not have, the latest
-    /// first, then those of the base, as they are now, in its order.
+    /// Lists the entries of `dir` after `position`: first the new ones, newest first, then those of
+    /// the base, with edits applied, in the base's order.
     ///
-    /// So a reader never meets an entry again that is made or renamed while the directory is read,
-    /// and every listing ends. The order of the base's keys, which may be damaged, does not matter.
+    /// A reader therefore never sees an entry twice that is created or renamed during the listing,
+    /// and every listing ends, even if damage has put the base's keys out of order.
     ///
     /// # Errors
-    /// What is wrong with the directory's bucket, or that the position cannot be read any more. The
-    /// listing itself returns damage that it meets further on.
+    /// The directory's bucket is damaged, or the position is no longer readable. The iterator
+    /// returns any damage that it finds later.
     pub fn list(&self, dir: Ino, position: Position) -> Result<Listing<'a>> {
         let base_dir = if self.staged.is_removed(dir) {
             None
@@ -302,12 +301,12 @@ impl<'a> Listing<'a> {
         }
     }
 
-    /// What the tree has at the key of an element of the base.
+    /// Returns the merged entry at the key of a base element.
     fn of_base(&self, dir: &BaseDir<'a>, element: Element<'a>) -> Result<Option<ListEntry<'a>>> {
         let found = match self.merged.staged.entry(self.dir, element.key) {
             Some(Entry::Whiteout) => None,
             Some(Entry::Node { ino, .. }) => self.merged.node(ino)?,
-            // A look-up may find another element with this key.
+            // A lookup may find another element with this key.
             None if self.disordered => {
                 let found = self.merged.base.find(dir, element.key);
                 let found = found.ok().flatten().unwrap_or(element);

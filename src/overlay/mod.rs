@@ -1,17 +1,22 @@
-//! Staged edits over a snapshot.
+//! An overlay of staged edits on a read-only snapshot, in the manner of overlayfs.
 //!
-//! - The *base* is the committed tree of the mounted meta. It is read-only and never changes while
-//!   it is mounted.
-//! - What is *staged* are the edits of this mount, in memory, until they are committed or
-//!   discarded. Long content is in the journal.
+//! - The *base* (lower layer) is the B+tree of the mounted meta page. It never changes during the
+//!   mount.
+//! - The *staged* tree (upper layer) holds this mount's edits in memory until they are committed or
+//!   discarded. Large content is in the journal.
+//! - A *key tree* shows an application's keys (etcd's MVCC keyspace) as directories. A *step* is
+//!   the key segment of one of its directory entries.
 //! - A *node* is a bucket (directory) or a key (file), of the base or staged.
 //! - A *whiteout* is a staged deletion that hides an element of the base.
 //! - A *position* is a place between two entries of a listing. It survives any change of the
 //!   directory.
 //!
-//! Nodes are known by their inode number alone. That of a base node carries the place of its
-//! element in the file ([`ino`]), so nothing is kept for what is only looked at. A file whose
-//! content was discarded gets another number for the kernel ([`staged::inode_remap`]).
+//! Nodes are identified by inode number alone. A base node's number encodes the file offset of its
+//! element ([`ino`]), so reading a node needs no state. A file whose content was discarded gets a
+//! new number for the kernel ([`staged::inode_remap`]).
+//!
+//! [`merged`] combines the layers, [`diff`] lists pending changes, and [`commit`] builds the change
+//! set for the writer.
 //!
 //! Renames move entries, never bytes: a bucket is moved, or removed, by touching one entry.
 

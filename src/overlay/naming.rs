@@ -1,19 +1,19 @@
-//! How the entries of a directory are called: keys by the rules of `view::name`, steps of a tree
-//! of keys by those of [`keyspace::step`](crate::keyspace::step).
+//! File names of directory entries. Keys follow the rules of `view::name`; the steps of a key tree
+//! follow those of [`keyspace::step`](crate::keyspace::step).
 
 use super::options::ViewOptions;
 use crate::keyspace::step::{self, Level, Step};
 use crate::programs;
 use crate::view::name::{MAX_PATH, NameError, Style};
 
-/// How the entries of a directory are called.
+/// The naming rules for the entries of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Naming {
-    /// As the buckets of the root.
+    /// The rules for top-level buckets.
     Root(Style),
-    /// As the keys of a bucket.
+    /// The rules for the keys of a bucket.
     Bucket(Style),
-    /// As the entries of a tree of keys.
+    /// The rules for the entries of a key tree.
     Steps(Level, Style),
 }
 
@@ -27,11 +27,11 @@ impl Naming {
         }
     }
 
-    /// The steps of a tree that `name` can stand for, that to a key last; none where only the
-    /// entries tell, and in a bucket.
+    /// Returns the steps that `name` can represent, the step to a key last. Returns none for a
+    /// hashed name, and in a bucket.
     ///
     /// # Errors
-    /// It is the name of nothing.
+    /// `name` is not a valid name.
     pub fn steps(self, name: &[u8]) -> Result<Vec<Vec<u8>>, NameError> {
         match self {
             Naming::Steps(level, style) => step::of_name(name, level, style),
@@ -39,7 +39,7 @@ impl Naming {
         }
     }
 
-    /// Whether a step of a tree leads to a directory.
+    /// Returns true if `step` leads to a directory of a key tree.
     pub fn is_directory(self, step: &[u8]) -> bool {
         match self {
             Naming::Steps(level, _) => Step::read(step, level).is_some_and(Step::is_directory),
@@ -47,7 +47,7 @@ impl Naming {
         }
     }
 
-    /// The name of `key`.
+    /// Returns the file name of `key`.
     pub fn name(self, key: &[u8]) -> Vec<u8> {
         let mut name = Vec::new();
         self.name_into(&mut name, key);
@@ -55,8 +55,8 @@ impl Naming {
     }
 }
 
-/// The path of the entry with these keys from the root of the database down, for a message. As
-/// [`Style::path`], whose limits hold.
+/// Formats `keys`, from the root of the database down, as a path for a message. The limits of
+/// [`Style::path`] apply.
 pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
     match keys.split_first() {
         Some((root, steps)) if programs::is_tree(root.as_ref()) => {
@@ -73,8 +73,7 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
     }
 }
 
-/// As [`path`], from the root that the mount shows: with `keys_alone` it is that of the tree of
-/// keys.
+/// Like [`path`], but relative to the mount's root, which with `keys_alone` is the key tree.
 pub fn shown_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     let path = path(keys, view.names);
     match keys.first() {

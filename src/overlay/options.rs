@@ -1,7 +1,6 @@
-//! How a database is shown, and what may be done with it.
+//! The options that control how a database is shown and edited.
 //!
-//! The command line makes one [`ViewOptions`]. It is passed on whole: whoever needs one of its
-//! fields reads it there.
+//! The command line builds one [`ViewOptions`], which is passed on whole instead of field by field.
 
 use super::form::Form;
 use super::ino::Ino;
@@ -12,28 +11,28 @@ use crate::view::name::Style;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// How a database is shown, and what may be done with it.
+/// The options that control how a database is shown and edited.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ViewOptions {
     /// Show and store values without translation.
     pub raw: bool,
-    /// How the objects in a tree of keys are shown.
+    /// The format of the objects in a key tree.
     pub objects: ObjectFormat,
-    /// The key files of the cluster whose tree of keys it is.
+    /// The cluster's encryption configuration files.
     pub key_files: Vec<PathBuf>,
-    /// What is in them, once they are read.
+    /// The encryption keys, once `key_files` are read.
     pub keyring: Option<Arc<dyn Keyring>>,
-    /// Which writes of a WAL next to the database are included.
+    /// The writes to include from a WAL next to the database.
     pub wal: WalOptions,
-    /// How keys are shown that are not all text.
+    /// The naming style for binary keys.
     pub names: Style,
-    /// Show the tree of keys alone, in the root.
+    /// Show the key tree alone, in the root.
     pub keys_alone: bool,
-    /// How many revisions of a tree of keys the first commit leaves out, edited or not.
+    /// The revision bump that the first commit applies to a key tree, even without edits.
     pub bump: Option<i64>,
     /// Refuse every edit.
     pub read_only: bool,
-    /// Refuse to commit if there is a remark on a change.
+    /// Refuse to commit if any change has a warning.
     pub strict: bool,
     /// A bucket in the root that is shown in `.boltfs` instead, as `lost+found`.
     pub lost_and_found: Option<Vec<u8>>,
@@ -42,7 +41,7 @@ pub struct ViewOptions {
 }
 
 impl ViewOptions {
-    /// How the value of `ino` is shown, or those in it.
+    /// Returns the form of the value of `ino`, or of the values in the directory `ino`.
     pub fn form(&self, ino: Ino) -> Form {
         match (self.raw, ino.is_in_tree()) {
             (true, _) => Form::Raw,
@@ -51,7 +50,7 @@ impl ViewOptions {
         }
     }
 
-    /// What encrypted objects are read with: nothing where values are shown as stored.
+    /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
     pub fn opening(&self) -> Option<Arc<dyn Keyring>> {
         match self.raw || self.objects == ObjectFormat::Raw {
             true => None,
@@ -60,7 +59,7 @@ impl ViewOptions {
     }
 }
 
-/// Owner and permissions of keys and buckets. `None`: as the database file has them.
+/// Owner and permissions of keys and buckets. `None` means those of the database file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Owner {
     /// `uid=`, a number or a name.

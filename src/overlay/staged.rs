@@ -1,8 +1,8 @@
-//! What this mount has changed, in memory.
+//! The staged tree, the overlay's upper layer: this mount's edits, in memory.
 //!
-//! Per changed directory a map from key to node and a set of whiteouts; per changed node its
-//! content and attributes. A directory with an entry here has an entry in its own directory too, up
-//! to the root, so that everything staged is found by walking down from there.
+//! Each changed directory has a map from key to node and a set of whiteouts; each changed node has
+//! its content and attributes. Every ancestor of a staged entry is staged too (copy-up), so a walk
+//! down from the root finds all edits.
 
 pub mod content;
 pub mod inode_remap;
@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::SystemTime;
 
-/// A key, shared between the places that need it.
+/// A reference-counted key.
 pub type Key = Arc<[u8]>;
 
-/// What a node is.
+/// The kind of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A bucket.
@@ -31,7 +31,7 @@ pub enum Kind {
     File,
 }
 
-/// Attributes that a database has no place for; kept until the mount ends.
+/// Attributes that a database cannot store; kept until the mount ends.
 #[derive(Debug, Clone, Copy)]
 pub struct Attrs {
     /// Permission bits.
@@ -48,23 +48,23 @@ pub struct Attrs {
     pub ctime: SystemTime,
 }
 
-/// What is staged for one node.
+/// The staged state of one node.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// What it is.
+    /// File or directory.
     pub kind: Kind,
-    /// A file's content as it is shown; `None` is the base's.
+    /// A file's content; `None` means the base's.
     pub content: Option<Arc<Content>>,
-    /// Its attributes; `None` are those that every node starts with.
+    /// The attributes; `None` means the initial ones.
     pub attrs: Option<Box<Attrs>>,
     /// Its directory and key, where they are not those of the base.
     pub place: Option<(Ino, Key)>,
-    /// A bucket's new sequence number; the lease that a file in a tree of keys was given.
+    /// A bucket's new sequence number; the lease that a file in a key tree was given.
     pub sequence: Option<u64>,
 }
 
 impl Node {
-    /// A node of which nothing is staged yet.
+    /// Creates a node without staged state.
     pub fn new(kind: Kind) -> Node {
         Node {
             kind,
@@ -76,7 +76,7 @@ impl Node {
     }
 }
 
-/// What stands at a key of a changed directory.
+/// A staged directory entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
     /// Deleted; the base has an element with this key.
@@ -120,28 +120,28 @@ impl Clone for Emptied {
 pub struct Staged {
     dirs: HashMap<Ino, DirChange>,
     nodes: HashMap<Ino, Node>,
-    /// Directories that were removed, while somebody still has them open.
+    /// Removed directories that are still open.
     removed: HashSet<Ino>,
     serial: u64,
     version: u64,
-    /// How often it was reverted.
+    /// The number of discards so far.
     reverts: u64,
     numbers: Arc<InodeRemap>,
 }
 
 impl Staged {
-    /// A number that grows with every edit.
+    /// Returns a number that grows with every edit.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// Nothing is staged, not even an attribute.
+    /// Returns true if nothing is staged, not even an attribute.
     pub fn is_empty(&self) -> bool {
         self.dirs.is_empty() && self.nodes.is_empty()
     }
 
-    /// The tree as it was `earlier`. Numbers given out since are not given out again, and files
-    /// that had other content then get new ones.
+    /// Returns the tree reverted to `earlier`. Inode numbers assigned since are not reused, and
+    /// files whose content reverts get new numbers.
     pub fn reverted(&self, earlier: &Staged) -> Staged {
         let mut reverted = Staged {
             serial: self.serial,
@@ -164,17 +164,17 @@ impl Staged {
         reverted
     }
 
-    /// How often it was [reverted](Self::reverted).
+    /// Returns how often the tree was [reverted](Self::reverted).
     pub fn reverts(&self) -> u64 {
         self.reverts
     }
 
-    /// The inode numbers that the kernel has for nodes.
+    /// Returns the mapping to the kernel's inode numbers.
     pub fn numbers(&self) -> &InodeRemap {
         &self.numbers
     }
 
-    /// The directories in which something is staged, in no order.
+    /// Returns the directories with staged entries, in arbitrary order.
     pub fn dirs(&self) -> impl Iterator<Item = Ino> {
         self.dirs.keys().copied()
     }
@@ -194,29 +194,29 @@ impl Staged {
         ino
     }
 
-    /// What is staged for `ino`.
+    /// Returns the staged state of `ino`.
     pub fn node(&self, ino: Ino) -> Option<&Node> {
         self.nodes.get(&ino)
     }
 
-    /// What is staged for `ino`, to change it. Makes an entry if there is none.
+    /// Returns the staged state of `ino` for modification, creating it if necessary.
     pub fn node_mut(&mut self, ino: Ino, kind: Kind) -> &mut Node {
         self.version += 1;
         self.nodes.entry(ino).or_insert_with(|| Node::new(kind))
     }
 
-    /// The content that is staged for the file `ino`, to prepare it for a change. Readers must see
+    /// Returns the staged content of the file `ino`, to prepare it for a change. Readers must see
     /// no difference.
     pub fn content_mut(&mut self, ino: Ino) -> Option<&mut Arc<Content>> {
         self.nodes.get_mut(&ino)?.content.as_mut()
     }
 
-    /// All nodes of which something is staged, in no order.
+    /// Returns all nodes with staged state, in arbitrary order.
     pub fn nodes(&self) -> impl Iterator<Item = (Ino, &Node)> {
         self.nodes.iter().map(|(&ino, node)| (ino, node))
     }
 
-    /// Drops what is staged for a node that has no place in the tree any more.
+    /// Drops the staged state of an unlinked node.
     pub fn forget(&mut self, ino: Ino) {
         self.nodes.remove(&ino);
         self.dirs.remove(&ino);
@@ -229,17 +229,17 @@ impl Staged {
         self.removed.insert(dir);
     }
 
-    /// `dir` was removed: it is empty, whatever the base has, and nothing can be made in it.
+    /// Returns true if `dir` was removed. It is then empty, and nothing can be created in it.
     pub fn is_removed(&self, dir: Ino) -> bool {
         !self.removed.is_empty() && self.removed.contains(&dir)
     }
 
-    /// A directory was removed that somebody still has open.
+    /// Returns true if any removed directory is still open.
     pub fn has_removed(&self) -> bool {
         !self.removed.is_empty()
     }
 
-    /// What is staged at `key` of `dir`.
+    /// Returns the staged entry at `key` of `dir`.
     pub fn entry(&self, dir: Ino, key: &[u8]) -> Option<Entry> {
         let dir = self.dirs.get(&dir)?;
         match dir.nodes.get(key) {
@@ -248,7 +248,7 @@ impl Staged {
         }
     }
 
-    /// The staged entries of `dir` from `from` on, by key.
+    /// Returns the staged entries of `dir` from `from` on, in key order.
     pub fn entries<'a>(
         &'a self,
         dir: Ino,
@@ -274,8 +274,8 @@ impl Staged {
         })
     }
 
-    /// The entries of `dir` that the base does not have, those with positions below `before`, the
-    /// latest first.
+    /// Returns the entries of `dir` that the base lacks and whose positions are below `before`,
+    /// newest first.
     pub fn latest<'a>(
         &'a self,
         dir: Ino,
@@ -290,7 +290,7 @@ impl Staged {
         })
     }
 
-    /// The offset of an element of the base, if one is known, up to which whiteouts hide all of
+    /// Returns the offset of a base element, if one is known, up to which whiteouts hide all of
     /// `dir`.
     pub fn emptied(&self, dir: Ino) -> Option<u64> {
         let offset = self.dirs.get(&dir)?.emptied.0.load(Relaxed);
@@ -319,8 +319,8 @@ impl Staged {
         change.drop_position(old);
     }
 
-    /// Removes the file `ino` at `key` of `dir`, as [`clear`](Self::clear) does, where the kernel
-    /// does not know of it. Whatever it asks of the file is refused from now on.
+    /// Removes the file `ino` at `key` of `dir`, like [`clear`](Self::clear), without the kernel's
+    /// knowledge. Later requests for the inode are refused.
     pub fn retire(&mut self, dir: Ino, key: &[u8], ino: Ino, in_base: bool) {
         self.clear(dir, key, in_base);
         let number = Ino::of_staged(self.next_serial(), ino);

@@ -23,7 +23,7 @@ impl Vfs {
         if !dir.is_in_tree() {
             return Ok(None);
         }
-        let Some((key, ino)) = self.merged(staged).twin(dir, key)? else {
+        let Some((key, ino)) = self.merged(staged).alias(dir, key)? else {
             return Ok(None);
         };
         let in_base = self.verify_edit(staged, dir, &key)?;
@@ -42,7 +42,7 @@ impl Vfs {
             let staged = self.read_staged();
             let tree = self.merged(&staged);
             let step = tree.new_step(dir, name, Kind::File).ok()??;
-            let (_, ino) = tree.twin(dir, &step).ok()??;
+            let (_, ino) = tree.alias(dir, &step).ok()??;
             Some(staged.numbers().of(ino))
         })
     }

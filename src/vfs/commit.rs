@@ -332,7 +332,7 @@ impl Vfs {
         StoreRules {
             last_commit,
             bump: self.bump(),
-            saved: &self.object_cache,
+            object_cache: &self.object_cache,
             left_out: None,
         }
     }

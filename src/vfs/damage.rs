@@ -209,8 +209,8 @@ impl Vfs {
                 let path = self.shown_path(&path);
                 log::error!(
                     "the data written to {path} cannot be read back from the journal ({why}). \
-                                        Reading the file gives an input/output error. Nothing is committed until you \
-                                        rewrite it, remove it, or restore its old value from .boltfs/base"
+                     Reading the file gives an input/output error. Nothing is committed until you \
+                     rewrite it, remove it, or restore its old value from .boltfs/base"
                 );
             }
         }

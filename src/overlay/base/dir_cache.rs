@@ -1,4 +1,4 @@
-//! What is known about the directories of the base that were visited.
+//! A cache of the visited directories of the base.
 
 use super::listing_order::Order;
 use super::misplaced_keys::MisplacedKeys;
@@ -9,7 +9,7 @@ use crate::view::name::Style;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// Every directory gets a slot when something in it is first asked for.
+/// The table of directories. A directory gets a slot on first access.
 pub(in crate::overlay) struct DirCache {
     pub slots: Vec<Dir>,
     pub by_ino: HashMap<Ino, u32>,
@@ -23,19 +23,19 @@ pub(in crate::overlay) struct DirCache {
 pub(in crate::overlay) struct Dir {
     pub ino: Ino,
     pub bucket: BucketRef,
-    /// Part of the tree as it was at mounting: staged edits do not apply.
+    /// The directory is in `.boltfs/base`, so staged edits do not apply.
     pub pristine: bool,
-    /// A listing has met damage in this bucket.
+    /// A listing ran into damage in this bucket.
     pub damaged: bool,
-    /// Made when a name that is cut is looked up.
+    /// Built on the first lookup of a hashed name.
     pub long_names: Option<Arc<LongNames>>,
-    /// A listing or a check has met keys out of order.
+    /// A listing or a check found keys out of order.
     pub disordered: bool,
-    /// Made when a key is not found although keys are out of order.
+    /// Built when a lookup fails in a bucket whose keys are out of order.
     pub displaced: Option<Arc<MisplacedKeys>>,
-    /// Damage has kept something in it from being removed.
+    /// Damage prevented a removal in this bucket.
     pub refused: bool,
-    /// Made when a listing continues in a bucket whose keys are out of order.
+    /// Built when a listing resumes in a bucket whose keys are out of order.
     pub order: Option<Arc<Order>>,
 }
 
@@ -56,7 +56,7 @@ impl Dir {
 }
 
 impl DirCache {
-    /// The root directory with the bucket `root`, twice: with staged edits, and as it was mounted.
+    /// Creates a cache with two directories for `root`: the editable root and `.boltfs/base`.
     pub fn new(root: BucketRef) -> DirCache {
         DirCache {
             slots: vec![
@@ -69,8 +69,7 @@ impl DirCache {
         }
     }
 
-    /// Gives the directory `ino` a slot. It has the content `bucket`, and lies in the directory
-    /// with the slot `parent`.
+    /// Assigns a slot to the directory `ino`, which shows `bucket` and is in the slot `parent`.
     ///
     /// # Errors
     /// [`Damage::BucketCycle`]; [`Damage::TooDeep`] if there are no more slots.
@@ -84,8 +83,8 @@ impl DirCache {
         let (true, Some(pristine)) = (slot < MAX_SLOTS, pristine) else {
             return Err(error(Damage::TooDeep));
         };
-        // Only a directory whose root page another one has too can be in a cycle. A walk up for
-        // every directory would take too long.
+        // A directory can be in a cycle only if it shares its root page with another one. Walking
+        // up from every directory would be too slow.
         let is_known = !bucket.is_inline() && !self.roots.insert(bucket.root);
         let mut ancestor = parent;
         while let Some(dir) = self.slots.get(ancestor as usize).filter(|_| is_known) {
@@ -107,11 +106,11 @@ impl DirCache {
     }
 }
 
-/// The keys of a bucket whose names are cut.
+/// An index of the keys of a bucket that have hashed names.
 pub(in crate::overlay) struct LongNames {
     /// (hash, element offset), sorted.
     pub keys: Vec<(u64, u64)>,
-    /// All of the bucket could be read.
+    /// True if the whole bucket was readable.
     pub complete: bool,
 }
 

@@ -1,9 +1,8 @@
-//! The elements of a bucket in the order of a listing, and how a listing continues after one of
-//! them.
+//! Iterates over a bucket in listing order, and resumes a listing after an element.
 //!
-//! If the keys are in order a seek finds the place again, and nothing is kept. If damage has put
-//! keys out of order a walk may meet a page twice, and only a walk from the start gives the order.
-//! That walk is made once for the bucket, and its result is kept.
+//! If the keys are sorted, a seek finds the position again and nothing is cached. If damage has put
+//! keys out of order, a scan may visit a page twice, and only a scan from the start gives the
+//! order. That scan runs once for the bucket, and its result is cached.
 
 use crate::bolt::{Bucket, Cursor, Element, Result, Snapshot};
 use crate::keyspace::tree::Entries;
@@ -11,11 +10,11 @@ use std::sync::Arc;
 
 /// The order in which a walk over a bucket returns its elements.
 pub struct Order {
-    /// The offset of each.
+    /// The offset of each element.
     offsets: Vec<u64>,
     /// These offsets sorted, each with its index in `offsets`.
     places: Vec<(u64, usize)>,
-    /// All of the bucket could be read.
+    /// True if the whole bucket was readable.
     complete: bool,
 }
 
@@ -38,7 +37,7 @@ impl Order {
         }
     }
 
-    /// All of the bucket could be read.
+    /// Returns true if the whole bucket was readable.
     pub fn is_complete(&self) -> bool {
         self.complete
     }
@@ -48,13 +47,13 @@ impl Order {
 pub enum Elements<'a> {
     /// In the order of a walk that is under way.
     Walk(Cursor<'a>),
-    /// In the order of keys, for a directory of a tree of keys.
+    /// In the order of keys, for a directory of a key tree.
     Keys(Entries<'a>),
     /// In the order of an earlier walk.
     Known {
-        /// Where they are read.
+        /// The snapshot to read from.
         snapshot: &'a Snapshot,
-        /// All of the bucket's.
+        /// The order of all elements of the bucket.
         order: Arc<Order>,
         /// Index of the next one.
         next: usize,
@@ -62,7 +61,7 @@ pub enum Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    /// The elements after the one at `offset`; none if the bucket has no element there.
+    /// Returns the elements after the one at `offset`; none if the bucket has no element there.
     pub fn after(snapshot: &'a Snapshot, order: Arc<Order>, offset: u64) -> Elements<'a> {
         let place = order.places.binary_search_by_key(&offset, |&(at, _)| at);
         let place = place.ok().and_then(|at| order.places.get(at));
@@ -74,7 +73,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Whether keys out of order were met: a seek cannot find the place after these elements.
+    /// Returns true if keys were out of order, so that a seek cannot resume the listing.
     pub fn is_disordered(&self) -> bool {
         match self {
             Elements::Walk(cursor) => cursor.is_disordered(),

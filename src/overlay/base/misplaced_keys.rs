@@ -1,19 +1,18 @@
-//! Keys that damage has put where no look-up finds them: on a page that belongs to other keys.
+//! Misplaced keys: keys that corruption has put on a page where a B+tree search misses them.
 //!
-//! They are listed and can be read. An edit of such a key would go to another page, and the bucket
-//! would have the key twice. So it is refused if the bucket is known to have such keys. A listing
-//! or a check finds that out.
+//! Such keys are listed and readable. An edit of one would go to another page and duplicate the
+//! key, so it is refused once a listing or a check has found that the bucket has misplaced keys.
 
 use crate::bolt::{Bucket, Element, Result, Snapshot};
 
-/// The keys of a bucket that no look-up finds.
+/// The keys of a bucket that no lookup finds.
 pub struct MisplacedKeys {
     /// The offsets of their elements, in the order of the keys.
     offsets: Vec<u64>,
 }
 
 impl MisplacedKeys {
-    /// Finds them by a look-up for each key of `bucket`.
+    /// Finds the misplaced keys by looking up each key of `bucket`.
     pub fn of(bucket: Bucket<'_>) -> MisplacedKeys {
         let elements = bucket.iter().filter_map(Result::ok);
         let mut displaced: Vec<(&[u8], u64)> = elements
@@ -25,7 +24,7 @@ impl MisplacedKeys {
         MisplacedKeys { offsets }
     }
 
-    /// The element with this key, if it is one of them.
+    /// Returns the element of `key`, if the key is misplaced.
     pub fn find<'a>(&self, snapshot: &'a Snapshot, key: &[u8]) -> Option<Element<'a>> {
         let element = |offset| snapshot.element_at(offset).ok();
         let at = self

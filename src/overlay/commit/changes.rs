@@ -1,4 +1,4 @@
-//! The change set that a commit takes: what is staged, as edits of buckets in key order.
+//! Builds the change set of a commit: the staged tree as bucket edits in key order.
 
 use super::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::bolt::{BucketEdit, Changes, Edit, Edits, Element, Result, Source};
@@ -12,13 +12,13 @@ use std::collections::HashSet;
 use std::ops::Bound;
 use std::rc::Rc;
 
-/// All that is staged, to be written over the base in one commit. Nothing is copied: the edits
-/// are made one by one as the writer asks for them.
+/// Returns all staged edits as one change set against the base. Nothing is copied: the edits are
+/// generated lazily as the writer requests them.
 ///
-/// `appended` is what they come to in a tree of keys.
+/// `appended` has the records for the edits in a key tree.
 ///
 /// # Errors
-/// Damage of the base where something is staged.
+/// Damage in an edited part of the base.
 pub fn changes<'a>(
     tree: Merged<'a>,
     rules: StoreRules<'a>,
@@ -40,8 +40,8 @@ pub fn changes<'a>(
     })
 }
 
-/// Two streams of edits of one bucket, in the order of keys. Where both edit a key it is a bucket,
-/// of which they edit different keys.
+/// Merges two streams of edits of one bucket in key order. A key that both edit is a bucket, in
+/// which they edit different keys.
 fn both<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
     let (mut one, mut other) = (one.peekable(), other.peekable());
     Box::new(std::iter::from_fn(move || {
@@ -64,9 +64,9 @@ fn both<'a>(one: Edits<'a>, other: Edits<'a>) -> Edits<'a> {
     }))
 }
 
-/// What a staged entry changes in the bucket of the base that it stands in.
+/// The effect of a staged entry on its base bucket.
 enum Change<'a> {
-    /// Nothing: the database has the same already.
+    /// The database already has the same content.
     Nothing,
     /// The key or bucket is deleted.
     Deleted,
@@ -80,7 +80,7 @@ enum Change<'a> {
     NewBucket(Ino),
 }
 
-/// What the staged `entry` at `key` of `dir` changes there.
+/// Determines the effect of the staged `entry` at `key` of `dir`.
 ///
 /// # Errors
 /// Damage of the base at this key.
@@ -91,7 +91,7 @@ fn change<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a
     };
     let there = dir.base_element(key, Some(entry), &mut BaseElement::default())?;
     Ok(match dir.stored_node(key, ino, there)? {
-        // The file was left out. What it has replaced is deleted all the same.
+        // The file was left out, but the key that it replaced is still deleted.
         StoredEntry::Nothing if there.is_some() => Change::Deleted,
         StoredEntry::Nothing => Change::Nothing,
         StoredEntry::Value(stored) => match there {
@@ -106,7 +106,7 @@ fn change<'a>(dir: &StagedDir<'a>, key: &[u8], entry: Entry) -> Result<Change<'a
     })
 }
 
-/// The base buckets that were moved to another place, by the offset of their element.
+/// Returns the element offsets of the base buckets that were moved.
 fn moved(tree: Merged<'_>) -> HashSet<u64> {
     let of_base = tree.staged.nodes().filter_map(|(ino, node)| {
         let is_bucket = node.kind == Kind::Directory && !ino.is_in_tree();
@@ -119,14 +119,14 @@ fn moved(tree: Merged<'_>) -> HashSet<u64> {
         .collect()
 }
 
-/// The sequence number staged for a bucket, if it differs from the base's.
+/// Returns the staged sequence number of a bucket, if it differs from the base's.
 pub(in crate::overlay) fn new_sequence(tree: Merged<'_>, ino: Ino) -> Result<Option<u64>> {
     let staged = tree.staged.node(ino).and_then(|node| node.sequence);
     let base = tree.base.dir(ino)?.map(|dir| dir.bucket.sequence());
     Ok(staged.filter(|&sequence| sequence != base.unwrap_or(0)))
 }
 
-/// The directories in which something differs from the base, at any depth below.
+/// Returns the directories that differ from the base at any depth.
 fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>> {
     let mut changed = HashSet::new();
     let numbered = tree.staged.nodes().filter(|(_, n)| n.sequence.is_some());
@@ -146,7 +146,7 @@ fn changed_dirs(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<HashSet<Ino>>
     Ok(changed)
 }
 
-/// Something differs from the base in `dir` itself.
+/// Returns true if `dir` itself differs from the base, ignoring its subdirectories.
 fn differs(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Result<bool> {
     if new_sequence(tree, dir)?.is_some() {
         return Ok(true);
@@ -163,7 +163,7 @@ fn differs(tree: Merged<'_>, dir: Ino, rules: StoreRules<'_>) -> Result<bool> {
     Ok(false)
 }
 
-/// The descent that makes the edits.
+/// The tree traversal that generates the edits.
 #[derive(Clone)]
 struct Walk<'a> {
     tree: Merged<'a>,

@@ -1,11 +1,11 @@
-//! What the last commit of this mount has left in the database.
+//! The database state after this mount's last commit.
 //!
-//! The mounted tree stays the base of all that is staged. But the value that the database holds now
-//! decides what saved content means, just as in a mount made after the commit. So the committed
-//! state stays open beside the base, as a second snapshot, and values are looked up in it.
+//! Staged edits remain relative to the mounted tree. But the value that the database holds now
+//! determines how saved content is stored, as it would in a new mount. So the committed state stays
+//! open as a second snapshot next to the base, and values are looked up in it.
 //!
-//! The writer does not write to its pages while the next commit is written, nor as long as anybody
-//! holds [`Committed::pages`]. Values are copied, since the map may lose bytes at any time.
+//! The writer does not overwrite that snapshot's pages during the next commit, or while
+//! [`Committed::pages`] is held. Values are copied, since the map may lose bytes at any time.
 
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
@@ -25,19 +25,19 @@ use std::sync::Arc;
 /// The last commit of a mount. Before the first one it is empty.
 #[derive(Default)]
 pub struct LastCommit {
-    /// What was staged then: it says where in the committed state a node is.
+    /// The staged tree at commit time, which locates each node in the committed state.
     staged: Arc<Staged>,
     state: State,
-    /// What was appended to the records of a tree of keys, by all commits.
+    /// The records that all commits have appended for a key tree.
     appended: Option<Arc<dyn Appended>>,
     /// Where the directories that were looked up are in the committed state; `None` if it does not
     /// have the directory.
     buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
 }
 
-/// What the last commit has left at a key.
+/// The state of a key after the last commit.
 pub enum CommittedValue {
-    /// It changed nothing there: the base has the value, if there is one.
+    /// The commit did not touch the key: the base has the value, if there is one.
     SameAsBase,
     /// No value.
     Absent,
@@ -54,7 +54,7 @@ enum State {
     /// The state that the last commit has written.
     Written {
         snapshot: Arc<Snapshot>,
-        /// Keeps the writer from using its pages again.
+        /// Keeps the writer from reusing the snapshot's pages.
         _pages: Arc<PageSet>,
     },
     /// The last commit cannot be read back.
@@ -62,10 +62,10 @@ enum State {
 }
 
 impl LastCommit {
-    /// The commit of `staged`, which has just put `committed` on `disk`.
+    /// Opens the state `committed`, which a commit of `staged` has just written to `disk`.
     ///
     /// # Errors
-    /// What keeps it from being read back.
+    /// The committed state cannot be mapped or read back.
     pub fn new<D: Disk + ?Sized>(
         staged: Arc<Staged>,
         appended: Option<Box<dyn Appended>>,
@@ -94,7 +94,7 @@ impl LastCommit {
         })
     }
 
-    /// The commit of `staged`, if nothing of it can be read back. No edit may follow it.
+    /// Represents a commit of `staged` that cannot be read back. No edit may follow.
     pub fn unreadable(staged: Arc<Staged>) -> LastCommit {
         LastCommit {
             staged,
@@ -119,29 +119,29 @@ impl LastCommit {
         !matches!(self.state, State::Written { .. })
     }
 
-    /// What was appended to the records of a tree of keys, by all commits of this mount.
+    /// Returns the records that all commits of this mount have appended for a key tree.
     pub fn appended(&self) -> Earlier<'_> {
         self.appended.as_deref()
     }
 
-    /// The value that `key` has by that: as [`Appended::value`].
+    /// Returns the value of `key` in the appended records, as [`Appended::value`] does.
     pub fn appended_value(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         self.appended.as_ref()?.value(key)
     }
 
-    /// What was staged then.
+    /// Returns the staged tree at commit time.
     pub fn staged(&self) -> &Arc<Staged> {
         &self.staged
     }
 
-    /// Whether the file `ino` had this content then: nobody has written to it since.
+    /// Returns true if the file `ino` had `content` at commit time and was not written to since.
     pub fn has_same_content(&self, ino: Ino, content: &Arc<Content>) -> bool {
         let then = self.content(ino);
         then.is_some_and(|then| Arc::ptr_eq(then, content))
     }
 
-    /// Whether the file at `key` of `dir` held these bytes then, as the mount shows it. Returns
-    /// `false` if its content cannot be read back any more.
+    /// Returns true if the file at `key` of `dir` held `bytes` at commit time. Returns `false` if
+    /// its content cannot be read back any more.
     pub fn had_content(&self, dir: Ino, key: &[u8], bytes: &[u8]) -> bool {
         let Some(Entry::Node { ino, .. }) = self.staged.entry(dir, key) else {
             return false;
@@ -154,10 +154,10 @@ impl LastCommit {
         self.staged.node(ino)?.content.as_ref()
     }
 
-    /// What it left at `key` of `dir`.
+    /// Returns the committed state of `key` in `dir`.
     ///
     /// # Errors
-    /// What keeps the value from being read.
+    /// The value cannot be read.
     pub fn value_at(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<CommittedValue> {
         let ino = match self.staged.entry(dir, key) {
             None => return Ok(CommittedValue::SameAsBase),
@@ -171,10 +171,10 @@ impl LastCommit {
         Ok(value.map_or(CommittedValue::Absent, CommittedValue::Value))
     }
 
-    /// The value that it stored for the file `ino`, if its content was staged.
+    /// Returns the committed value of the file `ino`, if its content was staged.
     ///
     /// # Errors
-    /// What keeps the value from being read.
+    /// The value cannot be read.
     pub fn value_of(&self, base: &Base, ino: Ino) -> Result<Option<Vec<u8>>> {
         if self.content(ino).is_none() || !self.tree(base).is_linked(ino) {
             return Ok(None);
@@ -185,19 +185,19 @@ impl LastCommit {
         }
     }
 
-    /// The bucket that the database has at this path. Returns `None` if damage hides it.
+    /// Returns the committed bucket at `path`; `None` if it is missing or damage hides it.
     pub fn bucket_at(&self, base: &Base, path: &[Cow<'_, [u8]>]) -> Option<BucketRef> {
         find_bucket(self.snapshot(base), path).ok()?
     }
 
-    /// The value that the database has at `key` of `bucket`, which comes from
-    /// [`bucket_at`](Self::bucket_at). Returns `None` if damage hides it.
+    /// Returns the value at `key` of `bucket`, which comes from [`bucket_at`](Self::bucket_at);
+    /// `None` if it is missing or damage hides it.
     pub fn value_in(&self, base: &Base, bucket: BucketRef, key: &[u8]) -> Option<Vec<u8>> {
         find_value(self.snapshot(base), bucket, key).ok()?
     }
 
-    /// Whether any of the texts that the database has around `key` of the directory `dir` ends in a
-    /// newline; `None` if there is no text.
+    /// Checks whether any text value near `key` in `dir` ends in a newline. Returns `None` if there
+    /// is no text value.
     pub fn has_newlines_near(&self, base: &Base, dir: Ino, key: &[u8]) -> Option<bool> {
         /// Neighbours to look at.
         const NEAR: usize = 8;
@@ -229,7 +229,7 @@ impl LastCommit {
         }
     }
 
-    /// The committed value at `key` of the directory `dir`.
+    /// Returns the committed value at `key` of the directory `dir`.
     fn value(&self, base: &Base, dir: Ino, key: &[u8]) -> Result<Option<Vec<u8>>> {
         if matches!(self.state, State::Unreadable) {
             return Err(Error::lost());
@@ -260,7 +260,7 @@ impl LastCommit {
     }
 }
 
-/// The bucket at this path.
+/// Finds the bucket at `path`.
 pub(in crate::overlay) fn find_bucket(
     snapshot: &Snapshot,
     path: &[Cow<'_, [u8]>],
@@ -277,7 +277,7 @@ pub(in crate::overlay) fn find_bucket(
     })
 }
 
-/// A copy of the value at `key` of `bucket`.
+/// Returns a copy of the value at `key` of `bucket`.
 pub(in crate::overlay) fn find_value(
     snapshot: &Snapshot,
     bucket: BucketRef,

@@ -1,11 +1,12 @@
-//! What the program that the database belongs to could not start from.
+//! Detects edits that would keep the application from starting.
 
 use crate::bolt::Element;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::keyspace::Program;
 use crate::view::remark::Remark;
 
-/// Why `program` would not start with a key or bucket at `path`; a bucket has no value.
+/// Returns the reason why `program` would not start with the entry at `path`. `value` is `None` for
+/// a bucket.
 pub(in crate::overlay) fn refusal(
     program: &dyn Program,
     path: &[Vec<u8>],
@@ -28,7 +29,7 @@ pub(in crate::overlay) fn refusal(
     )))
 }
 
-/// Why `program` would not start if nothing were at `path` any more.
+/// Returns the reason why `program` would not start without the entry at `path`.
 pub(in crate::overlay) fn refusal_of_none(
     program: &dyn Program,
     path: &[Vec<u8>],

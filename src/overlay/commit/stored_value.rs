@@ -1,18 +1,16 @@
 //! Decides which value is stored for a staged file. This is the only place where content becomes a
 //! value.
 //!
-//! 1. Content that nobody has written to since the last commit keeps the value that was stored
-//!    then, even if the file was moved.
-//! 2. Content that is exactly what the mount showed after the last commit keeps that value too. And
-//!    so does what was copied back from the mounted state to where it was, after a commit has
-//!    changed it.
-//! 3. The rules of `view::text` turn any other content into a value. They follow the style of an
-//!    earlier value. That is the value which the database has at this key; or the one at the same
-//!    path, if the bucket was removed and made again; or the one that the file had before it was
-//!    moved.
+//! 1. Content that was not written to since the last commit keeps the value that was stored then,
+//!    even if the file was moved.
+//! 2. Content that equals what the mount showed after the last commit keeps that value too. Content
+//!    copied back from `.boltfs/base` to its original path after a commit gets the original value.
+//! 3. The rules of `view::text` convert any other content, following the style of an earlier value:
+//!    the database's value at this key; or the one at the same path, if the bucket was removed and
+//!    recreated; or the file's value before it was moved.
 //!
-//! "The database" is the state that the last commit of this mount has made, or the mounted state
-//! before the first one.
+//! "The database" is the state after this mount's last commit, or the mounted state before the
+//! first commit.
 
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
@@ -29,16 +27,15 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What the decision depends on, beside the content itself.
+/// The inputs to the decision, other than the content itself.
 #[derive(Clone, Copy)]
 pub struct StoreRules<'a> {
-    /// What the last commit of this mount has changed in the database.
+    /// This mount's last commit.
     pub last_commit: &'a LastCommit,
-    /// How many revisions of a tree of keys the first commit leaves out: as this mount was told, or
-    /// an earlier one.
+    /// The revision bump of the first commit, from this mount's options or a recovered journal.
     pub bump: Option<i64>,
-    /// What edited objects mean, as far as it was asked for before.
-    pub saved: &'a ObjectCache,
+    /// The cache of encoded objects.
+    pub object_cache: &'a ObjectCache,
     /// If given, a file whose content is lost keeps its old value and is added here. Otherwise lost
     /// content is an error.
     pub left_out: Option<&'a FileSet>,
@@ -49,7 +46,7 @@ pub struct StoreRules<'a> {
 pub struct FileSet(Mutex<BTreeSet<Ino>>);
 
 impl FileSet {
-    /// All of them, in arbitrary order.
+    /// Returns all files of the set.
     pub fn all(&self) -> Vec<Ino> {
         self.0.lock().iter().copied().collect()
     }
@@ -59,7 +56,7 @@ impl FileSet {
     }
 }
 
-/// What is stored at a key.
+/// The entry that a commit stores at a key.
 pub(in crate::overlay) enum StoredEntry<'a> {
     /// No element.
     Nothing,
@@ -87,10 +84,10 @@ pub(in crate::overlay) struct StagedDir<'a> {
 }
 
 impl<'a> StagedDir<'a> {
-    /// The directory `dir` of `tree`.
+    /// Opens the directory `dir` of `tree`.
     ///
     /// # Errors
-    /// What is wrong with its bucket in the base.
+    /// Its bucket in the base is damaged.
     pub fn new(tree: Merged<'a>, dir: Ino, rules: StoreRules<'a>) -> Result<StagedDir<'a>> {
         let base = tree.base.dir(dir)?;
         Ok(StagedDir {
@@ -103,7 +100,7 @@ impl<'a> StagedDir<'a> {
         })
     }
 
-    /// The base's element at `key`, where `entry` is staged, hidden or not.
+    /// Returns the base element at `key`, even if the staged `entry` hides it.
     pub fn base_element(
         &self,
         key: &[u8],
@@ -121,8 +118,8 @@ impl<'a> StagedDir<'a> {
         Ok(found)
     }
 
-    /// The base's element if it was edited in place, as most are. The edit has verified that a
-    /// look-up finds this element, so none is needed here.
+    /// Returns the base element if it was edited in place, as most are. The edit has verified that
+    /// a lookup finds this element, so no lookup is needed here.
     fn edited_in_place(&self, key: &[u8], entry: Option<Entry>) -> Result<Option<Element<'a>>> {
         let (Some(Entry::Node { ino, .. }), Some(dir)) = (entry, &self.base) else {
             return Ok(None);
@@ -133,8 +130,8 @@ impl<'a> StagedDir<'a> {
         Ok(self.tree.base.element(ino)?.filter(|e| e.key == key))
     }
 
-    /// Whether a new text at `key` that ends in a newline is unlike the texts around it. Where
-    /// there are none, one line is, and several are not.
+    /// Returns true if the trailing newline of the new text at `key` is unusual for the bucket.
+    /// Without neighboring texts, it is unusual for a single line only.
     pub fn is_newline_odd(&self, key: &[u8], new: &[u8]) -> bool {
         let last = self.rules.last_commit;
         match last.has_newlines_near(self.tree.base, self.dir, key) {
@@ -143,8 +140,8 @@ impl<'a> StagedDir<'a> {
         }
     }
 
-    /// What is stored at `key`, where `entry` is staged. `known` belongs to the key and can be used
-    /// for several trees.
+    /// Returns the entry to store at `key`, where `entry` is staged. `known` caches the key's base
+    /// element and can be shared between trees.
     ///
     /// # Errors
     /// Damage of the database at this key.
@@ -169,12 +166,12 @@ impl<'a> StagedDir<'a> {
             (Some(element), Some(dir)) if element.is_bucket() => {
                 StoredEntry::Bucket(dir.ino(&element)?)
             }
-            (Some(element), _) => StoredEntry::Value(as_it_was(Cow::Borrowed(element.value))),
+            (Some(element), _) => StoredEntry::Value(unchanged(Cow::Borrowed(element.value))),
             (None, _) => StoredEntry::Nothing,
         })
     }
 
-    /// What is stored for the node `ino` at `key`, where the base has `there`.
+    /// Returns the entry to store for the node `ino` at `key`, where the base has `there`.
     ///
     /// # Errors
     /// As [`stored`](Self::stored).
@@ -198,7 +195,7 @@ impl<'a> StagedDir<'a> {
         };
         let Some(content) = node.and_then(|node| node.content.as_ref()) else {
             let value = Cow::Borrowed(file.base_of_file.unwrap_or_default());
-            return Ok(StoredEntry::Value(as_it_was(value)));
+            return Ok(StoredEntry::Value(unchanged(value)));
         };
         match (self.stored_content(&file, content), self.rules.left_out) {
             (Err(Error::LostEdit { .. }), Some(left_out)) => {
@@ -208,42 +205,42 @@ impl<'a> StagedDir<'a> {
                     None => self.value_of_file(&file)?,
                 };
                 Ok(before.map_or(StoredEntry::Nothing, |value| {
-                    StoredEntry::Value(as_it_was(value))
+                    StoredEntry::Value(unchanged(value))
                 }))
             }
             (stored, _) => stored.map(StoredEntry::Value),
         }
     }
 
-    /// The value that is stored for the `content` of a file.
+    /// Returns the value to store for the `content` of a file.
     fn stored_content(&self, file: &File<'_, 'a>, content: &'a Arc<Content>) -> Result<Stored<'a>> {
         let (tree, last) = (&self.tree, self.rules.last_commit);
         // Rule 1.
         if last.has_same_content(file.ino, content)
             && let Some(value) = last.value_of(tree.base, file.ino)?
         {
-            return Ok(as_it_was(Cow::Owned(value)));
+            return Ok(unchanged(Cow::Owned(value)));
         }
         let content = tree.written(file.ino, content)?;
         // Rule 2.
         if last.had_content(self.dir, file.key, &content)
             && let CommittedValue::Value(value) = last.value_at(tree.base, self.dir, file.key)?
         {
-            return Ok(as_it_was(Cow::Owned(value)));
+            return Ok(unchanged(Cow::Owned(value)));
         }
         let form = self.tree.base.view().form(self.dir);
         if let Some(value) = self.value_at_mounting(file.key)
             && form.shown_len(&value) == content.len() as u64
             && *form.shown(&value) == *content
         {
-            return Ok(as_it_was(Cow::Owned(value)));
+            return Ok(unchanged(Cow::Owned(value)));
         }
         // Rule 3.
-        Ok(form.stored_of(content, self.value_before(file)?, self.rules.saved))
+        Ok(form.stored_of(content, self.value_before(file)?, self.rules.object_cache))
     }
 
-    /// The value whose style the content of a file follows: the value that the key has in the
-    /// database. A new key follows the value that the file was made from.
+    /// Returns the value whose style the content of a file follows: the key's value in the database
+    /// or, for a new key, the value that the file originated from.
     fn value_before(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         if let Some(value) = self.value_at_key(file)? {
             return Ok(Some(value));
@@ -254,11 +251,11 @@ impl<'a> StagedDir<'a> {
         }
     }
 
-    /// The value that the database has at the key of a file.
+    /// Returns the database's value at the key of a file.
     fn value_at_key(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         let latest = self.tree.base.latest_tree();
         if let Some((_, keys)) = latest.filter(|_| self.dir.is_in_tree()) {
-            // Whatever directory stands there now.
+            // Look up the full key: the directory may have been replaced.
             let key = self.tree.key_of(self.dir, file.key);
             let left = self.rules.last_commit.appended_value(&key);
             let base = || keys.value(self.tree.base.snapshot(), &key);
@@ -272,7 +269,7 @@ impl<'a> StagedDir<'a> {
         })
     }
 
-    /// The value that the mounted state has at the same path, if there was a commit since.
+    /// Returns the mounted state's value at the same path, if there was a commit since.
     fn value_at_mounting(&self, key: &[u8]) -> Option<Vec<u8>> {
         let (base, last) = (self.tree.base, self.rules.last_commit);
         if last.is_none() || self.dir.is_in_tree() {
@@ -285,7 +282,7 @@ impl<'a> StagedDir<'a> {
         find_value(base.snapshot(), (*bucket)?, key).ok()?
     }
 
-    /// The value that the database has for a file, at whatever key.
+    /// Returns the database's value for a file, at whatever key.
     fn value_of_file(&self, file: &File<'_, 'a>) -> Result<Option<Cow<'a, [u8]>>> {
         let (base, last) = (self.tree.base, self.rules.last_commit);
         let value = last.value_of(base, file.ino)?;
@@ -294,9 +291,9 @@ impl<'a> StagedDir<'a> {
             .or(file.base_of_file.map(Cow::Borrowed)))
     }
 
-    /// The value that the database has at the same path, if this directory is a new bucket in the
-    /// place of one that was removed. What is saved there follows the old value's style. A bucket
-    /// that was committed before is not new, wherever it was moved since.
+    /// Returns the database's value at the same path, if this directory is a new bucket that
+    /// replaces a removed one. A bucket that was committed before is not new, even if it was moved
+    /// since.
     fn value_at_same_path(&self, key: &[u8]) -> Option<Vec<u8>> {
         let (base, last) = (self.tree.base, self.rules.last_commit);
         let is_committed = last.staged().node(self.dir).is_some();
@@ -311,7 +308,7 @@ impl<'a> StagedDir<'a> {
     }
 }
 
-/// The value that a commit stores for the file `ino`; `None` if it stands nowhere.
+/// Returns the value that a commit stores for the file `ino`; `None` if it has no key.
 ///
 /// # Errors
 /// Damage of the database at its key; content that the journal has lost.
@@ -332,7 +329,7 @@ pub fn value_to_store<'a>(
     })
 }
 
-/// A file that stands at a key.
+/// A file and its key.
 struct File<'k, 'a> {
     key: &'k [u8],
     ino: Ino,
@@ -342,8 +339,8 @@ struct File<'k, 'a> {
     base_of_file: Option<&'a [u8]>,
 }
 
-/// A value that the database has already, and that nobody has changed.
-fn as_it_was(value: Cow<'_, [u8]>) -> Stored<'_> {
+/// Wraps an unchanged value of the database.
+fn unchanged(value: Cow<'_, [u8]>) -> Stored<'_> {
     Stored {
         bytes: value,
         note: Note::Unchanged,

@@ -1,5 +1,5 @@
-//! Compares two states of the tree, key by key, and reports the changes as a person would name
-//! them.
+//! Compares two states of the tree key by key, and reports each difference as added, changed,
+//! deleted or moved.
 
 use super::pending::{Change, Each, Kind, Pending, Selection};
 use crate::bolt::Result;
@@ -26,13 +26,13 @@ use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-const GO_ON: ControlFlow<()> = ControlFlow::Continue(());
+const CONTINUE: ControlFlow<()> = ControlFlow::Continue(());
 
-/// Hands the differences between the trees `old` and `new`, which stand over the same base, to
-/// `each`, in the order of the tree, until it returns [`ControlFlow::Break`].
+/// Passes the differences between `old` and `new`, which share a base, to `each` in tree order,
+/// until it returns [`ControlFlow::Break`].
 ///
 /// # Errors
-/// Damage of the database where something is staged.
+/// Damage in an edited part of the database.
 pub fn compare(
     old: Merged<'_>,
     new: Merged<'_>,
@@ -42,8 +42,8 @@ pub fn compare(
 ) -> Result<()> {
     let program = programs::of(new.base.snapshot());
     let mut path: Vec<Vec<u8>> = Vec::new();
-    // An explicit stack: buckets can be nested deeper than calls. A directory whose last entry is
-    // being looked at takes no memory any more.
+    // An explicit stack, since deeply nested buckets would overflow the call stack. A directory is
+    // freed when its last entry is reached.
     let mut stack = vec![Some(Box::new(DirPair::new(old, new, Ino::ROOT, rules)?))];
     while let Some(top) = stack.last_mut() {
         let next = top.as_mut().and_then(|pair| pair.entries.next());
@@ -66,8 +66,8 @@ pub fn compare(
             change.pending.remarks.extend(refusal);
             each(change)
         };
-        let (below, go_on) = pair.compare(&entries, &path, &mut with_refusals)?;
-        if go_on.is_break() {
+        let (below, flow) = pair.compare(&entries, &path, &mut with_refusals)?;
+        if flow.is_break() {
             break;
         }
         match below {
@@ -89,14 +89,14 @@ pub fn compare(
     Ok(())
 }
 
-/// Why `program` would not start after this change to the tree `new`.
+/// Returns the reason why `program` would not start after this change to the tree `new`.
 fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Remark> {
     let pending = &change.pending;
     let gone = match &pending.from {
         Some(from) => Some(&from[..]),
         None => (pending.kind == Kind::Deleted).then_some(&*pending.path),
     };
-    // Another bucket can have come in its place.
+    // Another bucket may have replaced it.
     let is_gone = |path: &&[Vec<u8>]| {
         let entry = path
             .first()
@@ -125,7 +125,7 @@ struct EntryPair<'a> {
     new: Option<Entry>,
 }
 
-/// The keys of `dir` at which something is staged in either tree, in order.
+/// Returns the keys of `dir` that are staged in either tree, in order.
 fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item = EntryPair<'a>> {
     let of = |staged: &'a Staged| staged.entries(dir, Bound::Unbounded).peekable();
     let (mut a, mut b) = (of(old), of(new));
@@ -192,8 +192,8 @@ impl<'a> DirPair<'a> {
         })
     }
 
-    /// Whether this entry of both trees is a file that nobody has written to since. Its stored
-    /// value is still the same, so nothing has to be read.
+    /// Returns true if the entry is a file with the same content in both trees. Its stored value is
+    /// then unchanged, so nothing has to be read.
     fn is_same_content(&self, entry: Option<Entry>) -> bool {
         let Some(Entry::Node { ino, .. }) = entry else {
             return false;
@@ -206,7 +206,7 @@ impl<'a> DirPair<'a> {
     /// Compares what is stored at one key.
     ///
     /// # Returns
-    /// The bucket there, if there is one to go into, and whether to go on at all.
+    /// The bucket to descend into, if any, and whether to continue.
     fn compare(
         &self,
         entries: &EntryPair<'_>,
@@ -214,7 +214,7 @@ impl<'a> DirPair<'a> {
         each: &mut Each<'_>,
     ) -> Result<(Option<Ino>, ControlFlow<()>)> {
         if entries.old == entries.new && self.is_same_content(entries.new) {
-            return Ok((None, GO_ON));
+            return Ok((None, CONTINUE));
         }
         let mut known = BaseElement::default();
         // In this order: an element that was edited in place need not be looked up again.
@@ -231,11 +231,11 @@ impl<'a> DirPair<'a> {
                 Ok((Some(*b), key.same_bucket(*b, each)?))
             }
             (_, StoredEntry::Bucket(new)) => {
-                let mut go_on = key.gone(each);
-                if go_on.is_continue() {
-                    go_on = key.bucket_comes(*new, each)?;
+                let mut flow = key.gone(each);
+                if flow.is_continue() {
+                    flow = key.bucket_added(*new, each)?;
                 }
-                Ok((Some(*new).filter(|_| go_on.is_continue()), go_on))
+                Ok((Some(*new).filter(|_| flow.is_continue()), flow))
             }
             (_, StoredEntry::Value(new)) => Ok((None, key.value(new, each))),
             (_, StoredEntry::Nothing) => Ok((None, key.gone(each))),
@@ -245,12 +245,12 @@ impl<'a> DirPair<'a> {
 
 /// One key of both trees.
 struct KeyPair<'a, 'b> {
-    /// The directory that it is in.
+    /// The parent directory.
     dirs: &'b DirPair<'a>,
-    /// The old and the new one.
+    /// The old and the new tree.
     trees: [Merged<'a>; 2],
     path: &'b [Vec<u8>],
-    /// What was stored there.
+    /// The entry in the old tree.
     old: &'b StoredEntry<'a>,
 }
 
@@ -285,7 +285,7 @@ impl<'b> KeyPair<'_, 'b> {
         }
     }
 
-    /// Reports what was there and is gone.
+    /// Reports the deletion of the old entry.
     fn gone(&self, each: &mut Each<'_>) -> ControlFlow<()> {
         match self.old {
             StoredEntry::Value(stored) => each(Change {
@@ -293,14 +293,14 @@ impl<'b> KeyPair<'_, 'b> {
                 ..Change::of(self.pending(Kind::Deleted, false))
             }),
             StoredEntry::Bucket(ino) => self.bucket_gone(*ino, each),
-            StoredEntry::Nothing => GO_ON,
+            StoredEntry::Nothing => CONTINUE,
         }
     }
 
-    /// A bucket that was moved is reported at its new place.
+    /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
     fn bucket_gone(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
         if self.trees[1].is_linked(ino) {
-            return GO_ON;
+            return CONTINUE;
         }
         each(Change {
             gone: Some(ino),
@@ -315,7 +315,7 @@ impl<'b> KeyPair<'_, 'b> {
         }
         let old = self.old_value();
         if old == Some(&*new.bytes) {
-            return GO_ON;
+            return CONTINUE;
         }
         let kind = match old {
             Some(_) => Kind::Changed,
@@ -325,7 +325,7 @@ impl<'b> KeyPair<'_, 'b> {
             new_len: Some(new.bytes.len() as u64),
             ..self.pending(kind, false)
         };
-        // A leftover is to be deleted, whatever is in it.
+        // A leftover file should be deleted, so its content needs no warning.
         if !pending.remarks.contains(&Remark::Leftover) {
             pending.remarks.extend(remarks(old, &new.bytes, new.note));
             let key = self.path.last().map_or(&[][..], |key| key);
@@ -347,7 +347,7 @@ impl<'b> KeyPair<'_, 'b> {
     fn same_bucket(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
         let [old, new] = self.trees;
         let Some(sequences) = different([sequence(old, ino)?, sequence(new, ino)?]) else {
-            return Ok(GO_ON);
+            return Ok(CONTINUE);
         };
         Ok(each(Change::of(Pending {
             sequence: Some(sequences),
@@ -356,7 +356,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     /// Reports that the bucket `ino` is new here.
-    fn bucket_comes(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
+    fn bucket_added(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
         let [old, new] = self.trees;
         let now = sequence(new, ino)?;
         let pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {
@@ -386,7 +386,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 }
 
-/// The sequence number of a bucket.
+/// Returns the sequence number of a bucket.
 fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
     let base = || Ok(tree.base.dir(ino)?.map_or(0, |dir| dir.bucket.sequence()));
     new_sequence(tree, ino)?.map_or_else(base, Ok)

@@ -9,7 +9,7 @@ use crate::overlay::staged;
 
 /// Counts `change`, a difference between the trees `old` and `new`.
 ///
-/// Those in a tree of keys are not among them: see [`Appended`](crate::keyspace::tree::Appended).
+/// Skips changes in a key tree, which [`Appended`](crate::keyspace::tree::Appended) counts.
 pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Change<'_>) {
     if change.objects.is_some() {
         return;
@@ -32,7 +32,7 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
         (Kind::Changed, true) => return, // its sequence number
         (Kind::Deleted, true) => {
             if let Some(ino) = change.gone {
-                all_in(ino, old, new, keys_deleted, buckets_deleted);
+                count_deleted(ino, old, new, keys_deleted, buckets_deleted);
             }
             return;
         }
@@ -42,7 +42,7 @@ pub fn count(stats: &mut Stats, old: Merged<'_>, new: Merged<'_>, change: &Chang
 
 /// Counts the bucket `ino` of `old` with all that is in it, except buckets that `new` still has.
 /// Damaged parts that cannot be read are not counted.
-fn all_in(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buckets: &mut u64) {
+fn count_deleted(ino: Ino, old: Merged<'_>, new: Merged<'_>, keys: &mut u64, buckets: &mut u64) {
     let mut left = vec![ino];
     while let Some(dir) = left.pop() {
         *buckets += 1;

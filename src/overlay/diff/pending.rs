@@ -1,4 +1,4 @@
-//! One pending change, in words for a person.
+//! A pending change, and its line in `.boltfs/pending`.
 
 use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::form::Form;
@@ -10,21 +10,21 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::ControlFlow;
 
-/// What happens to a key or bucket.
+/// The kind of change to a key or bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It is new.
+    /// The key or bucket is new.
     Added,
-    /// Its value changes, or a bucket's sequence number.
+    /// A key's value or a bucket's sequence number changes.
     Changed,
-    /// It is deleted, a bucket with all that is in it.
+    /// The key is deleted, or the bucket with all its content.
     Deleted,
-    /// A bucket is moved here from another place, with all that is in it.
+    /// A bucket is moved here with all its content.
     Moved,
 }
 
 impl Kind {
-    /// The word for it.
+    /// Returns the word used in `.boltfs/pending`.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Added => "added",
@@ -38,42 +38,41 @@ impl Kind {
 /// One change.
 #[derive(Debug, Clone)]
 pub struct Pending<'a> {
-    /// What happens.
+    /// The kind of change.
     pub kind: Kind,
     /// Keys from the root down.
     pub path: Cow<'a, [Vec<u8>]>,
-    /// A bucket, not a key.
+    /// True for a bucket, false for a key.
     pub bucket: bool,
     /// Length of the value in the database, in bytes.
     pub old_len: Option<u64>,
     /// Length of the value to be stored, in bytes.
     pub new_len: Option<u64>,
-    /// Remarks on what may be a mistake, or is not stored as it was written.
+    /// Warnings about likely mistakes, and about content that is not stored as written.
     pub remarks: Vec<Remark>,
-    /// Where a moved bucket comes from.
+    /// The old path of a moved bucket.
     pub from: Option<Vec<Vec<u8>>>,
     /// The sequence number that a bucket has in the database and the one to be stored, where they
     /// differ.
     pub sequence: Option<[u64; 2]>,
-    /// How the mount shows names.
+    /// The view options, for formatting names.
     pub view: &'a ViewOptions,
 }
 
 impl Pending<'_> {
-    /// Where it is, by the names of the mount; a bucket's ends in `/`.
+    /// Returns the path in the mount; a bucket's ends in `/`.
     pub fn shown_path(&self) -> String {
         let slash = if self.bucket { "/" } else { "" };
         format!("{}{slash}", naming::shown_path(&self.path, self.view))
     }
 
-    /// Where a moved bucket comes from, as [`shown_path`](Self::shown_path).
+    /// Returns the old path of a moved bucket, formatted like [`shown_path`](Self::shown_path).
     pub fn shown_from(&self) -> Option<String> {
         let from = self.from.as_ref()?;
         Some(format!("{}/", naming::shown_path(from, self.view)))
     }
 
-    /// Details beside the kind: the remarks, where a moved bucket comes from, and a new sequence
-    /// number.
+    /// Returns the warnings, the old path of a moved bucket, and any new sequence number.
     pub fn details(&self) -> Vec<String> {
         let mut details = self.short_remarks();
         details.extend(self.shown_from().map(|from| format!("from {from}")));
@@ -83,12 +82,12 @@ impl Pending<'_> {
         details
     }
 
-    /// Its remarks in a few words each.
+    /// Returns the short form of each warning.
     pub fn short_remarks(&self) -> Vec<String> {
         self.remarks.iter().map(|r| r.short().into()).collect()
     }
 
-    /// What the report of a commit says about it, if there is a remark.
+    /// Returns the note for the commit report, if there is a warning.
     pub fn note(&self) -> Option<String> {
         if self.remarks.is_empty() {
             return None;
@@ -99,9 +98,8 @@ impl Pending<'_> {
 }
 
 impl fmt::Display for Pending<'_> {
-    /// One line, five columns divided by tabs: what happens, the path (a bucket's ends in `/`), the
-    /// length in the database and the length to be stored (`-` where there is none), remarks
-    /// divided by `, `.
+    /// Writes one line of five tab-separated columns: the kind, the path (a bucket's ends in `/`),
+    /// the old and the new length (`-` for none), and the comma-separated details.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}\t{}", self.kind.name(), self.shown_path())?;
         for len in [self.old_len, self.new_len] {
@@ -114,22 +112,22 @@ impl fmt::Display for Pending<'_> {
     }
 }
 
-/// One change with the values it is about.
+/// A change with its old and new value.
 pub struct Change<'a> {
-    /// What it is.
+    /// The description of the change.
     pub pending: Pending<'a>,
     /// The value that is stored now, if there is one.
     pub old: Option<&'a [u8]>,
     /// The value to be stored.
     pub new: Option<&'a [u8]>,
-    /// The bucket that goes away.
+    /// The deleted bucket.
     pub gone: Option<Ino>,
-    /// How the values are shown if they are those of a tree of keys.
+    /// The object format, if the values belong to a key tree.
     pub objects: Option<ObjectFormat>,
 }
 
 impl<'a> Change<'a> {
-    /// The old and the new value, as they are stored; those of a tree of keys as they are shown.
+    /// Returns the old and the new value: rendered in a key tree, otherwise as stored.
     pub fn values(&self) -> [Option<Cow<'_, [u8]>>; 2] {
         let form = self.objects.map(Form::Objects);
         [self.old, self.new].map(|value| {
@@ -137,7 +135,7 @@ impl<'a> Change<'a> {
         })
     }
 
-    /// A change without values.
+    /// Creates a change without values.
     pub fn of(pending: Pending<'a>) -> Change<'a> {
         Change {
             pending,
@@ -149,14 +147,14 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Which changes are asked for.
+/// The changes to report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Selection {
-    /// All of them.
+    /// All changes.
     All,
-    /// Those that store something: no deletions, which costs a look into the base for each.
+    /// No deletions, each of which would cost a lookup in the base.
     WithoutDeletions,
 }
 
-/// Takes one change, and returns whether to go on.
+/// A callback that takes one change and returns whether to continue.
 pub type Each<'f> = dyn FnMut(Change<'_>) -> ControlFlow<()> + 'f;

@@ -1,4 +1,4 @@
-//! The trees of keys of the mounted snapshot.
+//! The methods of [`Base`] that open and read key trees.
 
 use crate::overlay::base::{Base, BaseDir, NO_SLOT};
 use crate::overlay::ino::Ino;
@@ -9,36 +9,36 @@ use crate::keyspace::tree::Tree;
 use crate::keyspace::{HistorySource, OpenError, Program, WellKnownNames};
 
 impl Base {
-    /// The program that the database belongs to.
+    /// Returns the application that owns the database.
     pub fn program(&self) -> Option<&'static dyn Program> {
         self.program
     }
 
-    /// What the keys of that program are called.
+    /// Returns the application's well-known names.
     pub fn names(&self) -> Option<&'static WellKnownNames> {
         self.program.map(Program::names)
     }
 
-    /// Has `past` tell of revisions that the snapshot lacks. Only the first one counts.
-    pub fn keep_past(&self, past: Arc<dyn HistorySource>) {
-        let _ = self.past.set(past);
+    /// Sets the source of revisions that the snapshot lacks. Only the first call has an effect.
+    pub fn keep_past(&self, history: Arc<dyn HistorySource>) {
+        let _ = self.history.set(history);
     }
 
-    /// What tells of revisions that the snapshot lacks.
+    /// Returns the source of revisions that the snapshot lacks.
     pub fn past(&self) -> Option<&dyn HistorySource> {
-        self.past.get().map(|past| &**past)
+        self.history.get().map(|history| &**history)
     }
 
-    /// The snapshot, or a state that has it all and more revisions, if one is open.
+    /// Returns an open state that extends the snapshot with more revisions, or else the snapshot.
     pub(in crate::overlay) fn longest(&self) -> &Snapshot {
         self.trees.longest(self.snapshot())
     }
 
-    /// Opens the tree of keys called `name` in the directory `dir`, if there is one and it is not
-    /// open yet. Before that no look-up finds it. Can take a second: see [`Trees::open`].
+    /// Opens the key tree `name` in the directory `dir`, if there is one and it is not open yet.
+    /// Lookups find only open trees. Can take a second: see [`Trees::open`].
     ///
     /// # Errors
-    /// Why it cannot be opened, although the name is that of a tree.
+    /// `name` names a key tree that cannot be opened.
     pub fn open_tree(&self, dir: Ino, name: &[u8]) -> Result<(), OpenError> {
         let Some(program) = self.program.filter(|_| dir.is_root()) else {
             return Ok(());
@@ -50,7 +50,7 @@ impl Base {
         }
     }
 
-    /// The content of the directory `ino` of a tree of keys; `None` for a file.
+    /// Returns the directory `ino` of a key tree; `None` for a file.
     pub(in crate::overlay) fn dir_of_tree(&self, ino: Ino) -> Result<Option<BaseDir<'_>>> {
         let Some(keys) = self.trees.dir(self.snapshot(), ino)? else {
             return Ok(None);
@@ -62,23 +62,22 @@ impl Base {
         }))
     }
 
-    /// The tree of keys that edits go to, if it is open, with its root.
+    /// Returns the editable key tree and its root, if the tree is open.
     pub fn latest_tree(&self) -> Option<(Ino, &dyn Tree)> {
         self.trees.latest()
     }
 
-    /// Whether records of an open tree of keys cannot be read, so that keys may be missing in it.
+    /// Returns true if an open key tree has unreadable records, so that keys may be missing.
     pub fn are_trees_damaged(&self) -> bool {
         self.trees.are_damaged()
     }
 
-    /// The root of the tree of keys that `parent` has at the latest revision, if it is open.
+    /// Returns the root of the key tree in `parent` at the latest revision, if it is open.
     pub fn latest_tree_in(&self, parent: Ino) -> Option<Ino> {
         self.trees.latest_in(parent)
     }
 
-    /// What the program of a tree of keys keeps beside the value of the file `ino`, by the names of
-    /// extended attributes.
+    /// Returns the application's metadata for the file `ino`, as extended attributes.
     pub fn attributes(&self, ino: Ino) -> Vec<(&'static str, String)> {
         let place = self.trees.place(self.snapshot(), ino);
         place.map_or(Vec::new(), |(dir, at)| {
@@ -86,7 +85,7 @@ impl Base {
         })
     }
 
-    /// The lease that the file `ino` of a tree of keys has; 0 for none.
+    /// Returns the lease ID of the file `ino` in a key tree; 0 for none.
     pub(in crate::overlay) fn lease(&self, ino: Ino) -> i64 {
         let place = self.trees.place(self.snapshot(), ino);
         place.map_or(0, |(dir, at)| dir.tree.lease(dir.snapshot, at))

@@ -1,4 +1,4 @@
-//! What a server would set in objects that were written to a tree of keys.
+//! Applies server-side defaults to the objects that were written to a key tree.
 
 use super::new_keys::KeyChanges;
 use crate::keyspace::objects::ObjectFormat;
@@ -8,7 +8,7 @@ use crate::overlay::merged::Merged;
 use crate::view::text::{Note, Stored};
 use std::borrow::Cow;
 
-/// Completes the objects among the changes. One that is deleted by that is marked as gone.
+/// Applies the defaults to the changed objects, and marks those that the server would delete.
 pub(in crate::overlay) fn finish_objects<'a>(
     changes: &mut KeyChanges<'a>,
     tree: Merged<'a>,

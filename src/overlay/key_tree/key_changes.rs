@@ -1,7 +1,7 @@
-//! What the staged edits of a tree of keys come to, key by key.
+//! Converts the staged edits of a key tree to puts and deletes of the application's keys.
 //!
-//! Its directories are not stored: one that was made and holds no key is no change, and one that
-//! was removed is the deletion of each key that it held.
+//! Directories are not stored: a new empty directory is no change, and removing a directory deletes
+//! each key in it.
 
 use super::defaults::finish_objects;
 use super::new_keys::{KeyChanges, NewValue, complete};
@@ -22,20 +22,20 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow};
 
-/// What is said of an object whose last finalizer was taken off while it was being deleted.
+/// The warning about a terminating object whose last finalizer was removed.
 const RELEASED: &str = "is removed: it was being deleted, and its last finalizer is gone";
 
-/// What is staged in the tree of keys that `tree` has, if one is open.
+/// Returns the changes staged in the key tree of `tree`, if one is open.
 ///
 /// # Errors
-/// Damage of the database where something is staged.
+/// Damage in an edited part of the database.
 pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyChanges<'a>> {
     let mut changes = KeyChanges::new();
     let Some((root, keys)) = tree.base.latest_tree() else {
         return Ok(changes);
     };
-    rules.saved.begin(tree.staged.version());
-    // An explicit stack: a key can have more slashes than calls can be nested.
+    rules.object_cache.begin(tree.staged.version());
+    // An explicit stack, since a key with many slashes would overflow the call stack.
     let mut todo: Vec<(Ino, Vec<u8>)> = vec![(root, Vec::new())];
     while let Some((dir, above)) = todo.pop() {
         let Naming::Steps(level, _) = tree.naming(dir) else {
@@ -61,14 +61,14 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
                     }),
                     StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
                 };
-                // A key can have been removed at one step, and made at the other one that it has.
+                // A key may have been removed under one of its names and created under the other.
                 match value {
                     Some(_) => drop(changes.insert(key, value)),
                     None => drop(changes.entry(key).or_default()),
                 }
                 continue;
             }
-            // Another directory in its place holds none of the keys that this one held.
+            // A directory that was removed or replaced loses all its old keys.
             if ino.is_none_or(|ino| ino.is_staged()) {
                 let gone = keys.keys_below(tree.base.snapshot(), &key);
                 for gone in gone {
@@ -83,8 +83,8 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
     Ok(changes)
 }
 
-/// Hands the differences between the trees of keys of `old` and `new` to `each`, in the order of
-/// keys. As [`compare`](crate::overlay::diff::compare::compare) does with buckets.
+/// Passes the differences between the key trees of `old` and `new` to `each` in key order, as
+/// [`compare`](crate::overlay::diff::compare::compare) does for buckets.
 ///
 /// # Errors
 /// As [`key_changes`].
@@ -106,7 +106,7 @@ pub(in crate::overlay) fn compare_keys(
     });
     let versions = [new.staged, rules.last_commit.staged()].map(Staged::version);
     let reviewed = rules
-        .saved
+        .object_cache
         .review(versions, || tree.review(snapshot, &mut new_values));
     let is_silent = selection == Selection::WithoutDeletions;
     let keys: BTreeSet<&Vec<u8>> = was.keys().chain(is.keys()).collect();
@@ -123,7 +123,7 @@ pub(in crate::overlay) fn compare_keys(
         };
         let kind = match (old, new) {
             _ if old == new => continue,
-            // There is nothing to be said of a deletion that somebody has made.
+            // An explicit deletion needs no warning.
             (_, None) if is_silent && is.get(key).is_none_or(Option::is_none) => continue,
             (_, None) => Kind::Deleted,
             (None, Some(_)) => Kind::Added,
@@ -143,24 +143,24 @@ pub(in crate::overlay) fn compare_keys(
             view,
             path: Cow::Owned(path()),
         };
-        let go_on = each(Change {
+        let flow = each(Change {
             old,
             new,
             objects: Some(view.objects),
             ..Change::of(pending)
         });
-        if go_on.is_break() {
-            return Ok(go_on);
+        if flow.is_break() {
+            return Ok(flow);
         }
     }
     Ok(ControlFlow::Continue(()))
 }
 
-/// Where the file of `key` is, from the root of the database.
+/// Returns the path of the file of `key` from the root of the database.
 fn path_of(tree: Merged<'_>, keys: &dyn Tree, key: &[u8]) -> Vec<Vec<u8>> {
     let root = tree.base.names().map(|names| names.tree.into());
     let steps = keys.steps(tree.base.snapshot(), key);
-    tree.steps_now(root.into_iter().chain(steps).collect())
+    tree.current_steps(root.into_iter().chain(steps).collect())
 }
 
 /// One key that differs.
@@ -171,7 +171,8 @@ struct KeyChange<'a> {
 }
 
 impl KeyChange<'_> {
-    /// The remarks on it. `reviewed` are those on the new object; a refusal is the one that counts.
+    /// Returns the warnings about the change. `reviewed` has those from validating the new object;
+    /// if one is a refusal, only they are returned.
     fn remarks(
         &self,
         value: Option<&NewValue<'_>>,
@@ -196,10 +197,10 @@ impl KeyChange<'_> {
     }
 }
 
-/// What a commit appends to the records of a tree of keys for all that is staged in it.
+/// Returns the MVCC records that a commit appends for the edits staged in the key tree.
 ///
 /// # Errors
-/// Damage where something is staged, and at the end of the records.
+/// Damage in an edited part of the database, or at the end of the records.
 pub fn appended(tree: Merged<'_>, rules: StoreRules<'_>) -> Result<Option<Box<dyn Appended>>> {
     let earlier = rules.last_commit.appended();
     let changes = key_changes(tree, rules)?;

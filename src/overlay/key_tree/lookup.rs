@@ -1,4 +1,4 @@
-//! Look-ups by name in a tree of keys: which step a name stands for, and which key a step.
+//! Name lookup in a key tree: maps file names to steps (key segments), and steps to keys.
 
 use crate::bolt::Result;
 use crate::keyspace::names::{self, Beside};
@@ -10,7 +10,7 @@ use crate::overlay::staged::{Entry, Kind};
 use std::ops::Bound;
 
 impl Merged<'_> {
-    /// How the entries of `dir` are called.
+    /// Returns the naming rules for the entries of `dir`.
     pub fn naming(&self, dir: Ino) -> Naming {
         let style = self.base.view().names;
         if dir.is_root() {
@@ -27,14 +27,14 @@ impl Merged<'_> {
         Naming::Steps(level, style)
     }
 
-    /// The program's key at `step` of the directory `dir` of a tree of keys.
+    /// Returns the application's key at `step` of the key tree directory `dir`.
     pub fn key_of(&self, dir: Ino, step: &[u8]) -> Vec<u8> {
         let path = self.path(dir).unwrap_or_default();
         let steps = path.iter().skip(1).map(|step| &**step);
         step::key(steps.chain(std::iter::once(step)))
     }
 
-    /// The lease of the file `ino` in a tree of keys; 0 for none.
+    /// Returns the lease ID of the file `ino` in a key tree; 0 for none.
     pub fn lease(&self, ino: Ino) -> i64 {
         let staged = self.staged.node(ino).and_then(|node| node.sequence);
         match (staged, ino.element()) {
@@ -44,7 +44,7 @@ impl Merged<'_> {
         }
     }
 
-    /// Whether the database has this lease, as it is edited.
+    /// Returns true if the lease exists, taking staged edits into account.
     pub fn has_lease(&self, lease: i64) -> bool {
         let Some((_, keys)) = self.base.latest_tree() else {
             return false;
@@ -54,10 +54,10 @@ impl Merged<'_> {
         leases.is_some_and(|leases| matches!(self.find(leases.ino, &key), Ok(Some(_))))
     }
 
-    /// The step to the entry that is called `name` in the directory `dir` of a tree of keys.
+    /// Returns the step of the entry `name` in the key tree directory `dir`.
     ///
     /// # Errors
-    /// Damage that leaves open whether there is one.
+    /// Damage that could hide the entry.
     pub fn step(&self, dir: Ino, name: &[u8]) -> Result<Option<Vec<u8>>> {
         let naming = self.naming(dir);
         let Ok(steps) = naming.steps(name) else {
@@ -71,7 +71,7 @@ impl Merged<'_> {
         if !steps.is_empty() {
             return Ok(None);
         }
-        // The name is cut: only the entries tell.
+        // A hashed name cannot be decoded, so search the entries.
         let mut staged = self.staged.entries(dir, Bound::Unbounded);
         let is_there = |entry| matches!(entry, Entry::Node { .. });
         let named = staged.find(|(step, entry)| is_there(*entry) && naming.name(step) == name);
@@ -83,9 +83,9 @@ impl Merged<'_> {
         Ok(found.map(|entry| entry.key.to_vec()))
     }
 
-    /// The step to a new entry of this kind that is to be called `name` in `dir`; `None` if no key
-    /// can have the name there. The step beside a directory can be there before the directory is,
-    /// since tools that copy make both in any order. The key may have a [twin](Self::twin).
+    /// Returns the step for a new entry `name` of this kind in `dir`; `None` if no key can have the
+    /// name there. The name `p%` is accepted before the directory `p` exists, since copy tools
+    /// create them in any order. The key may have an [alias](Self::alias).
     ///
     /// # Errors
     /// Damage on the way to `dir`.
@@ -101,12 +101,12 @@ impl Merged<'_> {
         Ok(can_be.then(|| step.clone()))
     }
 
-    /// The file that the key at `step` of `dir` has at its other step, and that step. A key has one
-    /// file at a time, so a new one takes the place of its twin.
+    /// Returns the other step of the key at `step` of `dir`, and the file there. A key has one file
+    /// at a time, so a new file replaces its alias.
     ///
     /// # Errors
-    /// Damage that leaves open whether there is one.
-    pub fn twin(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
+    /// Damage that could hide the file.
+    pub fn alias(&self, dir: Ino, step: &[u8]) -> Result<Option<(Vec<u8>, Ino)>> {
         let other = step::other(step).filter(|_| !self.naming(dir).is_directory(step));
         let Some(other) = other else {
             return Ok(None);
@@ -115,7 +115,7 @@ impl Merged<'_> {
         Ok(found.map(|found| (other, found.ino)))
     }
 
-    /// Whether the key that the directory `dir` stands for has its file in there.
+    /// Returns true if the key that the directory `dir` represents has its file inside `dir`.
     pub fn has_key_inside(&self, dir: Ino) -> bool {
         self.place(dir).is_some_and(|(above, step)| {
             let name = self.naming(above).name(&step);
@@ -123,9 +123,9 @@ impl Merged<'_> {
         })
     }
 
-    /// The steps to the key that the base has, or would have, at the end of `steps` from the root.
-    /// They are others if the key was made anew beside a directory, or without one.
-    pub fn steps_now(&self, mut steps: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    /// Updates `steps`, the path of a key in the base, to the key's current path. The last step
+    /// differs if the key was recreated under its other name.
+    pub fn current_steps(&self, mut steps: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let Some(other) = steps.last().and_then(|step| step::other(step)) else {
             return steps;
         };

@@ -1,5 +1,5 @@
-//! What new keys of a tree of keys get beside their content: the bytes of the values that they are
-//! copies of, and the leases that they were moved or copied with.
+//! Completes the new keys of a key tree: a copy gets the exact stored bytes of its original, and
+//! keeps the lease that it was moved or copied with.
 
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::{Record, Tree};
@@ -11,29 +11,29 @@ use crate::view::text::{self, Note, Stored};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The value that each changed key gets; `None` where it is deleted. Some may have it already.
+/// The new value of each changed key; `None` for a deletion. A value may equal the stored one.
 pub type KeyChanges<'a> = BTreeMap<Vec<u8>, Option<NewValue<'a>>>;
 
-/// What a changed key gets.
+/// The new state of a changed key.
 pub struct NewValue<'a> {
-    /// Its value.
+    /// The value.
     pub stored: Stored<'a>,
-    /// The lease that its file has; 0 for none. A key that the database has keeps its own.
+    /// The file's lease ID; 0 for none. An existing key keeps its own lease.
     pub lease: i64,
-    /// What is to be said of the lease.
+    /// A warning about the lease.
     pub remark: Option<Remark>,
-    /// A server would remove an object that is written so.
+    /// True if the server would delete the object on this update.
     pub is_gone: bool,
 }
 
 impl NewValue<'_> {
-    /// The value; `None` if the key is deleted by it.
+    /// Returns the value; `None` if the update deletes the key.
     pub fn bytes(&self) -> Option<&[u8]> {
         (!self.is_gone).then_some(&self.stored.bytes)
     }
 }
 
-/// Completes those of the changes that make new keys.
+/// Completes the changes that create keys.
 pub(in crate::overlay) fn complete<'a>(
     changes: &mut KeyChanges<'a>,
     tree: Merged<'a>,
@@ -51,7 +51,7 @@ pub(in crate::overlay) fn complete<'a>(
         return;
     }
     let versions = [tree.staged, rules.last_commit.staged()].map(Staged::version);
-    let originals = rules.saved.originals(versions, || {
+    let originals = rules.object_cache.originals(versions, || {
         let texts = new.iter().map(|(key, value)| (*key, saved_text(value)));
         let texts: Vec<_> = texts.collect();
         let texts = texts.iter().map(|(key, text)| (*key, &**text));
@@ -81,7 +81,7 @@ pub(in crate::overlay) fn complete<'a>(
     }
 }
 
-/// What was saved for a new key.
+/// Returns the file content that was saved for a new key.
 fn saved_text<'v>(value: &'v NewValue<'_>) -> Cow<'v, [u8]> {
     let NewValue { stored, .. } = value;
     text::shown(&stored.bytes, stored.note != Note::JsonCompacted)

@@ -1,9 +1,9 @@
-//! Keeps what saved objects of a tree of keys mean.
+//! A cache of the encoded form of objects that were edited in a key tree.
 //!
-//! To read an object from its text takes a fraction of a millisecond, and one unmount asks for the
-//! same object several times: to review it, to list it, to write it. What a text means depends on
-//! the text and on the value that it replaces, and on nothing else. So an answer is kept under a
-//! hash of both. It can be forgotten, but it cannot become wrong, whatever is edited meanwhile.
+//! Parsing an object takes a fraction of a millisecond, and one unmount needs the same object
+//! several times: to validate, list and write it. The result depends only on the text and on the
+//! value that it replaces, so it is cached under a hash of both. An entry can be evicted, but no
+//! edit can make it stale.
 
 use crate::keyspace::objects::Saved;
 use crate::keyspace::tree::Original;
@@ -14,30 +14,31 @@ use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Most bytes that are kept.
-const MOST: usize = 32 << 20;
-/// Bytes that an answer takes beside its value.
-const ENTRY: usize = 128;
+/// Cache capacity in bytes.
+const CAPACITY: usize = 32 << 20;
+/// Overhead of one entry in bytes.
+const ENTRY_OVERHEAD: usize = 128;
 
-/// What edited objects mean, of those that were asked for last.
+/// Encoded objects, and the latest results of validation and of the search for originals.
 #[derive(Default)]
 pub struct ObjectCache {
-    answers: Mutex<Answers>,
-    reviewed: Last<Remarks>,
-    originals: Last<Originals>,
+    entries: Mutex<Entries>,
+    reviewed: Memo<Remarks>,
+    originals: Memo<Originals>,
 }
 
-/// What was found out last, and the versions of what was staged and what was committed by then.
-struct Last<T>(Mutex<Option<([u64; 2], Arc<T>)>>);
+/// One memoized result, with the versions of the staged and the committed tree that it is for.
+struct Memo<T>(Mutex<Option<([u64; 2], Arc<T>)>>);
 
-impl<T> Default for Last<T> {
-    fn default() -> Last<T> {
-        Last(Mutex::default())
+impl<T> Default for Memo<T> {
+    fn default() -> Memo<T> {
+        Memo(Mutex::default())
     }
 }
 
-impl<T> Last<T> {
-    /// What `find` returns for the edits between these [versions](crate::overlay::Staged::version).
+impl<T> Memo<T> {
+    /// Returns the result of `find`, memoized for these
+    /// [versions](crate::overlay::Staged::version).
     fn get(&self, versions: [u64; 2], find: impl FnOnce() -> T) -> Arc<T> {
         let known = self.0.lock().clone();
         if let Some((_, found)) = known.filter(|(known, _)| *known == versions) {
@@ -49,44 +50,43 @@ impl<T> Last<T> {
     }
 }
 
-/// What is to be said of changes that are right one by one, by their keys.
+/// The warnings from validating all changes together, by key.
 pub type Remarks = HashMap<Vec<u8>, Vec<Remark>>;
 
-/// What new keys are copies of, by these keys.
+/// The original that each new key is a copy of.
 pub type Originals = HashMap<Vec<u8>, Original>;
 
 #[derive(Default)]
-struct Answers {
-    by_question: HashMap<[u8; 32], Saved>,
+struct Entries {
+    by_hash: HashMap<[u8; 32], Saved>,
     bytes: usize,
-    /// The [version](crate::overlay::Staged::version) of what was staged when the first one came.
+    /// The staged [version](crate::overlay::Staged::version) when the first entry was added.
     version: u64,
 }
 
 impl ObjectCache {
-    /// To be called before the edits of this [version](crate::overlay::Staged::version) are gone
-    /// through. Makes room if there is none and something was edited since the first answer came.
-    /// As long as nothing is edited, the same questions come again in the same order: then the
-    /// first answers are worth more than the latest.
+    /// Starts a pass over the edits of this [version](crate::overlay::Staged::version). Empties a
+    /// full cache if there was an edit since its first entry. Without edits, the same requests
+    /// repeat in the same order, so the first entries are worth more than the latest.
     pub(in crate::overlay) fn begin(&self, version: u64) {
-        let answers = &mut *self.answers.lock();
-        if answers.bytes >= MOST && answers.version < version {
-            *answers = Answers::default();
+        let entries = &mut *self.entries.lock();
+        if entries.bytes >= CAPACITY && entries.version < version {
+            *entries = Entries::default();
         }
-        if answers.bytes == 0 {
-            answers.version = version;
+        if entries.bytes == 0 {
+            entries.version = version;
         }
     }
 
-    /// Forgets all answers.
+    /// Empties the cache.
     pub fn clear(&self) {
-        *self.answers.lock() = Answers::default();
+        *self.entries.lock() = Entries::default();
         *self.reviewed.0.lock() = None;
         *self.originals.0.lock() = None;
     }
 
-    /// What `review` returns for the edits between these
-    /// [versions](crate::overlay::Staged::version) of what is staged and what is committed.
+    /// Returns the result of `review`, memoized for these
+    /// [versions](crate::overlay::Staged::version) of the staged and the committed tree.
     pub(in crate::overlay) fn review(
         &self,
         versions: [u64; 2],
@@ -95,7 +95,7 @@ impl ObjectCache {
         self.reviewed.get(versions, review)
     }
 
-    /// What `find` returns for the edits between these versions, as [`review`](Self::review).
+    /// Returns the result of `find`, memoized as in [`review`](Self::review).
     pub(in crate::overlay) fn originals(
         &self,
         versions: [u64; 2],
@@ -104,39 +104,38 @@ impl ObjectCache {
         self.originals.get(versions, find)
     }
 
-    /// What [`programs::save`] returns.
+    /// Calls [`programs::save`] through the cache.
     pub(in crate::overlay) fn save(&self, content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
-        let question = question(content, stored);
-        if let Some(known) = self.answers.lock().by_question.get(&question) {
+        let hash = hash_inputs(content, stored);
+        if let Some(known) = self.entries.lock().by_hash.get(&hash) {
             return Some(known.clone());
         }
         let saved = programs::save(content, stored)?;
-        self.answers.lock().put(question, &saved);
+        self.entries.lock().put(hash, &saved);
         Some(saved)
     }
 }
 
-impl Answers {
-    fn put(&mut self, question: [u8; 32], saved: &Saved) {
-        let bytes = ENTRY
+impl Entries {
+    fn put(&mut self, hash: [u8; 32], object_cache: &Saved) {
+        let bytes = ENTRY_OVERHEAD
             + match saved {
                 Saved::Changed(value) => value.len(),
                 Saved::Same | Saved::AsWritten => 0,
             };
-        let is_new = !self.by_question.contains_key(&question);
-        if is_new && self.bytes.saturating_add(bytes) <= MOST {
-            self.by_question.insert(question, saved.clone());
+        let is_new = !self.by_hash.contains_key(&hash);
+        if is_new && self.bytes.saturating_add(bytes) <= CAPACITY {
+            self.by_hash.insert(hash, saved.clone());
             self.bytes += bytes;
         } else if is_new {
-            self.bytes = MOST; // full
+            self.bytes = CAPACITY; // full
         }
     }
 }
 
-/// A hash of all that an answer depends on.
-fn question(content: &[u8], stored: Option<&[u8]>) -> [u8; 32] {
-    // The length says where the value ends and the text begins. No value is as long as the one
-    // that stands for none.
+/// Hashes all inputs of an entry.
+fn hash_inputs(content: &[u8], stored: Option<&[u8]>) -> [u8; 32] {
+    // The length prefix separates the value from the text. `u64::MAX` means no value.
     let len = stored.map_or(u64::MAX, |stored| stored.len() as u64);
     Sha256::new()
         .chain_update(len.to_le_bytes())
@@ -158,37 +157,37 @@ mod tests {
             panic!("it is an object");
         };
         let saved = ObjectCache::default();
-        let mut answers = Vec::new();
+        let mut entries = Vec::new();
         for _ in 0..2 {
             for stored in [None, Some(&value[..]), Some(b"")] {
                 for content in [one, &two, ""] {
                     let answer = saved.save(content.as_bytes(), stored);
                     assert_eq!(answer, programs::save(content.as_bytes(), stored));
-                    answers.push(answer);
+                    entries.push(answer);
                 }
             }
         }
-        assert_eq!(answers[0], Some(Saved::Changed(value)));
-        assert_eq!(answers[3], Some(Saved::Same));
-        assert!(matches!(answers[4], Some(Saved::Changed(_))));
+        assert_eq!(entries[0], Some(Saved::Changed(value)));
+        assert_eq!(entries[3], Some(Saved::Same));
+        assert!(matches!(entries[4], Some(Saved::Changed(_))));
     }
 
     #[test]
     fn the_first_answers_are_kept_until_something_is_edited() {
         let saved = ObjectCache::default();
         let kept = || {
-            let answers = saved.answers.lock();
-            let mut kept: Vec<u8> = answers.by_question.keys().map(|key| key[0]).collect();
+            let entries = saved.entries.lock();
+            let mut kept: Vec<u8> = entries.by_hash.keys().map(|key| key[0]).collect();
             kept.sort_unstable();
             kept
         };
         saved.begin(7);
         for number in 0..9 {
-            let value = Saved::Changed(vec![0; MOST / 4]);
-            saved.answers.lock().put([number; 32], &value);
+            let value = Saved::Changed(vec![0; CAPACITY / 4]);
+            saved.entries.lock().put([number; 32], &value);
         }
         assert_eq!(kept(), [0, 1, 2]);
-        // What the last commit had left is gone through as well.
+        // A pass also covers the older version of the last commit.
         for version in [0, 7] {
             saved.begin(version);
             assert_eq!(kept(), [0, 1, 2]);

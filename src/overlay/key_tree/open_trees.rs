@@ -1,8 +1,8 @@
-//! The trees of keys that were opened over the mounted snapshot, by inode number.
+//! The open key trees of the mounted snapshot, addressed by inode number.
 //!
-//! A tree is opened by its name before anything else can be asked of it, and stays for the life of
-//! the mount: the kernel may know its nodes. The directories that were visited have slots, as
-//! buckets have in [`Base`](crate::overlay::Base), in a table of their own.
+//! A tree must be opened by name before use, and stays open for the life of the mount because the
+//! kernel may hold its inodes. Visited directories have slots, as buckets do in
+//! [`Base`](crate::overlay::Base), in a separate table.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -20,7 +20,7 @@ use crate::overlay::options::ViewOptions;
 pub struct Trees {
     /// In the order in which they were opened.
     opened: Box<[OnceLock<Opened>]>,
-    /// Held while one is opened, by nobody who answers for anything else.
+    /// Held while a tree is opened. Other requests never take it.
     opening: Mutex<()>,
     dirs: RwLock<Dirs>,
 }
@@ -33,17 +33,17 @@ struct Opened {
     /// The revision that it shows; `None` for the latest.
     revision: Option<i64>,
     tree: Arc<dyn Tree>,
-    /// What it is read from, if the mounted snapshot lacks the revision.
+    /// The state to read from, if the mounted snapshot lacks the revision.
     state: Option<Snapshot>,
 }
 
 impl Opened {
-    /// What the tree is read from. `mounted` is the mounted snapshot.
+    /// Returns the state to read the tree from. `mounted` is the mounted snapshot.
     fn state<'a>(&'a self, mounted: &'a Snapshot) -> &'a Snapshot {
         let Some(state) = &self.state else {
             return mounted;
         };
-        // The mounted snapshot tells of what is lost from here on: they have the same file.
+        // Both map the same file, so the mounted snapshot reports any loss from here on.
         state.map().has_lost_since(0);
         state
     }
@@ -66,18 +66,18 @@ struct Dir {
 /// A directory of a tree.
 #[derive(Clone, Copy)]
 pub struct KeyDir<'a> {
-    /// Its slot.
+    /// The directory's slot.
     pub slot: u32,
     /// The tree.
     pub tree: &'a dyn Tree,
-    /// What it is read from.
+    /// The state to read from.
     pub snapshot: &'a Snapshot,
-    /// Where in the tree.
+    /// The position in the tree.
     pub directory: Directory,
 }
 
 impl<'a> KeyDir<'a> {
-    /// The entry of this name.
+    /// Finds the entry with this file name.
     pub fn find_name(&self, name: &[u8]) -> Option<Element<'a>> {
         self.tree.find_name(self.snapshot, self.directory, name)
     }
@@ -94,17 +94,16 @@ impl Default for Trees {
 }
 
 impl Trees {
-    /// Opens the tree that `program` has under this name in `parent`, if it is not open yet, with
-    /// its segments and values shown as `view` says. `past` knows of older revisions than the
-    /// snapshot. Takes as long as [`Program::open`] and [`HistorySource::state`]: no lock that
-    /// others need may be held.
+    /// Opens the tree `name` of `program` in `parent`, if it is not open yet. `history` supplies
+    /// revisions older than the snapshot's. Takes as long as [`Program::open`] and
+    /// [`HistorySource::state`], so the caller must not hold a lock that others need.
     ///
     /// # Errors
-    /// Why there is none.
+    /// There is no such tree or revision, or too many trees are open.
     pub fn open(
         &self,
         program: &dyn Program,
-        (snapshot, past): (&Snapshot, Option<&dyn HistorySource>),
+        (snapshot, history): (&Snapshot, Option<&dyn HistorySource>),
         parent: Ino,
         name: &[u8],
         view: &ViewOptions,
@@ -118,9 +117,9 @@ impl Trees {
         if !is_free || (parent != Ino::ROOT && revision.is_some()) {
             return Err(OpenError::None);
         }
-        // Before the lock: what is beside the database can take long to read.
-        let older = revision.zip(past);
-        let older = older.map(|(revision, past)| past.state(revision));
+        // Do this before locking: reading the WAL can take long.
+        let older = revision.zip(history);
+        let older = older.map(|(revision, history)| history.state(revision));
         let older = older.transpose()?.flatten();
         let _opening = self.opening.lock();
         if self.position(parent, name).is_some() {
@@ -165,8 +164,7 @@ impl Trees {
         found.map(|(index, _)| index)
     }
 
-    /// The root of the tree called `name` in the directory with the number `slot` of the buckets,
-    /// if it is open.
+    /// Returns the root of the tree `name` in the bucket directory `slot`, if the tree is open.
     pub fn find(&self, slot: u32, name: &[u8]) -> Option<Element<'_>> {
         let parent = match slot {
             ROOT_SLOT => Ino::ROOT,
@@ -176,7 +174,7 @@ impl Trees {
         self.root(Ino::of_tree(self.position(parent, name)?))
     }
 
-    /// The opened tree that `ino` is the root of, as an element of its directory.
+    /// Returns the tree root `ino` as an element of its parent directory.
     fn root(&self, ino: Ino) -> Option<Element<'_>> {
         let opened = self.opened.get(ino.tree()?)?.get()?;
         Some(Element {
@@ -188,13 +186,13 @@ impl Trees {
         })
     }
 
-    /// The directory that the base node `ino` is in, and where its record lies.
+    /// Returns the parent directory of the base node `ino`, and the offset of its record.
     pub fn place<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Option<(KeyDir<'a>, u64)> {
         let (slot, offset) = ino.element()?;
         Some((self.at(snapshot, slot)?, offset))
     }
 
-    /// The state with the most revisions that are known: `snapshot`, or one that has more.
+    /// Returns an open state with more revisions than `snapshot`, or else `snapshot`.
     pub fn longest<'a>(&'a self, snapshot: &'a Snapshot) -> &'a Snapshot {
         let mut states = self.all().filter(|(_, opened)| opened.state.is_some());
         states
@@ -202,7 +200,7 @@ impl Trees {
             .map_or(snapshot, |(_, opened)| opened.state(snapshot))
     }
 
-    /// The tree that edits go to, if it is open, with its root.
+    /// Returns the editable tree and its root, if the tree is open.
     pub fn latest(&self) -> Option<(Ino, &dyn Tree)> {
         let (index, opened) = self.latest_at(Ino::ROOT)?;
         Some((Ino::of_tree(index), &*opened.tree))
@@ -213,18 +211,18 @@ impl Trees {
         self.all().find(|(_, opened)| is_latest(opened))
     }
 
-    /// Whether records of an open tree cannot be read, so that keys may be missing in it.
+    /// Returns true if an open tree has unreadable records, so that keys may be missing.
     pub fn are_damaged(&self) -> bool {
         let mut opened = self.opened.iter().filter_map(OnceLock::get);
         opened.any(|opened| opened.tree.is_damaged())
     }
 
-    /// The root of the tree at the latest revision in `parent`, if it is open.
+    /// Returns the root of the tree at the latest revision in `parent`, if it is open.
     pub fn latest_in(&self, parent: Ino) -> Option<Ino> {
         self.latest_at(parent).map(|(index, _)| Ino::of_tree(index))
     }
 
-    /// Whether the base node `ino` is of another tree than [that](Self::latest).
+    /// Returns true if the base node `ino` is not in the [editable tree](Self::latest).
     pub fn is_pristine(&self, ino: Ino) -> bool {
         let tree = match ino.element() {
             Some((slot, _)) => self
@@ -238,7 +236,7 @@ impl Trees {
         tree.is_none() || tree != self.latest_at(Ino::ROOT).map(|(index, _)| index)
     }
 
-    /// The entry that `ino` is; `None` for a number that was never given out.
+    /// Returns the entry of `ino`; `None` for a number that was never assigned.
     ///
     /// # Errors
     /// Its record cannot be read.
@@ -264,7 +262,7 @@ impl Trees {
         })
     }
 
-    /// The directory `ino`; `None` for a file.
+    /// Returns the directory `ino`; `None` for a file.
     ///
     /// # Errors
     /// Its record cannot be read.
@@ -300,7 +298,7 @@ impl Trees {
         Ok(slot.and_then(|slot| self.at(snapshot, slot)))
     }
 
-    /// Where `ino` is: its directory, and the step that leads from there to it.
+    /// Returns the parent directory of `ino`, and its step in that directory.
     pub fn origin<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Option<(Ino, &'a [u8])> {
         if let Some(index) = ino.tree() {
             let opened = self.opened.get(index)?.get()?;
@@ -313,7 +311,7 @@ impl Trees {
 }
 
 impl Dirs {
-    /// The slot of `dir`; `None` if there are too many.
+    /// Returns the slot of `dir`, assigning one if necessary; `None` if no slot is left.
     fn add(&mut self, dir: Dir) -> Option<u32> {
         if let Some(&slot) = self.by_ino.get(&dir.ino) {
             return Some(slot); // another thread was faster

@@ -1,9 +1,9 @@
-//! What was written to a file.
+//! The staged content of a file.
 //!
-//! The bytes are in the journal before a write returns. So content that was written from start to
-//! end, one write after the other, is not held in memory a second time: it is a list of pieces of
-//! the journal. A short start may be held in memory before the pieces, since many programs write a
-//! line of a header first. All other content is held in memory.
+//! Written bytes are in the journal before the write returns. Sequentially written content is
+//! therefore not held in memory as well: it is a list of pieces (extents) of the journal. A short
+//! head may be held in memory before the pieces, since many programs write a header line first. All
+//! other content is held in memory.
 
 use crate::journal::{ContentReader, Piece, ReadError};
 use std::borrow::Cow;
@@ -30,9 +30,9 @@ enum Bytes {
 #[derive(Debug, Clone)]
 struct Pieces {
     reader: Arc<ContentReader>,
-    /// The start.
+    /// The first bytes, held in memory.
     head: Vec<u8>,
-    /// What follows it; at least one.
+    /// The rest; at least one piece.
     pieces: Vec<Piece>,
 }
 
@@ -44,7 +44,7 @@ impl Pieces {
             .map_or(self.head.len(), |last| last.end() as usize)
     }
 
-    /// Where the first piece starts in the content. A head is short.
+    /// Returns the offset of the first piece in the content. A head is short, so it fits.
     fn start(&self) -> u32 {
         self.head.len() as u32
     }
@@ -71,12 +71,12 @@ impl Content {
         }
     }
 
-    /// There is no byte.
+    /// Returns true if the content is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All bytes; read where they are not in memory.
+    /// Returns all bytes, reading them from the journal if necessary.
     ///
     /// # Errors
     /// They cannot be read back from the journal, or there is no memory for them.
@@ -87,7 +87,7 @@ impl Content {
         }
     }
 
-    /// Whether it starts with these bytes. Reads the journal one piece at a time.
+    /// Checks whether the content starts with `bytes`. Reads the journal one piece at a time.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
@@ -120,7 +120,7 @@ impl Content {
         Ok(true)
     }
 
-    /// Whether it consists of exactly these bytes.
+    /// Checks whether the content equals `bytes`.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
@@ -128,7 +128,7 @@ impl Content {
         Ok(self.len() == bytes.len() && self.starts_with(bytes)?)
     }
 
-    /// Whether the last attempt to read it failed. Reads nothing.
+    /// Returns true if the last attempt to read the content failed. Reads nothing.
     pub fn is_known_lost(&self) -> bool {
         match &self.0 {
             Bytes::InMemory(_) => false,
@@ -136,7 +136,7 @@ impl Content {
         }
     }
 
-    /// All bytes, if they are in memory.
+    /// Returns all bytes, if they are in memory.
     pub fn in_memory(&self) -> Option<&[u8]> {
         match &self.0 {
             Bytes::InMemory(bytes) => Some(bytes),
@@ -144,8 +144,8 @@ impl Content {
         }
     }
 
-    /// What has to be read back from the journal for the `size` bytes at `offset`; `None` if they
-    /// are in memory.
+    /// Returns the part to read from the journal for `size` bytes at `offset`; `None` if the
+    /// content is in memory.
     pub fn part(&self, offset: u64, size: usize) -> Option<Part> {
         let end = offset.saturating_add(size as u64);
         let content = match &self.0 {
@@ -177,12 +177,12 @@ impl Content {
         })
     }
 
-    /// A copy of the bytes with room for `len`.
+    /// Copies all bytes to a buffer with capacity for `len`.
     fn copied(&self, len: usize) -> Result<Vec<u8>, ReadError> {
         self.copied_first(self.len(), len)
     }
 
-    /// A copy of the first `size` bytes with room for `len`.
+    /// Copies the first `size` bytes to a buffer with capacity for `len`.
     fn copied_first(&self, size: usize, len: usize) -> Result<Vec<u8>, ReadError> {
         let mut bytes = Vec::new();
         match &self.0 {
@@ -213,7 +213,7 @@ impl Content {
         Ok(bytes)
     }
 
-    /// A copy of the first `size` bytes, in memory.
+    /// Returns an in-memory copy of the first `size` bytes.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
@@ -221,8 +221,8 @@ impl Content {
         self.copied_first(size, 0).map(Content::from)
     }
 
-    /// Whether the content can stay a list of pieces if `data` is written at `start` and goes to
-    /// the journal `reader`.
+    /// Returns true if the content can remain a list of pieces when `data` is written at `start`
+    /// and appended to the journal of `reader`.
     pub fn takes(&self, start: u64, data: &[u8], reader: &Arc<ContentReader>) -> bool {
         let len = self.len();
         let (is_same, pieces) = match &self.0 {
@@ -238,7 +238,7 @@ impl Content {
             && pieces.saturating_mul(SHORT) <= len.saturating_add(data.len())
     }
 
-    /// Takes the memory that [`append`](Self::append) needs for `len` bytes.
+    /// Reserves the memory that [`append`](Self::append) needs for `len` bytes.
     ///
     /// # Errors
     /// [`ReadError::NoMemory`].
@@ -249,7 +249,8 @@ impl Content {
         Ok(())
     }
 
-    /// Adds `data`, which it [takes](Self::takes) and which lies at `at` in the journal `reader`.
+    /// Appends `data`, which is at offset `at` in the journal of `reader`. [`takes`](Self::takes)
+    /// must have accepted it.
     pub fn append(&mut self, reader: &Arc<ContentReader>, at: u64, data: &[u8]) {
         let start = self.len() as u32;
         let new = Piece::of(data, at, start);
@@ -277,7 +278,7 @@ impl Content {
         Ok(())
     }
 
-    /// A copy that has the bytes in memory, with room for `len`.
+    /// Returns an in-memory copy with capacity for `len` bytes.
     ///
     /// # Errors
     /// As [`bytes`](Self::bytes).
@@ -285,7 +286,7 @@ impl Content {
         self.copied(len).map(Content::from)
     }
 
-    /// All bytes, to change them, if they [are in memory](Self::load).
+    /// Returns the bytes for modification, if they [are in memory](Self::load).
     pub fn in_memory_mut(&mut self) -> Option<&mut Vec<u8>> {
         match &mut self.0 {
             Bytes::InMemory(bytes) => Some(bytes),
@@ -304,7 +305,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// The offset of its first byte.
+    /// Returns the offset of the part in the content.
     pub fn start(&self) -> u64 {
         self.start.into()
     }

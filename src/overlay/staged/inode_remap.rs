@@ -1,12 +1,11 @@
 //! New inode numbers for files whose content was discarded.
 //!
-//! The kernel remembers how long a file is, and takes the length from us only at certain moments.
-//! If a file fell back to shorter content under its old number, a READ that is under way just then
-//! would be filled up with zeros to the old length, and an append would leave a gap. So the file
-//! gets a new number. Requests with the old one are refused from that moment on, and whoever looks
-//! the name up meets a file that the kernel knows nothing of.
+//! The kernel caches a file's size and refreshes it only at certain points. If a file reverted to
+//! shorter content under its old number, a READ in flight would be padded with zeros to the old
+//! size, and an append would leave a gap. So the file gets a new number. Requests for the old one
+//! are refused, and the next lookup returns an inode for which the kernel has cached nothing.
 //!
-//! The tree itself goes on with the first number of a node, which says where its element is.
+//! The tree itself keeps using a node's original number, which locates its element.
 
 use crate::overlay::ino::Ino;
 use std::collections::HashMap;
@@ -21,24 +20,24 @@ pub struct InodeRemap {
 }
 
 impl InodeRemap {
-    /// Gives the file `ino` the number `number`, which nothing ever had.
+    /// Assigns `number`, which must never have been used, to the file `ino`.
     pub fn renumber(&mut self, ino: Ino, number: Ino) {
         self.latest.insert(ino, number);
         self.files.insert(number, ino);
     }
 
-    /// The number that the kernel has for the node `ino`.
+    /// Returns the kernel's number for the node `ino`.
     pub fn of(&self, ino: Ino) -> Ino {
         self.latest.get(&ino).copied().unwrap_or(ino)
     }
 
-    /// The node for which the kernel got `number`; `None` if it has another number now.
+    /// Returns the node with the kernel's `number`; `None` if it was renumbered since.
     pub fn node(&self, number: Ino) -> Option<Ino> {
         let ino = self.first(number);
         (self.of(ino) == number).then_some(ino)
     }
 
-    /// The node that has, or once had, this number.
+    /// Returns the node that has, or once had, `number`.
     pub fn first(&self, number: Ino) -> Ino {
         self.files.get(&number).copied().unwrap_or(number)
     }

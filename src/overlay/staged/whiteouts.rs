@@ -1,17 +1,17 @@
-//! The keys of a directory that are deleted: a set of keys in order, in little memory.
+//! The deleted keys of a directory: a prefix-compressed sorted set.
 //!
-//! Keys that are deleted together mostly follow each other, as in a listing, and begin alike. They
-//! are kept in blocks of neighbours, and in a block each key but the first by what differs from the
-//! one before it: the length of what they share, the length of the rest (both as `varint` has it),
-//! and the rest. So a key takes some 10 bytes, not the 130 that it would take in a tree of its own.
-//! Nothing here is read from a database but the keys.
+//! Keys that are deleted together are usually adjacent and share a prefix. They are stored in
+//! blocks, in which each key after the first is front-coded: the length of the prefix shared with
+//! the previous key, the length of the suffix (both as `varint`), and the suffix. A key takes about
+//! 10 bytes instead of 130 in a `BTreeSet`. Only the keys come from a database, so the encoding is
+//! trusted.
 
 use crate::codec::varint;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Most keys of a block. A look-up reads all of them.
-const MOST_KEYS: usize = 64;
+/// Most keys of a block. A lookup reads all of them.
+const MAX_KEYS: usize = 64;
 /// A block with this many bytes after its first key is full. This matters for long keys.
 const FULL: usize = 4096;
 
@@ -32,12 +32,12 @@ struct Block {
 }
 
 impl Whiteouts {
-    /// There is no key.
+    /// Returns true if the set is empty.
     pub fn is_empty(&self) -> bool {
         self.blocks.is_empty()
     }
 
-    /// Whether `key` is one of them.
+    /// Returns true if the set contains `key`.
     pub fn contains(&self, key: &[u8]) -> bool {
         let Some((first, block)) = self.block_of(key) else {
             return false;
@@ -51,7 +51,7 @@ impl Whiteouts {
         false
     }
 
-    /// The block that `key` is in, if it is in one.
+    /// Returns the block whose key range includes `key`.
     fn block_of(&self, key: &[u8]) -> Option<(&[u8], &Block)> {
         let (first, block) = self.blocks.range::<[u8], _>(up_to(key)).next_back()?;
         (key <= &block.last[..]).then_some((first, block))
@@ -120,7 +120,7 @@ impl Whiteouts {
         }
     }
 
-    /// The keys from `from` on, in order.
+    /// Returns the keys from `from` on, in order.
     pub fn range<'a>(&'a self, from: Bound<&[u8]>) -> impl Iterator<Item = Vec<u8>> + use<'a> {
         let start = match from {
             Bound::Included(key) | Bound::Excluded(key) => self.block_of(key),
@@ -152,7 +152,7 @@ impl Block {
     }
 
     fn is_full(&self) -> bool {
-        self.count >= MOST_KEYS || self.rest.len() >= FULL
+        self.count >= MAX_KEYS || self.rest.len() >= FULL
     }
 
     /// Adds `key`, which comes after all others.
@@ -168,7 +168,7 @@ impl Block {
         self.count += 1;
     }
 
-    /// The keys of this block, whose first is `first`.
+    /// Iterates over the keys of this block, whose first key is `first`.
     fn keys(&self, first: &[u8]) -> Keys<'_> {
         Keys {
             key: first.to_vec(),
@@ -181,7 +181,7 @@ impl Block {
 /// The keys of a block.
 struct Keys<'a> {
     key: Vec<u8>,
-    /// What follows `key`.
+    /// The encoded keys after `key`.
     rest: &'a [u8],
     /// `key` was returned.
     started: bool,

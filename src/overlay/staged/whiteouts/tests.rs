@@ -1,11 +1,11 @@
-//! A set of keys, beside a plain one.
+//! Tests `Whiteouts` against a `BTreeSet`.
 
 use super::*;
 use crate::view::testing::Rng;
 use std::collections::BTreeSet;
 
 impl Whiteouts {
-    /// What must hold between and in the blocks; answers the bytes that they take.
+    /// Asserts the invariants of the blocks and returns their size in bytes.
     fn verify(&self) -> usize {
         let (mut bytes, mut before): (_, Option<Vec<u8>>) = (0, None);
         for (first, block) in &self.blocks {
@@ -13,7 +13,7 @@ impl Whiteouts {
             assert_eq!(keys[0], **first);
             assert_eq!(keys.last(), Some(&block.last));
             assert_eq!(keys.len(), block.count);
-            assert!(block.count <= MOST_KEYS);
+            assert!(block.count <= MAX_KEYS);
             assert!(keys.is_sorted_by(|a, b| a < b));
             assert!(before < Some(keys[0].clone()));
             before = Some(block.last.clone());
@@ -24,8 +24,7 @@ impl Whiteouts {
     }
 }
 
-/// Keys that follow each other, that begin alike in places, and that have nothing to do with each
-/// other.
+/// Returns a random key: sequential, with a long shared prefix, or unrelated to the others.
 fn key(rng: &mut Rng) -> Vec<u8> {
     let n = rng.below(700);
     match rng.below(4) {
