@@ -58,28 +58,30 @@ impl Form {
         let raw = match self {
             Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => true,
             Form::Text => false,
-            Form::Objects(_) => match (object_cache.save(&content, previous.as_deref()), previous) {
-                (Some(Saved::Same), Some(previous)) => {
-                    return Stored {
-                        bytes: previous,
-                        note: Note::Unchanged,
-                    };
+            Form::Objects(_) => {
+                match (object_cache.save(&content, previous.as_deref()), previous) {
+                    (Some(Saved::Same), Some(previous)) => {
+                        return Stored {
+                            bytes: previous,
+                            note: Note::Unchanged,
+                        };
+                    }
+                    (Some(Saved::Changed(bytes)), _) => {
+                        return Stored {
+                            bytes: Cow::Owned(bytes),
+                            note: Note::AsWritten,
+                        };
+                    }
+                    // The reason for the refusal is reported with the warnings.
+                    (None, _) => {
+                        return Stored {
+                            bytes: content,
+                            note: Note::AsWritten,
+                        };
+                    }
+                    (Some(_), previous) => return text::stored_of(content, previous, false),
                 }
-                (Some(Saved::Changed(bytes)), _) => {
-                    return Stored {
-                        bytes: Cow::Owned(bytes),
-                        note: Note::AsWritten,
-                    };
-                }
-                // The reason for the refusal is reported with the warnings.
-                (None, _) => {
-                    return Stored {
-                        bytes: content,
-                        note: Note::AsWritten,
-                    };
-                }
-                (Some(_), previous) => return text::stored_of(content, previous, false),
-            },
+            }
         };
         text::stored_of(content, previous, raw)
     }

@@ -61,7 +61,7 @@ impl Committing<'_> {
         let now = LastCommit::new(Arc::clone(staged), appended, &done, disk).unwrap_or_else(|e| {
             log::error!(
                 "cannot read back the committed data ({e}), so no more edits are accepted. \
-                                    Unmount and run `boltfs check`"
+                 Unmount and run `boltfs check`"
             );
             self.seal();
             LastCommit::unreadable(Arc::clone(staged))

@@ -109,7 +109,7 @@ impl Vfs {
         };
         let line = format!(
             "{}: a write through a memory mapping was rejected ({why}). Check the content and \
-                        repeat the change",
+             repeat the change",
             self.shown_path(&path)
         );
         let mut known = self.findings.lock();
@@ -143,7 +143,7 @@ impl Vfs {
         let database = &self.options.about.database;
         log::warn!(
             "damage in {line}. Reading that part gives an input/output error; everything else can \
-                        be read. Full list: boltfs check {database}"
+             be read. Full list: boltfs check {database}"
         );
         let mut known = self.findings.lock();
         known.add(Some(page), line);
@@ -178,7 +178,7 @@ impl Vfs {
             let title = self.base.program().map_or("a program", Program::title);
             log::warn!(
                 "records of {title} are damaged: keys may be missing or show an older value. \
-                                Details: boltfs check {}",
+                 Details: boltfs check {}",
                 self.options.about.database
             );
         }

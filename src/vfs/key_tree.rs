@@ -167,7 +167,7 @@ impl Vfs {
         }
         log::warn!(
             "{key}/ is read-only in this mount because {other}/, another view of the same data, \
-                        was edited: unmount or discard first"
+             was edited: unmount or discard first"
         );
         Err(Error::ReadOnly)
     }

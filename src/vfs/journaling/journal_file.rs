@@ -121,8 +121,8 @@ impl ActiveJournal {
         if !std::mem::replace(&mut self.warned_in_memory, true) {
             log::warn!(
                 "no journal can be written next to the database ({e}): edits are kept only in \
-                                memory and are lost if boltfs is killed before they are committed. fsync fails \
-                                until a journal can be written"
+                 memory and are lost if boltfs is killed before they are committed. fsync fails \
+                 until a journal can be written"
             );
         }
     }

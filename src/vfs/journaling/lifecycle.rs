@@ -168,7 +168,7 @@ impl Vfs {
         site.renew(mover)?;
         log::warn!(
             "the disk failed to sync {}; the journal was rewritten to a new file, which took its \
-                        place",
+             place",
             site.path.maybe_quote()
         );
         Ok(())
