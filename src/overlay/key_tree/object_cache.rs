@@ -117,7 +117,7 @@ impl ObjectCache {
 }
 
 impl Entries {
-    fn put(&mut self, hash: [u8; 32], object_cache: &Saved) {
+    fn put(&mut self, hash: [u8; 32], saved: &Saved) {
         let bytes = ENTRY_OVERHEAD
             + match saved {
                 Saved::Changed(value) => value.len(),

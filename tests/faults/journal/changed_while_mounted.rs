@@ -152,15 +152,15 @@ fn each_lost_key_is_named_once_as_root() {
              for n in 1 2 3; do for key in one two; do if cat mnt/b/$key; then exit 9; fi; done; \
              cat mnt/.boltfs/pending || true; done 2> tried
              for key in one two; do echo again > mnt/b/$key; done
-             boltfs status mnt > status; boltfs umount mnt; wait; grep 'what was written' log; \
+             boltfs status mnt > status; boltfs umount mnt; wait; grep 'the data written' log; \
              grep -c lost status || true"
         ));
         let second = "the journal was truncated by another program";
         let told = |key: &str, why: &str| {
             format!(
-                "boltfs: what was written to b/{key} cannot be read back from the journal ({why}). \
-                 It reads as an input/output error, and nothing is committed before it is written \
-                 again, removed, or given its old value again (see .boltfs/base)\n"
+                "boltfs: the data written to b/{key} cannot be read back from the journal \
+                 ({why}). Reading the file gives an input/output error. Nothing is committed \
+                 until you rewrite it, remove it, or restore its old value from .boltfs/base\n"
             )
         };
         let wanted = told("one", why) + &told("two", second) + "0\n";
