@@ -430,7 +430,7 @@ end");
             .expect_success()
     };
     let said = commit().stderr;
-    let note = "lacks what a program has changed in its mapping (read-only)";
+    let note = "a write through a memory mapping was rejected (read-only)";
     assert!(said.contains("1 deleted") && said.contains(note), "{said}");
     assert!(!commit().stderr.contains(note));
 }

@@ -132,8 +132,8 @@ fn each_damaged_place_is_reported_once() {
     let shown = case.db().display().to_string();
     let words = format!(
         "boltfs: warning: damage in bucket bad: page 9 is all zeros (a write that never reached \
-         the disk). What lies there reads as an input/output error, the rest is served. All of it: \
-         boltfs check {shown}\n"
+         the disk). Reading that part gives an input/output error; everything else can be read. \
+         Full list: boltfs check {shown}\n"
     );
     assert_eq!(said(&case), words);
     let status = case.boltfs(&["status", "mnt"]).expect_success().text();
