@@ -57,7 +57,7 @@ impl Vfs {
             Op::Rmdir { at } => {
                 let (parent, key) = replayed.entry(at)?;
                 match self.remove(parent, key, Kind::Directory) {
-                    // It was empty when the last commit was made.
+                    // The directory was empty at the last commit, so it was not stored.
                     Err(Error::NotFound) if parent.is_in_tree() => Ok(()),
                     removed => removed,
                 }

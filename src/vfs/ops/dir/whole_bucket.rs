@@ -157,7 +157,7 @@ impl Vfs {
 }
 
 /// Returns true if `found` is a bucket in which nothing but deletions is staged. Staged nodes at
-/// any depth have an entry in each directory above them, so one level tells.
+/// any depth have an entry in each directory above them, so checking one level is enough.
 fn can_drop(staged: &Staged, found: &Found<'_>) -> bool {
     let mut entries = staged.entries(found.ino, Bound::Unbounded);
     found.kind == Kind::Directory
