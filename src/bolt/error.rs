@@ -285,7 +285,7 @@ impl fmt::Display for OpenError {
             OpenError::MetasLost { data } => write!(
                 f,
                 "the file starts with {data} zero bytes, where the two meta pages of a bbolt \
-                 database lie: they are lost, or it never was one. Data lies behind them"
+                 database lie: they are lost, or it never was one. Data follows them"
             ),
             OpenError::NotBolt => write!(f, "not a bbolt database"),
             OpenError::BigEndian => write!(

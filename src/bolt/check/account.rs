@@ -1,10 +1,10 @@
-//! What a walk notes and finds: which pages are used, which twice, and in which bucket.
+//! Page accounting during a check: which pages are used, which twice, and by which bucket.
 
 use super::report::{Kind, Place, Severity};
 use super::walk::{Nest, Walker};
 
 impl Walker<'_, '_> {
-    /// Marks a page as used; `false` if it was.
+    /// Marks a page as used. Returns `false` if it was already marked.
     pub(super) fn claim(&mut self, pgid: u64) -> bool {
         if !self.ground.claimed.insert(pgid) {
             return false;
@@ -29,9 +29,9 @@ impl Walker<'_, '_> {
         true
     }
 
-    /// The run that starts at `pgid` was entered before.
+    /// Reports that the run starting at `pgid` was reached twice.
     pub(super) fn note_shared(&mut self, pgid: u64) {
-        // A search through a deep stack for each of many findings would never end.
+        // Searching a deep stack for each of many findings would take too long.
         let cycle = !self.findings.is_full(Severity::Error)
             && self.stack.iter().any(|f| f.page.pgid() == pgid);
         if cycle {
@@ -55,7 +55,7 @@ impl Walker<'_, '_> {
         });
     }
 
-    /// The current leaf page is at `level`.
+    /// Records that the current leaf page is at `level`, and reports uneven depth.
     pub(super) fn leaf_at(&mut self, pgid: u64, level: u32) {
         let Some(nest) = self.nests.last_mut() else {
             return;
@@ -94,8 +94,8 @@ impl Walker<'_, '_> {
     }
 }
 
-/// The bucket that is innermost. Names are cut where they would take memory out of all proportion
-/// to what is ever shown of them.
+/// Returns the path of the innermost bucket. Names are truncated if they would take far more memory
+/// than is ever shown of them.
 fn path(nests: &[Nest<'_>]) -> Place {
     const WHOLE: usize = 64 << 10;
     const ALL_WHOLE: usize = 1 << 20;

@@ -1,8 +1,9 @@
-//! A check of what one transaction has changed.
+//! Incremental check of the pages that one transaction has changed.
 //!
-//! A commit keeps most pages of a sound state by reference. So the new state is sound if its new
-//! pages are, and if each page that it keeps has one place in it: what is below that was checked
-//! with the old state. Both trees are walked from the root as far as they differ.
+//! A copy-on-write commit shares most pages with its base. If the base is consistent, the new state
+//! is consistent when its new pages are and each shared page is referenced exactly once: the
+//! subtrees below shared pages were checked with the base. Both B+trees are walked from the root
+//! only as far as they differ.
 
 use super::preflight::{Ground, StoredList};
 use super::report::{Findings, Severity, show_pages};
@@ -12,15 +13,15 @@ use crate::bolt::free::FreePages;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::Snapshot;
 
-/// Checks the state `now`, which a transaction has made of `base`. `known` are the pages that the
-/// tree of `base` reaches: a check has found that one sound. `new` pages were written. Reads the
-/// pages of either state that the other one does not have.
+/// Checks the state `now`, which a transaction produced from `base`. `known` holds the pages
+/// reachable in `base`, which must have passed a check. `new` holds the pages that the transaction
+/// wrote. Reads only pages that the two states do not share.
 ///
 /// # Returns
-/// The pages that the tree of `now` reaches.
+/// The pages reachable in `now`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// A description of the inconsistency.
 pub fn check_changed(
     now: &Snapshot,
     base: &Snapshot,
@@ -34,7 +35,7 @@ pub fn check_changed(
 /// the report spares it from reading the replaced leaves of `base` again.
 ///
 /// # Errors
-/// As there.
+/// As [`check_changed`].
 pub fn check_changed_since(
     now: &Snapshot,
     base: &Snapshot,
@@ -75,8 +76,8 @@ fn check(
     Ok(used)
 }
 
-/// Walks the tree of `snapshot` down to pages of `known`. Returns all that it met, and which of
-/// them are such pages.
+/// Walks the tree of `snapshot`, stopping at pages in `known`. Returns all pages reached, and those
+/// of them that are in `known`.
 fn walk(
     snapshot: &Snapshot,
     list: &StoredList,
@@ -105,7 +106,7 @@ fn judge(findings: &Findings) -> Result<(), String> {
     errors.next().map_or(Ok(()), |found| Err(found.to_string()))
 }
 
-/// The pages of `one` that `other` does not have.
+/// Returns the pages of `one` that are not in `other`.
 fn without(one: &PageSet, other: &PageSet) -> PageSet {
     let mut left = PageSet::new();
     left.extend(one.iter().filter(|&page| !other.contains(page)));

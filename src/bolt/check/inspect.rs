@@ -1,5 +1,5 @@
-//! One page as a whole: are its elements inside it, apart, in order, and what the branch above
-//! says?
+//! Checks of a single page: its elements must be in bounds, disjoint, sorted, and within the key
+//! range that the parent branch page assigns.
 
 use super::super::error::{Error, Result};
 use super::super::limits::{MAX_ELEMENT, MAX_KEY};
@@ -7,7 +7,7 @@ use super::super::page::{BUCKET_FLAG, HEADER, MAX_COUNT, Page};
 use super::report::{Kind, show_key};
 use super::walk::{Bounds, Seen, Walker};
 
-/// How the data of a page lies.
+/// The layout of a page's data area.
 struct Layout {
     /// Where the next item starts if items are packed.
     next: usize,
@@ -24,13 +24,13 @@ impl Layout {
     }
 }
 
-/// What the elements of a page are.
+/// A summary of a page's elements.
 struct Scan<'a> {
     layout: Layout,
     keys: Keys<'a>,
     buckets: usize,
     plain: u64,
-    /// An element was unreadable, and reported: what it occupies is not known.
+    /// True if an element was unreadable (and reported), so its extent is unknown.
     broken: bool,
     /// A key with unknown flags, and the flags.
     strange: Option<(&'a [u8], u32)>,
@@ -40,7 +40,7 @@ struct Scan<'a> {
     too_long: Option<&'a [u8]>,
 }
 
-/// Element `index`: its key, the length of key and value, and its flags if it is of a leaf.
+/// Returns the key, the combined key and value length, and any leaf flags of element `index`.
 fn item<'a>(page: &Page<'a>, index: usize) -> Result<(&'a [u8], usize, Option<u32>)> {
     if page.is_leaf() {
         let e = page.leaf(index)?;
@@ -51,13 +51,13 @@ fn item<'a>(page: &Page<'a>, index: usize) -> Result<(&'a [u8], usize, Option<u3
     }
 }
 
-/// Where `part` starts in `page`, of which it is a part.
+/// Returns the offset of the subslice `part` in `page`.
 fn start(page: &Page<'_>, part: &[u8]) -> usize {
     part.as_ptr() as usize - page.bytes().as_ptr() as usize
 }
 
 impl<'a> Walker<'_, 'a> {
-    /// Looks at the whole of `page`.
+    /// Runs all checks on `page`.
     pub(super) fn inspect(&mut self, page: &Page<'a>, bounds: Bounds<'a>) -> Seen {
         let mut scan = self.scan(page);
         self.counts.keys += scan.plain;
@@ -70,7 +70,7 @@ impl<'a> Walker<'_, 'a> {
             let (last, below) = (scan.keys.last, bounds.below);
             self.bucket(Kind::Unreadable, page.pgid(), || {
                 let from = last.map_or("all keys".to_owned(), |key| {
-                    format!("the keys behind {}", show_key(key))
+                    format!("the keys after {}", show_key(key))
                 });
                 let to = below.map_or(String::new(), |key| {
                     format!(", to before {},", show_key(key))
@@ -91,8 +91,7 @@ impl<'a> Walker<'_, 'a> {
         }
     }
 
-    /// Looks at the first and the last key of a page whose content is known: the branch above may
-    /// be a new one.
+    /// Checks the first and last key of an already checked page, whose parent may be new.
     pub(super) fn inspect_ends(&mut self, pgid: u64, bounds: &Bounds<'a>) {
         let Ok(page) = self.ground.snapshot.page(pgid) else {
             return;
@@ -193,7 +192,7 @@ impl<'a> Walker<'_, 'a> {
         }
     }
 
-    /// Verifies Verifies P4 to P6.
+    /// Verifies P4 to P6.
     fn shape(&mut self, page: &Page<'a>, bounds: &Bounds<'a>) {
         let pgid = page.pgid();
         match (page.is_leaf(), page.count()) {
@@ -226,19 +225,19 @@ impl<'a> Walker<'_, 'a> {
                 "what is below it"
             };
             match last {
-                Some(key) => format!("{e}, behind {}; {what} cannot be read", show_key(key)),
+                Some(key) => format!("{e}, after {}; {what} cannot be read", show_key(key)),
                 None => format!("{e}; {what} cannot be read"),
             }
         });
     }
 
-    /// Verifies Verifies P1 to P3 and P7.
+    /// Verifies P1 to P3 and P7.
     fn order(&mut self, pgid: u64, keys: &Keys<'_>, bounds: &Bounds<'_>) {
         if let Some((index, key, previous)) = keys.offender {
             let more = keys.out_of_order - 1;
             self.bucket(Kind::KeyOrder, pgid, || {
                 let (a, b) = (show_key(key), show_key(previous));
-                let relation = if key == previous { "again" } else { "behind" };
+                let relation = if key == previous { "again" } else { "after" };
                 let more = match more {
                     0 => String::new(),
                     n => format!(", and {n} more"),
@@ -286,7 +285,7 @@ impl<'a> Walker<'_, 'a> {
         }
     }
 
-    /// The run, or the inline page, is as long as its content needs, and zero after it.
+    /// Verifies that the run or inline page is as long as its content needs, and zero-padded.
     fn extent(&mut self, page: &Page<'a>, used: usize, inline: bool) {
         let (pgid, len) = (page.pgid(), page.bytes().len());
         if inline {
@@ -313,15 +312,15 @@ impl<'a> Walker<'_, 'a> {
         if behind.iter().take(64).any(|&b| b != 0) {
             self.bucket(Kind::Gaps, pgid, || {
                 format!(
-                    "page {pgid} has data behind its last item: a size on it may have been \
+                    "page {pgid} has data after its last item: a size on it may have been \
                      altered, and a value be shorter than it was"
                 )
             });
         }
     }
 
-    /// Looks at data that does not lie in the order of the elements; `true` if elements share
-    /// bytes. `broken` if there are gaps because elements are unreadable.
+    /// Checks data that is not stored in element order. Returns `true` if elements overlap.
+    /// `broken` means that unreadable elements explain the gaps.
     fn unpacked(&mut self, page: &Page<'a>, broken: bool) -> bool {
         let pgid = page.pgid();
         let mut items: Vec<(usize, usize)> = (0..page.count())
@@ -340,7 +339,7 @@ impl<'a> Walker<'_, 'a> {
         } else if !broken {
             self.bucket(Kind::Gaps, pgid, || {
                 format!(
-                    "page {pgid} does not hold its data one behind the other, as bbolt writes it: \
+                    "page {pgid} does not hold its data contiguously, as bbolt writes it: \
                      a size on it may have been altered, and a value be shorter than it was"
                 )
             });
@@ -349,17 +348,17 @@ impl<'a> Walker<'_, 'a> {
     }
 }
 
-/// The keys of a page, one after the other.
+/// The state of the key order check for one page.
 #[derive(Default)]
 struct Keys<'a> {
     first: Option<&'a [u8]>,
     last: Option<&'a [u8]>,
-    /// The greatest, if not the last: that of a page out of order.
+    /// The greatest key, if the page is unsorted and it is not the last.
     highest: Option<&'a [u8]>,
     /// Index of an empty key.
     empty: Option<usize>,
     out_of_order: usize,
-    /// The first key that is not greater than the one before it, and that one.
+    /// The first key that is not greater than its predecessor, and the predecessor.
     offender: Option<(usize, &'a [u8], &'a [u8])>,
 }
 

@@ -1,4 +1,4 @@
-//! A set of page numbers that several threads fill at once.
+//! A concurrent set of page IDs.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,16 +11,16 @@ const BLOCK: u64 = WORDS as u64 * 64;
 
 type Words = Box<[AtomicU64; WORDS]>;
 
-/// Page numbers below a bound, in blocks that take memory only once they have a member.
+/// A bounded set of page IDs, stored in lazily allocated blocks.
 ///
-/// The order in which threads see each other's members is of no matter, only that each page is
-/// new to exactly one of them: relaxed read-modify-writes do.
+/// Relaxed read-modify-write operations suffice: the order in which threads see insertions does not
+/// matter, only that each page is new to exactly one thread.
 pub(super) struct Marks {
     blocks: Vec<OnceLock<Words>>,
 }
 
 impl Marks {
-    /// The empty set of pages below `end`.
+    /// Creates an empty set for pages below `end`.
     pub(super) fn new(end: u64) -> Marks {
         let blocks = end.div_ceil(BLOCK);
         Marks {
@@ -38,7 +38,7 @@ impl Marks {
         words[(pgid % BLOCK / 64) as usize].fetch_or(bit, Relaxed) & bit == 0
     }
 
-    /// The members as a plain set.
+    /// Copies the members into a [`PageSet`].
     pub(super) fn to_set(&self) -> PageSet {
         let mut set = PageSet::new();
         for (n, block) in self.blocks.iter().enumerate() {

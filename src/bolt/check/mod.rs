@@ -1,13 +1,12 @@
-//! Checks that a committed tree is sound. It looks for all that `bbolt check` looks for, and for
-//! more.
+//! The consistency check. Finds all corruption that `bbolt check` finds, and more.
 //!
-//! A check reads everything that a meta reaches, once, and decides what each page of the file is:
-//! used, stored freelist, free, or leaked. It trusts nothing. It ends on any file, and needs memory
-//! for a few bits a page and for a bounded number of findings.
+//! A check reads every page reachable from a meta page once, and classifies each page of the file
+//! as used, freelist, free or leaked. It trusts nothing and terminates on any file. It needs a few
+//! bits of memory per page, plus a bounded number of findings.
 //!
-//! All processors walk a sound tree together. As soon as one of them finds something to report, one
-//! thread starts the walk again alone. That thread knows where it is, so the report names the
-//! bucket of each finding and is the same each time.
+//! The B+tree is first walked in parallel. As soon as a thread finds a problem, the walk restarts
+//! on a single thread. That walk tracks its path, so the report is deterministic and names the
+//! bucket of each finding.
 
 mod account;
 mod changed;
@@ -38,63 +37,62 @@ use walk::{Task, Walker};
 const TICK: u64 = 1024;
 /// Databases of fewer pages are not worth a second thread.
 const WORTH_THREADS: u64 = 2048;
-/// Parts of the tree for each thread, so that none waits long for the last one.
+/// Number of tasks per thread, so that no thread waits long for the last one.
 const PARTS: usize = 32;
 
-/// How to check.
+/// Options for [`check`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
-    /// Number of threads for a sound tree. 0: as many as are worth it, at most one a processor.
+    /// Number of threads for the parallel walk. 0 chooses automatically, at most one per CPU.
     pub threads: usize,
-    /// Walk the state of the other meta even if this one is sound. If this one is not, the other
-    /// is always walked.
+    /// Also check the state of the other meta page when this state is consistent. If this state is
+    /// corrupted, the other is always checked.
     pub other_meta: bool,
-    /// Recognises what a program has put after the pages in use.
+    /// Identifies data that an application has appended after the pages in use.
     pub trailing: Option<DescribeTrailing>,
 }
 
-/// How far a check has come.
+/// The progress of a check.
 #[derive(Debug, Clone, Copy)]
 pub struct Progress {
-    /// Runs of pages that were looked at.
+    /// Number of runs checked so far.
     pub done: u64,
-    /// Pages that the check may have to look at: at least as many as runs.
+    /// An upper bound on the number of runs to check.
     pub pages: u64,
 }
 
-/// What a check found.
+/// The result of a check.
 #[derive(Debug)]
 pub struct Report {
     /// All findings, worst first.
     pub findings: Findings,
-    /// What the database consists of.
+    /// Page, bucket and key counts.
     pub counts: Counts,
-    /// The pages that the tree reaches, continuation pages included, the freelist's own not.
+    /// The reachable pages, including overflow pages and excluding the freelist's own pages.
     pub reachable: PageSet,
-    /// The pages that are proven to be free: nothing reaches them, and they are not the stored
-    /// freelist's own. `None` where damage leaves it uncertain what is in use.
+    /// The pages proven to be free: unreachable, and not holding the freelist itself. `None` if
+    /// corruption makes it uncertain which pages are in use.
     pub free: Option<FreePages>,
-    /// Pages from the high-water mark on that something damaged refers to, or claims for its run. A
-    /// writer must avoid them, or the damaged reference would lead to new content.
+    /// Pages past the high-water mark that a corrupted page refers to or claims as overflow. A
+    /// writer must avoid them, or the dangling reference would point to new content.
     pub dangling: PageSet,
-    /// Everything that can be reached was reached, and no page that can be read was reached twice:
-    /// each page has one user.
+    /// True if the walk followed every reference and reached no readable page twice.
     pub unshared: bool,
-    /// The stored freelist is right, or none is stored. Leaked pages do not make it wrong.
+    /// True if the stored freelist is correct, or none is stored. Leaked pages do not count.
     pub freelist_ok: bool,
-    /// The state of the other meta, if it was looked at.
+    /// The state of the other meta page, if it was checked.
     pub other: Option<OtherMeta>,
-    /// How often the tree was walked: once if there is nothing to report about it.
+    /// Number of times the tree was walked: once if there was nothing to report.
     pub walks: u32,
 }
 
 impl Report {
-    /// No error and no warning.
+    /// Returns true if there are no errors and no warnings.
     pub fn is_sound(&self) -> bool {
         self.worst() < Some(Severity::Warning)
     }
 
-    /// The severity of the worst finding.
+    /// Returns the severity of the worst finding.
     pub fn worst(&self) -> Option<Severity> {
         [Severity::Error, Severity::Warning, Severity::Note]
             .into_iter()
@@ -102,41 +100,41 @@ impl Report {
     }
 }
 
-/// The other meta of a file, and whether its state can be used.
+/// The meta page that the checked snapshot does not use.
 #[derive(Debug)]
 pub struct OtherMeta {
     /// Its slot, 0 or 1.
     pub slot: u8,
-    /// What was found out about it.
+    /// The result of checking its state.
     pub state: OtherState,
 }
 
-/// What was found out about the other meta.
+/// The result of checking the other meta page.
 #[derive(Debug)]
 pub enum OtherState {
     /// The record itself is damaged.
     Invalid(MetaError),
-    /// The record is right, and what it describes cannot be opened.
+    /// The record is valid, but its state cannot be opened.
     Unusable(Error),
     /// Its tree was walked.
     Walked {
-        /// Its transaction.
+        /// The transaction ID.
         txid: u64,
-        /// Findings of severity error in its tree.
+        /// Number of errors in the tree.
         errors: u64,
-        /// Of severity warning.
+        /// Number of warnings in the tree.
         warnings: u64,
     },
 }
 
 impl OtherMeta {
-    /// All content of its state can be read.
+    /// Returns true if all content of the other state is readable.
     pub fn is_sound(&self) -> bool {
         matches!(self.state, OtherState::Walked { errors: 0, .. })
     }
 }
 
-/// Whether a check of `snapshot` takes so little time (0.1 s) that nobody notices.
+/// Returns true if checking `snapshot` is expected to be unnoticeably fast (about 0.1 s).
 pub fn is_quick(snapshot: &Snapshot) -> bool {
     const QUICKLY_READ: u64 = 128 << 20;
     snapshot
@@ -147,7 +145,7 @@ pub fn is_quick(snapshot: &Snapshot) -> bool {
 
 /// Checks the state of `snapshot`, which may have been opened with `allow_truncated`.
 pub fn check(snapshot: &Snapshot, options: Options, progress: &mut dyn FnMut(Progress)) -> Report {
-    // The second time, bytes that the disk could not read are known to be lost.
+    // If the check is repeated, unreadable bytes are already known to be lost.
     let map = snapshot.map();
     map.steady(|| check_once(snapshot, options, progress))
 }
@@ -349,7 +347,7 @@ fn name_first_users(
     }
 }
 
-/// The pages that nothing reaches, and what the stored freelist says about them.
+/// Computes the unreachable pages and compares them with the stored freelist.
 fn free_pages(
     ground: &Ground<'_>,
     reachable: &PageSet,

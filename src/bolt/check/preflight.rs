@@ -1,4 +1,4 @@
-//! What a check knows before it walks the tree: the metas, the extent of the file, the freelist.
+//! Checks that precede the tree walk: the meta pages, the file length and the freelist.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -10,10 +10,10 @@ use super::super::snapshot::{OpenOptions, Snapshot};
 use super::marks::Marks;
 use super::report::{DescribeTrailing, Findings, Kind, Place, show_pages};
 
-/// Most bytes after the pages in use that are read: one growth step of bbolt.
+/// Maximum number of bytes read past the high-water mark: one growth step of bbolt.
 const TRAILING: usize = 16 << 20;
 
-/// What the walkers of one check share.
+/// The state shared by all threads of one check.
 pub(super) struct Ground<'a> {
     pub(super) snapshot: &'a Snapshot,
     /// Pages that are below the high-water mark and begin inside the file. Memory is allocated by
@@ -27,12 +27,12 @@ pub(super) struct Ground<'a> {
     pub(super) claimed: Marks,
     /// The first page of every run that was reached.
     pub(super) started: Marks,
-    /// Pages whose content is known, with all below them: they are not entered.
+    /// Roots of subtrees that were already checked, and are not entered.
     pub(super) known: Option<&'a PageSet>,
-    /// Those of them that were reached.
+    /// The pages of `known` that were reached.
     pub(super) kept: Marks,
-    /// Set if an earlier check found this very state sound: its leaves that lead to no other page.
-    /// The walk then only finds out which pages are reached, and reads neither these nor `known`.
+    /// The childless leaves of this state, if an earlier check found it consistent. The walk then
+    /// only computes reachability, and reads neither these leaves nor `known`.
     pub(super) checked_leaves: Option<&'a PageSet>,
     /// The leaves that were read, and have no overflow pages and no nested buckets.
     pub(super) plain_leaves: Marks,
@@ -47,7 +47,7 @@ impl<'a> Ground<'a> {
         Ground::over(snapshot, list, None)
     }
 
-    /// As [`new`](Self::new), with pages that are `known`.
+    /// Like [`new`](Self::new), but skips the subtrees in `known`.
     pub(super) fn over(
         snapshot: &'a Snapshot,
         list: &'a StoredList,
@@ -71,20 +71,20 @@ impl<'a> Ground<'a> {
     }
 }
 
-/// Pages below the high-water mark that begin inside the file.
+/// Returns the number of pages below the high-water mark that begin inside the file.
 pub(super) fn pages_in_file(snapshot: &Snapshot) -> u64 {
     let in_file = snapshot.file_len().div_ceil(snapshot.page_size() as u64);
     snapshot.meta().hwm.min(in_file)
 }
 
-/// The stored freelist, verified as far as that goes without the tree.
+/// The stored freelist, verified as far as possible without the tree.
 #[derive(Default)]
 pub(super) struct StoredList {
-    /// Its ids that are pages of the database.
+    /// The listed IDs that are valid pages of the database.
     pub(super) listed: PageSet,
-    /// Its own pages.
+    /// The pages that hold the freelist.
     pub(super) run: Range<u64>,
-    /// A list is stored, and cannot be read.
+    /// True if a freelist is stored but unreadable.
     pub(super) unreadable: bool,
 }
 
@@ -115,7 +115,7 @@ impl StoredList {
                 findings.add(Kind::FreelistUnreadable, || {
                     let text = format!(
                         "{e}. No content is lost by it; bbolt does not open the file for writing, \
-                         boltfs makes do without the list"
+                         boltfs does not need the freelist"
                     );
                     (Place::Freelist, Some(pgid), text)
                 });
@@ -129,7 +129,7 @@ impl StoredList {
                 wrong.outside += 1;
                 wrong.first_outside = wrong.first_outside.or(Some(id));
             } else if id >= pages {
-                // Cut off with the end of the file, which is reported as such.
+                // The page is missing because the file is truncated, which has its own finding.
             } else if !list.listed.insert(id) {
                 wrong.twice.insert(id);
             } else if list.run.contains(&id) {
@@ -141,20 +141,20 @@ impl StoredList {
     }
 }
 
-/// Ids that a stored list must not have.
+/// Invalid IDs found in a stored freelist.
 #[derive(Default)]
 struct WrongIds {
-    /// How many are no pages of the database.
+    /// Number of IDs outside the database.
     outside: u64,
     first_outside: Option<u64>,
     /// Pages that are listed more than once.
     twice: PageSet,
-    /// Pages that the list itself is on.
+    /// Listed pages that hold the freelist itself.
     own: PageSet,
 }
 
 impl WrongIds {
-    /// Reports them. The list is on page `pgid`, in a database with this high-water mark.
+    /// Reports the invalid IDs of the freelist on page `pgid`. `hwm` is the high-water mark.
     fn tell(&self, pgid: u64, hwm: u64, findings: &mut Findings) {
         let WrongIds {
             outside,
@@ -188,7 +188,7 @@ impl WrongIds {
     }
 }
 
-/// Looks at both metas and the headers of their pages.
+/// Checks both meta records and their page headers.
 pub(super) fn metas(snapshot: &Snapshot, findings: &mut Findings) {
     for slot in [0u8, 1] {
         let mut add = |kind, text: String| {
@@ -230,7 +230,7 @@ pub(super) fn metas(snapshot: &Snapshot, findings: &mut Findings) {
     }
 }
 
-/// The state of the meta in `slot`, if it can be opened.
+/// Opens the state of the meta page in `slot`.
 pub(super) fn open_slot(snapshot: &Snapshot, slot: u8) -> crate::bolt::Result<Snapshot> {
     let options = OpenOptions {
         meta: Some(slot),
@@ -239,7 +239,7 @@ pub(super) fn open_slot(snapshot: &Snapshot, slot: u8) -> crate::bolt::Result<Sn
     Snapshot::open(snapshot.map().clone(), options)
 }
 
-/// Looks at the end of the file: it may be cut off, or have something after the pages in use.
+/// Checks the end of the file for truncation, and for data past the high-water mark.
 pub(super) fn extent(
     snapshot: &Snapshot,
     describe: Option<DescribeTrailing>,
@@ -269,7 +269,7 @@ pub(super) fn extent(
             Some(_) => "as an interrupted commit leaves it; harmless",
             None => "which may belong to the commit of the damaged meta page",
         };
-        let text = format!("has data behind the pages in use (from byte {need} on), {cause}");
+        let text = format!("has data after the pages in use (from byte {need} on), {cause}");
         add(Kind::Trailing, text);
     }
 }

@@ -1,4 +1,4 @@
-//! What a check finds, as values that read as sentences.
+//! The findings of a check, and their messages.
 
 use std::fmt;
 
@@ -6,11 +6,11 @@ use super::super::pageset::PageSet;
 use super::super::snapshot::Snapshot;
 use super::super::text::{escaped_head, is_mostly_text, is_text, push_escaped};
 
-/// Recognises what lies after the pages in use of a file. Returns the kind of finding and the end
-/// of a sentence about the file, or `None` if it does not know.
+/// A function that identifies data after the pages in use. Returns the kind of finding and the rest
+/// of a sentence about the file, or `None` if the data is not recognised.
 pub type DescribeTrailing = fn(&Snapshot) -> Option<(Kind, String)>;
 
-/// Findings of one severity that are kept; the others are counted only.
+/// Maximum number of findings kept per severity. Further findings are only counted.
 pub const KEPT: usize = 1000;
 /// Bytes of bucket names that all kept findings may hold together: 1,000 findings in a bucket
 /// 20,000 levels deep must not take gigabytes.
@@ -18,39 +18,39 @@ const NAME_BYTES: usize = 16 << 20;
 /// Most bytes of one key that are shown.
 const KEY_SHOWN: usize = 120;
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Worth knowing, nothing is wrong.
+    /// Informational: nothing is wrong.
     Note,
-    /// Against the rules of the format, and all content can be read.
+    /// The format is violated, but all content is readable.
     Warning,
     /// Content is damaged, or the next writer may destroy some.
     Error,
 }
 
-/// What kind of rule a finding is about. The rules P1 to P9 are those of a sound tree.
+/// The kind of a finding. P1 to P9 are the B+tree invariants in `docs/format.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// A page, an element or a bucket's value cannot be read: what it holds is lost.
+    /// A page, an element or a bucket header is unreadable, and its content is lost.
     Unreadable,
     /// A page is used twice (P9): one of the two users shows the other's content.
     Shared,
     /// A page leads back to itself.
     Cycle,
-    /// Keys out of order in a page, or outside what the branch above says (P1, P2).
+    /// Keys are unsorted in a page, or outside the range that the parent assigns (P1, P2).
     KeyOrder,
     /// An empty key in a branch page (P7).
     EmptyKey,
-    /// Elements of a page share bytes: a size or position among them was altered.
+    /// Elements of a page overlap, because a size or position is corrupted.
     Overlap,
-    /// The file ends before the pages in use do.
+    /// The file ends before the high-water mark.
     Truncated,
     /// Pages below an inline bucket, which bbolt does not count as used.
     Hidden,
     /// The freelist cannot be read.
     FreelistUnreadable,
-    /// The freelist holds page numbers that are no pages of the database.
+    /// The freelist holds page IDs outside the database.
     FreelistRange,
     /// The freelist holds a page more than once.
     FreelistTwice,
@@ -68,7 +68,7 @@ pub enum Kind {
     Oversize,
     /// A run of pages longer than its content needs.
     Surplus,
-    /// Data that is not packed as every writer packs it.
+    /// Element data with gaps, which no writer produces.
     Gaps,
     /// Unknown element flags.
     ElementFlags,
@@ -80,20 +80,20 @@ pub enum Kind {
     RootKey,
     /// Pages that nothing uses and the freelist does not list.
     Leak,
-    /// One of the two metas is damaged, or cannot be used.
+    /// One of the two meta pages is corrupted or unusable.
     Meta,
-    /// The SHA-256 at the end of an etcd snapshot is not that of the bytes before it.
+    /// The SHA-256 at the end of an etcd snapshot does not match the preceding bytes.
     SnapshotHash,
-    /// Meta flags, which have no meaning.
+    /// A meta page has flags set, although none are defined.
     MetaFlags,
-    /// Something follows the last page in use.
+    /// Data follows the last page in use.
     Trailing,
     /// No freelist is stored.
     NoFreelist,
 }
 
 impl Kind {
-    /// How bad a finding of this kind is.
+    /// Returns the severity of this kind of finding.
     pub fn severity(self) -> Severity {
         use Kind::*;
         match self {
@@ -107,7 +107,7 @@ impl Kind {
         }
     }
 
-    /// The stored freelist must not be carried on.
+    /// Returns true if the stored freelist is wrong and must not be carried into the next commit.
     pub fn condemns_freelist(self) -> bool {
         use Kind::*;
         matches!(
@@ -116,14 +116,14 @@ impl Kind {
         )
     }
 
-    /// A page may be reached in a second way, or in a way that the check did not follow.
+    /// Returns true if a page may have a second reference, or one that the check did not follow.
     pub(super) fn shares_pages(self) -> bool {
         use Kind::*;
         matches!(self, Shared | Cycle | EmptyKey | Overlap | Truncated)
     }
 
-    /// bbolt breaks a bucket of such a shape, or loses keys of it, when it writes to it. Writing
-    /// the bucket again with the same content repairs it.
+    /// Returns true if the bucket's B+tree has a shape that bbolt corrupts, or loses keys from, on
+    /// its next write. Rewriting the bucket with the same content repairs it.
     pub fn misshapes_bucket(self) -> bool {
         use Kind::*;
         matches!(
@@ -132,8 +132,8 @@ impl Kind {
         )
     }
 
-    /// Which pages are in use is no longer certain: some may hold content that can still be
-    /// salvaged although nothing was found to reach them.
+    /// Returns true if it is uncertain which pages are in use: orphaned pages may still hold
+    /// content that can be salvaged.
     pub fn hides_pages(self) -> bool {
         use Kind::*;
         matches!(
@@ -143,12 +143,12 @@ impl Kind {
     }
 }
 
-/// What a finding is about.
+/// The location of a finding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
-    /// A bucket: the names from the root down to it (none: the root bucket).
+    /// A bucket, by its path from the root (empty for the root bucket).
     Bucket(Vec<Vec<u8>>),
-    /// The stored list of free pages.
+    /// The stored freelist.
     Freelist,
     /// The meta page in this slot.
     Meta(u8),
@@ -156,27 +156,27 @@ pub enum Place {
     File,
 }
 
-/// One thing that a check found.
+/// One finding of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What kind of rule it is about; says how bad it is.
+    /// The kind of finding, which determines its severity.
     pub kind: Kind,
-    /// Where it was found.
+    /// The location.
     pub place: Place,
-    /// The page it was found on, where there is one.
+    /// The affected page, if any.
     pub pgid: Option<u64>,
-    /// What is wrong, as the end of a sentence that names the place. Safe to print.
+    /// The description, worded to follow the location. Safe to print.
     pub text: String,
 }
 
 impl Finding {
-    /// How bad it is.
+    /// Returns the finding's severity.
     pub fn severity(&self) -> Severity {
         self.kind.severity()
     }
 
-    /// The names from the root down to the bucket concerned; none for the root bucket and for
-    /// what is not about a bucket.
+    /// Returns the path of the affected bucket. The path is empty for the root bucket and for
+    /// findings that are not about a bucket.
     pub fn path(&self) -> &[Vec<u8>] {
         match &self.place {
             Place::Bucket(path) => path,
@@ -185,24 +185,24 @@ impl Finding {
     }
 }
 
-/// A bucket's path, safe to print: each name as [`show_key`] has it, without quotes.
+/// Formats a bucket path for safe printing: each name as in [`show_key`], without quotes.
 pub fn show_path(path: &[Vec<u8>]) -> String {
     let names: Vec<String> = path.iter().map(|name| shown(name)).collect();
     names.join("/")
 }
 
-/// A key in quotes, safe to print: as text if most of it is, and in hex otherwise.
+/// Formats a key in quotes for safe printing: as text if it is mostly text, otherwise in hex.
 pub fn show_key(key: &[u8]) -> String {
     format!("\"{}\"", shown(key))
 }
 
-/// Text is shown as it is, and what is not text in it as in a URL; other keys in hex. Long keys are
-/// cut.
+/// Formats a mostly textual key with percent-encoding, and any other key in hex. Truncates long
+/// keys.
 fn shown(key: &[u8]) -> String {
     let head = key.get(..KEY_SHOWN).unwrap_or(key);
     let more = if head.len() < key.len() { "…" } else { "" };
     if is_text(key) || is_mostly_text(key) {
-        // Not cut inside a character.
+        // Do not split a character.
         let end = match std::str::from_utf8(head) {
             Err(e) if !more.is_empty() && e.error_len().is_none() => e.valid_up_to(),
             _ => head.len(),
@@ -215,7 +215,7 @@ fn shown(key: &[u8]) -> String {
     format!("0x{}{more}", hex.collect::<String>())
 }
 
-/// The first runs of `pages` as text: `3, 7 to 9, …`.
+/// Formats the first runs of `pages`: `3, 7 to 9, …`.
 pub fn show_pages(pages: &PageSet) -> String {
     const SHOWN: usize = 8;
     let mut runs = pages.runs();
@@ -260,7 +260,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The findings of a check: as many as are kept, and how many there were.
+/// The findings of a check: a bounded list, and the total counts.
 #[derive(Debug, Default, Clone)]
 pub struct Findings {
     kept: Vec<Finding>,
@@ -273,7 +273,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Counts a finding, and keeps it if there is room: only then `describe` is called.
+    /// Counts a finding. If there is room to keep it, calls `describe` and stores the result.
     pub(super) fn add(
         &mut self,
         kind: Kind,
@@ -301,7 +301,7 @@ impl Findings {
         });
     }
 
-    /// A finding of this severity would only be counted.
+    /// Returns true if further findings of this severity would only be counted.
     pub(super) fn is_full(&self, severity: Severity) -> bool {
         self.kept_counts[severity as usize] >= KEPT || self.name_bytes >= NAME_BYTES
     }
@@ -317,22 +317,22 @@ impl Findings {
         self.kept.sort_by_key(rank);
     }
 
-    /// Nothing found at all.
+    /// Returns true if there are no findings.
     pub fn is_empty(&self) -> bool {
         self.counts == [0; 3]
     }
 
-    /// The findings that were kept, worst first: at most [`KEPT`] of each severity.
+    /// Iterates over the kept findings, worst first: at most [`KEPT`] of each severity.
     pub fn iter(&self) -> std::slice::Iter<'_, Finding> {
         self.kept.iter()
     }
 
-    /// How many findings of this severity there were, kept or not.
+    /// Returns the number of findings of this severity, including those that were not kept.
     pub fn count(&self, severity: Severity) -> u64 {
         self.counts[severity as usize]
     }
 
-    /// How many findings were counted and not kept.
+    /// Returns the number of findings that were counted but not kept.
     pub fn dropped(&self) -> u64 {
         self.counts.iter().sum::<u64>() - self.kept.len() as u64
     }
@@ -342,7 +342,7 @@ impl Findings {
         self.condemns_freelist
     }
 
-    /// A part of the tree was not followed: what it reaches is not known.
+    /// Records that a subtree was not followed, so the pages that it reaches are unknown.
     pub(super) fn leave_unfollowed(&mut self) {
         self.shares_pages = true;
     }
@@ -358,34 +358,34 @@ impl Findings {
     }
 }
 
-/// What a database consists of. The root bucket is not counted as one.
+/// Page, bucket and key counts of a database. The root bucket is not counted as a bucket.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Counts {
     /// Buckets with pages of their own.
     pub buckets: u64,
-    /// Buckets inside the value of their element.
+    /// Inline buckets.
     pub inline_buckets: u64,
-    /// Plain keys, those in inline buckets among them.
+    /// Plain keys, including those in inline buckets.
     pub keys: u64,
     /// Branch pages (runs).
     pub branches: u64,
     /// Leaf pages (runs), without those inside inline buckets.
     pub leaves: u64,
-    /// Continuation pages of branch and leaf runs.
+    /// Overflow pages of branch and leaf pages.
     pub overflow: u64,
     /// Bytes of all branch and leaf runs.
     pub allocated: u64,
-    /// Bytes of them that hold content.
+    /// Bytes of those runs that hold content.
     pub used: u64,
-    /// Most levels of pages in any one bucket.
+    /// Maximum B+tree height of any bucket.
     pub height: u32,
-    /// Most buckets one inside the other (1: buckets in the root alone).
+    /// Maximum nesting depth of buckets (1: top-level buckets only).
     pub depth: u64,
     /// Pages of the longest run.
     pub longest_run: u64,
-    /// Pages that nothing reaches, without the freelist's own.
+    /// Unreachable pages, excluding the freelist's own.
     pub free: u64,
-    /// Pages that nothing reaches and the stored freelist does not list.
+    /// Unreachable pages that are missing from the stored freelist.
     pub leaked: u64,
     /// Pages of the stored freelist itself.
     pub freelist: u64,
@@ -406,7 +406,7 @@ impl Counts {
         self.longest_run = self.longest_run.max(other.longest_run);
     }
 
-    /// How full the branch and leaf pages are, in percent.
+    /// Returns how full the branch and leaf pages are, in percent.
     pub fn fill(&self) -> u64 {
         let percent = u128::from(self.used) * 100;
         percent.checked_div(u128::from(self.allocated)).unwrap_or(0) as u64

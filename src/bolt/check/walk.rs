@@ -1,8 +1,8 @@
-//! The walk over everything that a meta reaches: each page once, with an explicit stack.
+//! The check's depth-first walk over all pages reachable from a meta page, with an explicit stack.
 //!
-//! Each page is inspected as a whole when it is entered (`inspect`), and then its children. A run
-//! is entered at most once, whatever leads to it, so the walk ends on any file; the stack holds at
-//! most one frame for each page and for each level of inline buckets.
+//! Each page is inspected when it is entered (`inspect`), before its children. A run is entered at
+//! most once, however many references it has, so the walk terminates on any file. The stack holds
+//! at most one frame for each page and for each level of inline buckets.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,11 +15,11 @@ use super::super::snapshot::MAX_LEVELS;
 use super::preflight::Ground;
 use super::report::{Counts, Findings, Kind, Place, show_key};
 
-/// Most inline buckets one inside the other that are followed. bbolt writes none.
+/// Maximum nesting of inline buckets that is followed. bbolt never nests them.
 const MAX_INLINE: u32 = 256;
 
-/// How far past the high-water mark references are remembered, in pages: further than one commit
-/// can grow the file.
+/// Distance past the high-water mark, in pages, up to which dangling references are recorded.
+/// Larger than one commit can grow the file.
 const DANGLING: u64 = 1 << 28;
 
 /// A page whose children are being walked.
@@ -29,7 +29,7 @@ pub(super) struct Frame<'a> {
     /// Index of the next child, or of the next element that may be a bucket.
     next: usize,
     bounds: Bounds<'a>,
-    /// What `inspect` said about the page.
+    /// The result of `inspect` for the page.
     seen: Seen,
 }
 
@@ -39,13 +39,13 @@ pub(super) struct Nest<'a> {
     pub(super) name: &'a [u8],
     /// Root page, 0 for an inline bucket.
     pub(super) root: u64,
-    /// How many buckets it is in: 0 for the root bucket.
+    /// Nesting depth: 0 for the root bucket.
     pub(super) depth: u64,
     /// Level of the first leaf that was met, 0 before that.
     pub(super) leaf_level: u32,
     /// A leaf at another level was reported.
     pub(super) uneven: bool,
-    /// How many buckets from the outermost inline one to this one, 0 outside.
+    /// Nesting depth counted from the outermost inline bucket; 0 outside of inline buckets.
     pub(super) inline: u32,
     /// Other threads walk other parts of this bucket.
     pub(super) split: bool,
@@ -57,12 +57,12 @@ pub(super) struct Task<'a> {
     nest: Nest<'a>,
 }
 
-/// What the pages above demand of a page.
+/// The constraints that a page's ancestors impose on it.
 #[derive(Clone, Copy)]
 pub(super) struct Bounds<'a> {
-    /// The key that the branch above has for the page.
+    /// The page's key in its parent branch page.
     pub(super) first: Option<&'a [u8]>,
-    /// All keys of the page must be lower, if the branches above say so.
+    /// Exclusive upper bound of the page's keys, if there is one.
     pub(super) below: Option<&'a [u8]>,
     /// 1 for the bucket's root page.
     pub(super) level: u32,
@@ -71,7 +71,7 @@ pub(super) struct Bounds<'a> {
 }
 
 impl Bounds<'_> {
-    /// Those of a bucket's root page.
+    /// The bounds of a bucket's root page.
     const ROOT: Bounds<'static> = Bounds {
         first: None,
         below: None,
@@ -80,14 +80,14 @@ impl Bounds<'_> {
     };
 }
 
-/// What to know about a page to walk its children.
+/// Facts about a page that are needed to walk its children.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Seen {
     /// Number of elements with the bucket flag.
     pub(super) buckets: usize,
-    /// Keys are out of order: what they say about the children's keys means nothing.
+    /// The keys are unsorted, so they give no valid bounds for the children.
     pub(super) unsorted: bool,
-    /// Elements share bytes: what is inline in one is in others as well.
+    /// Elements overlap, so several of them may contain the same inline bucket.
     pub(super) overlap: bool,
 }
 
@@ -99,7 +99,7 @@ pub(super) struct Walker<'g, 'a> {
     pub(super) counts: Counts,
     /// By root page, the leaf level of each bucket that several threads share.
     pub(super) leaf_levels: HashMap<u64, u32>,
-    /// Pages whose first user is wanted, and these users.
+    /// Pages whose first reference is being searched for, and its location once found.
     pub(super) wanted: HashMap<u64, Option<Place>>,
     /// Pages past the high-water mark that something refers to, or claims for its run.
     pub(super) dangling: PageSet,
@@ -119,8 +119,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Number of pages in the file, those after the high-water mark and an incomplete last one
-    /// included.
+    /// Returns the number of pages in the file, including those past the high-water mark and a
+    /// partial last page.
     fn pages_in_file(&self) -> u64 {
         let snapshot = self.ground.snapshot;
         snapshot.file_len().div_ceil(snapshot.page_size() as u64)
@@ -143,7 +143,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Walks all that was entered. `tick` is called after each page.
+    /// Walks everything on the stack. `tick` is called after each page.
     pub(super) fn run(&mut self, tick: &mut dyn FnMut()) {
         while !self.stack.is_empty() {
             if self.step() {
@@ -165,8 +165,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.stack.clear();
     }
 
-    /// Cuts what was entered into at least `want` parts, if the upper levels of the tree give as
-    /// many. Paths are lost: findings are to be looked for again by a walk without a split.
+    /// Splits the pending work into at least `want` tasks, if the upper levels of the tree allow
+    /// it. Tasks lose their bucket paths, so findings must be reproduced by an unsplit walk.
     pub(super) fn split(&mut self, want: usize) -> Vec<Task<'a>> {
         let mut parts = std::collections::VecDeque::new();
         let take_top = |this: &mut Self| {
@@ -195,7 +195,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         parts.into()
     }
 
-    /// Looks at the next child of the page on top; `true` if a page was entered for it.
+    /// Visits the next child of the top page. Returns `true` if a page was entered.
     fn step(&mut self) -> bool {
         let Some(frame) = self.stack.last_mut() else {
             return false;
@@ -354,15 +354,14 @@ impl<'g, 'a> Walker<'g, 'a> {
         true
     }
 
-    /// Enters the run at `pgid`: claims its pages, looks at it, and puts it on the stack if there
-    /// is more below it.
+    /// Enters the run at `pgid`: claims its pages, inspects it, and pushes it if it has children.
     fn enter(&mut self, pgid: u64, bounds: Bounds<'a>) -> bool {
         let hwm = self.ground.snapshot.meta().hwm;
         if pgid < 2 || pgid >= hwm {
             if (hwm..hwm.saturating_add(DANGLING)).contains(&pgid) {
                 self.dangling.insert(pgid);
             }
-            // If the page is there, what it leads to may be there too, after the pages in use.
+            // If the page is in the file, its children may be too, past the high-water mark.
             let in_file = self.pages_in_file();
             if (hwm..in_file).contains(&pgid) {
                 self.dangling.insert_run(hwm, (in_file - hwm).min(DANGLING));
@@ -435,13 +434,13 @@ impl<'g, 'a> Walker<'g, 'a> {
         true
     }
 
-    /// Claims the pages of the run after the first, and counts the run.
+    /// Claims the overflow pages of the run, and counts the run.
     fn claim_rest(&mut self, pgid: u64, page: &Page<'a>) {
         let overflow = u64::from(page.overflow());
         for next in pgid + 1..=pgid + overflow {
             if !self.claim(next) {
                 self.shared(next, pgid);
-                // Not further: many runs that each claim the rest of the file would take too long.
+                // Stop: many runs that each claim the rest of the file would take too long.
                 break;
             }
         }
@@ -456,7 +455,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Reports that the page `pgid` cannot be entered, as `e` says, and returns `false`.
+    /// Reports that page `pgid` cannot be entered because of `e`, and returns `false`.
     fn lost(&mut self, pgid: u64, bounds: Bounds<'a>, e: &Error) -> bool {
         self.bucket(Kind::Unreadable, pgid, || {
             let keys = match (bounds.first, bounds.below) {
@@ -464,7 +463,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                     format!("; the keys from {} to before {}", show_key(a), show_key(b))
                 }
                 (Some(a), None) => format!("; the keys from {} on", show_key(a)),
-                (None, _) => "; all keys".into(),
+                (None, _) => return format!("{e}; no key of this bucket can be read"),
             };
             format!("{e}{keys} of this bucket cannot be read")
         });

@@ -47,7 +47,7 @@ pub fn compact_in_place(
             now = move_to(disk, &now, first, fill, each)?;
         }
         let done = *move_to(disk, &now, 2, fill, each)?.meta();
-        let cut = |e| Error::io("cut the file behind its content", e);
+        let cut = |e| Error::io("truncate the file", e);
         disk.set_len(len(&done)?).map_err(cut)?;
         disk.sync().map_err(cut)?;
         Ok(done)
@@ -148,7 +148,7 @@ fn verify_alone(
     let what = match (is_same, is_cut) {
         (true, false) => return Ok(()),
         (false, _) => "its meta pages are not what they were",
-        (true, true) => "it was cut while it was compacted",
+        (true, true) => "it was truncated during compaction",
     };
     Err(CommitError::Changed {
         what: what.to_owned(),

@@ -1,4 +1,4 @@
-//! What was salvaged, as the edits that make it in an empty database.
+//! The salvaged content, as edits for an empty database.
 
 use super::log::merge;
 use super::plan::Salvage;
@@ -12,7 +12,7 @@ use std::borrow::Cow;
 /// The elements of a bucket, in key order.
 pub(super) type Content<'p, 'a> = Box<dyn Iterator<Item = Element<'a>> + 'p>;
 
-/// Does what the plan says.
+/// Resolves links according to the salvage plan.
 pub(super) struct Planned<'p, 'a>(&'p Salvage<'a>);
 
 impl<'a> Follow<'a> for Planned<'_, 'a> {
@@ -26,7 +26,7 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
 }
 
 impl<'a> Salvage<'a> {
-    /// All of it: the root bucket, with `lost+found` in its place.
+    /// Returns the edits for the root bucket, including `lost+found`.
     pub(super) fn content(&self) -> Edits<'_> {
         let mut entries = self.entries(Box::new(self.root()), false).peekable();
         let mut strays = Some(self.lost_and_found()).filter(|_| !self.strays.is_empty());
@@ -40,20 +40,20 @@ impl<'a> Salvage<'a> {
         }))
     }
 
-    /// The elements of the root bucket.
+    /// Returns the elements of the root bucket.
     pub(super) fn root(&self) -> Elements<'a, Planned<'_, 'a>> {
         Elements::below(Link::to_root(0, self.root), Planned(self))
     }
 
-    /// The elements of the tree with this root page, which has no place.
+    /// Returns the elements of the orphaned tree with this root page.
     pub(super) fn tree(&self, root: u64) -> Elements<'a, Planned<'_, 'a>> {
         let page = self.pages.page_of_any_number(root);
         let pages = page.into_iter().collect();
         Elements::on(pages, Planned(self))
     }
 
-    /// The elements of the bucket in `element`; `None` for what calls itself a bucket and cannot be
-    /// one.
+    /// Returns the elements of the bucket in `element`, or `None` if the element is flagged as a
+    /// bucket but is not a valid one.
     pub(super) fn below(&self, element: &Element<'a>) -> Option<Content<'_, 'a>> {
         let elements = self.elements(element)?;
         if element.offset == self.log_at {
@@ -82,7 +82,7 @@ impl<'a> Salvage<'a> {
             .then(|| Elements::below(Link::to_root(element.offset, 0), Planned(self)))
     }
 
-    /// A name for `lost+found` that no bucket or key has.
+    /// Returns a name for `lost+found` that no existing bucket or key has.
     pub(super) fn free_name(&self) -> Vec<u8> {
         let mut name = LOST_AND_FOUND.to_vec();
         for number in 2.. {
@@ -104,7 +104,7 @@ impl<'a> Salvage<'a> {
         new(0, Box::new(strays))
     }
 
-    /// `only`: those that are nowhere else.
+    /// Converts elements to edits. `only` restricts them to elements that exist nowhere else.
     fn entries<'p>(
         &'p self,
         elements: Content<'p, 'a>,

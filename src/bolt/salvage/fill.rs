@@ -1,20 +1,20 @@
-//! Which trees without a place belong into which hole. Only what is proved counts; whatever could
-//! belong to two places, or to none, stays where it is.
+//! Reattaches orphaned subtrees to holes in the B+tree. Only provable matches count: a subtree that
+//! fits two holes, or none, stays orphaned.
 //!
-//! The trees are of pages that are in use: the list of free pages does not have them. So each of
-//! them was part of the state, and lost its place through a hole.
+//! The subtrees consist of pages that are not in the freelist. Each was therefore part of the
+//! state, and was orphaned by a hole. The rules are:
 //!
-//! 1. **The state before** had the bucket's root page, and it is still in use: a page that stays in
-//!    use is not written to.
-//! 2. **Two links named one page**, and the place of the other link was filled by the first rule.
-//! 3. **The link is wrong.** The page that it should name is whole, and its first key is the one
-//!    that the branch above has for it.
-//! 4. **A branch page is lost.** Its children are the trees of the right height whose keys lie
-//!    where those of the page did, one behind the other.
-//! 5. **The root page of a bucket is lost.** If it was a branch, its children are two trees or more
-//!    of one height, with keys one behind the other. If it was a leaf, they are the buckets that
-//!    were in it: each of them then has keys of its own kind. Where that could be, only an earlier
-//!    version of the branch, on a free page, proves that it was one.
+//! 1. **The previous state** has the bucket's root page, and the page is still in use. With
+//!    copy-on-write, a page that stays in use is never modified.
+//! 2. **Two links point to one page**, and rule 1 found the real target of the other link.
+//! 3. **The link is wrong.** The real target is intact, and its first key equals the link's key in
+//!    the parent branch page.
+//! 4. **A branch page is lost.** Its children are the subtrees of the right height whose keys lie,
+//!    without overlap, in the key range of the lost page.
+//! 5. **The root page of a bucket is lost.** If it was a branch page, its children are two or more
+//!    subtrees of equal height with disjoint key ranges. If it was a leaf, the subtrees are its
+//!    sub-buckets, each with its own style of keys. If both are possible, only an older version of
+//!    the branch page, found on a free page, proves that it was a branch.
 
 use super::orphans::{Orphan, height};
 use super::survey::Survey;
@@ -24,21 +24,21 @@ use crate::bolt::page::Child;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
-/// Why something belongs where it was put.
+/// The evidence by which orphaned pages were reattached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
-    /// The state before has the page there.
+    /// The previous state has the page at this position.
     Before,
-    /// The state before has the page there, and nothing was removed since; what was added since may
-    /// be missing.
+    /// The previous state has the page at this position, and nothing was deleted since. Keys added
+    /// since may be missing.
     Grown,
-    /// The other link that led there was wrong.
+    /// The other link to the page was wrong.
     Other,
-    /// Its first key is the one that the branch above has for it.
+    /// The page's first key equals the key in the parent branch page.
     FirstKey,
-    /// Its keys lie between those of its neighbours.
+    /// The page's keys lie between those of its neighbours.
     Neighbours,
-    /// Nothing else has keys that follow each other so.
+    /// No other orphaned pages have keys that form such a sequence.
     Order,
 }
 
@@ -58,7 +58,7 @@ impl fmt::Display for Rule {
     }
 }
 
-/// What belongs into a hole.
+/// The subtrees that fill one hole.
 pub(super) struct Filling {
     /// Index of the hole.
     pub hole: usize,
@@ -67,8 +67,8 @@ pub(super) struct Filling {
     pub rule: Rule,
 }
 
-/// Finds out which of `orphans` belong into which hole of `survey`. `before` tells the root page
-/// that a bucket, by its index, had in the state before.
+/// Matches `orphans` to the holes of `survey`. `before` returns the root page that a bucket, given
+/// by its index, had in the previous state.
 pub(super) fn fillings(
     survey: &Survey<'_>,
     orphans: &[Orphan<'_>],
@@ -83,17 +83,17 @@ pub(super) fn fillings(
     search.found
 }
 
-/// The search, and what it knows about all holes. There may be as many as a database has pages, so
-/// that none of them is compared with all others.
+/// The state of the search. There may be as many holes as pages, so nothing may compare each hole
+/// with all others.
 struct Search<'s, 'a> {
     survey: &'s Survey<'a>,
-    /// Trees without a place, by their first key.
+    /// The remaining orphaned subtrees, sorted by first key.
     left: Vec<Orphan<'a>>,
     /// Their root pages.
     roots: HashSet<u64>,
-    /// For each hole, the height that the missing page had, if its neighbours tell.
+    /// For each hole, the height of the missing page, if its neighbours reveal it.
     levels: Vec<Option<usize>>,
-    /// Lost pages of which nobody knows the height.
+    /// Number of lost pages of unknown height.
     of_no_level: usize,
     /// Lost pages that may have been leaves with buckets.
     with_buckets: usize,
@@ -128,7 +128,7 @@ impl<'s, 'a> Search<'s, 'a> {
         search
     }
 
-    /// Fills each open hole for which `rule` finds something that no other one wants.
+    /// Fills each open hole for which `rule` finds subtrees that match no other hole.
     fn fill(&mut self, rule: impl Fn(&Self, usize) -> Option<(Rule, Vec<u64>)>) {
         let open = (0..self.survey.holes.len()).filter(|hole| !self.filled.contains(hole));
         let wanted = open.filter_map(|hole| {
@@ -140,7 +140,7 @@ impl<'s, 'a> Search<'s, 'a> {
         for &page in wanted.iter().flat_map(|filling| &filling.pages) {
             *wishes.entry(page).or_default() += 1;
         }
-        // What two holes want belongs to neither for certain.
+        // A subtree that matches two holes is not certain for either.
         wanted.retain(|filling| {
             filling
                 .pages
@@ -191,7 +191,7 @@ impl<'s, 'a> Search<'s, 'a> {
             found.retain(|orphan| orphan.first == first && Some(orphan.height) == level);
             return (found.len() == 1).then(|| (Rule::FirstKey, pages(&found)));
         }
-        // A tree without a place may be one of the buckets that a lost leaf held.
+        // An orphaned subtree may be one of the buckets that a lost leaf held.
         if self.with_buckets > usize::from(self.may_hold_buckets(index)) {
             return None;
         }
@@ -214,7 +214,7 @@ impl<'s, 'a> Search<'s, 'a> {
         is_proved.then(|| (Rule::Order, pages(&found)))
     }
 
-    /// The trees whose keys are not less than `low` and less than `high`, in their order.
+    /// Returns the subtrees whose keys lie in `[low, high)`, in key order.
     fn between(&self, low: Option<&[u8]>, high: Option<&[u8]>) -> Vec<Orphan<'a>> {
         let at = |key: &[u8]| self.left.partition_point(|orphan| orphan.first < key);
         let start = low.map_or(0, at);
@@ -224,7 +224,7 @@ impl<'s, 'a> Search<'s, 'a> {
         between.iter().filter(is_below).copied().collect()
     }
 
-    /// The missing page may have been a leaf with buckets in it.
+    /// Returns true if the missing page may have been a leaf with sub-buckets.
     fn may_hold_buckets(&self, index: usize) -> bool {
         let nest = self.survey.nests.get(self.survey.holes[index].nest);
         let holds_buckets = nest.is_none_or(|nest| nest.has_buckets || !nest.is_read);
@@ -232,7 +232,7 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 }
 
-/// For each hole the height that the missing page had: that of its neighbours.
+/// Returns the height of the missing page of each hole, taken from its neighbours.
 fn levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
     let mut known = HashMap::new();
     let levels = survey.holes.iter().map(|hole| {
@@ -251,13 +251,13 @@ fn levels(survey: &Survey<'_>) -> Vec<Option<usize>> {
     levels.collect()
 }
 
-/// No tree begins before the one in front of it ends.
+/// Returns true if the key ranges of consecutive subtrees do not overlap.
 fn follow_each_other(trees: &[Orphan<'_>]) -> bool {
     trees.windows(2).all(|pair| pair[0].last < pair[1].first)
 }
 
-/// Each tree has keys that begin in a way of their own, as buckets side by side may have. Of the
-/// pages of one bucket, at least one has keys of both sides of where they part.
+/// Returns true if each subtree's keys have a prefix of their own, as sibling buckets may. Among
+/// the pages of one bucket, at least one normally spans the point where the prefixes diverge.
 fn have_their_own_kind(trees: &[Orphan<'_>]) -> bool {
     let common = |a: &[u8], b: &[u8]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let (Some(first), Some(last)) = (trees.first(), trees.last()) else {
@@ -267,7 +267,7 @@ fn have_their_own_kind(trees: &[Orphan<'_>]) -> bool {
     trees.iter().all(|tree| common(tree.first, tree.last) > all)
 }
 
-/// A branch page that is not in use any more has one of the trees below it, by its first key.
+/// Returns true if an unused branch page refers to one of the subtrees by its first key.
 fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
     let is_tree = |child: Child<'_>| {
         let mut trees = trees.iter();
@@ -280,7 +280,7 @@ fn had_a_branch(survey: &Survey<'_>, trees: &[Orphan<'_>]) -> bool {
     branches.any(|page| (0..page.count()).any(|index| page.child(index).is_ok_and(is_tree)))
 }
 
-/// Only buckets are in its first leaf, as in the root bucket.
+/// Returns true if the subtree's first leaf holds only buckets, as the root bucket does.
 fn holds_buckets(survey: &Survey<'_>, tree: &Orphan<'_>) -> bool {
     let mut page = tree.page;
     while !page.is_leaf() {

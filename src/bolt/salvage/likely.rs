@@ -1,13 +1,13 @@
-//! Records of a log that were probably kept, though others around them were removed.
+//! Heuristic recovery of records that probably survived a compaction of an append-only bucket.
 //!
-//! This cannot be proved: a free page may have the last trace of a thing that is no more. Two rules
-//! leave out what is known to be gone:
+//! Survival cannot be proved: a free page may hold the last trace of a deleted record. Two rules
+//! exclude records that are known to be gone:
 //!
-//! 1. Records are added at the end alone. So of two versions of a page, the later one has no record
-//!    that the earlier one lacks. If the keys of a page begin before a record and end after it, and
-//!    the page does not have it, the record was removed.
-//! 2. Of all earlier records about one thing, only the last was kept, and that not if it says that
-//!    the thing is no more.
+//! 1. Records are only appended, so within one key range a later version of a page has no record
+//!    that an earlier version lacks. If a page's key range spans a record and the page does not
+//!    have it, the record was removed.
+//! 2. Compaction keeps only the last old record of each subject, and not even that one if it is a
+//!    tombstone.
 
 use super::start::Log;
 use crate::bolt::page::Element;
@@ -30,8 +30,8 @@ impl<'a> Likely<'a> {
         }
     }
 
-    /// The records before the key `end` that were probably kept, in key order. `state` is what is
-    /// known to be in the bucket.
+    /// Returns the records before the key `end` that probably survived, in key order. `state` is
+    /// the known content of the bucket.
     pub fn kept(
         self,
         log: &Log,
@@ -42,7 +42,7 @@ impl<'a> Likely<'a> {
         records.retain(|record| record.key < end);
         records.sort_by_key(|record| record.key);
 
-        // The last record about each thing, wherever it is.
+        // The last record of each subject, on any page.
         let mut last: HashMap<&[u8], &[u8]> = HashMap::new();
         for record in &records {
             if let Some(about) = (log.about)(record) {
@@ -60,7 +60,7 @@ impl<'a> Likely<'a> {
         let (mut begins, mut ends): (Vec<_>, Vec<_>) = pages.into_iter().unzip();
         begins.sort_unstable();
         ends.sort_unstable();
-        // How many pages would have a record with this key.
+        // Counts the pages whose key range spans this key.
         let should_have = |key: &[u8]| {
             let begun = begins.partition_point(|first| *first <= key);
             begun.saturating_sub(ends.partition_point(|last| *last < key))

@@ -1,8 +1,8 @@
-//! A bucket that only grows: what was lost with a page of it, and is still on others.
+//! Recovery of lost records of an append-only bucket, such as etcd's `key`, from stale pages.
 //!
-//! A free page says what was there once, not what is there now. But a program may never change a
-//! key, nor remove one from a certain key on. Then each such key that is found on any page is part
-//! of the state, and belongs where the state has a hole.
+//! A free page normally shows only what a bucket once held. But an application may guarantee that
+//! it never changes a key, and never deletes one above a certain key. Every such key found on any
+//! page is then part of the state, and belongs in the hole that covers it.
 
 use super::likely::Likely;
 use super::orphans::whole_pages;
@@ -12,7 +12,7 @@ use super::survey::{Hole, Survey};
 use crate::bolt::page::Element;
 use crate::bolt::pageset::PageSet;
 
-/// A part of the bucket that is missing: from the first key on, to before the second.
+/// A missing key range of the bucket: inclusive start, exclusive end.
 struct Range<'a> {
     low: Option<&'a [u8]>,
     high: Option<&'a [u8]>,
@@ -49,8 +49,8 @@ impl<'a> Ranges<'a> {
 }
 
 impl<'a> Salvage<'a> {
-    /// Finds records of the bucket `log` that belong into its holes. Returns the pages of which
-    /// nothing else is left.
+    /// Finds records of the bucket `log` that belong in its holes. Returns the pages that hold
+    /// nothing else.
     pub(super) fn find_records(
         &mut self,
         survey: &Survey<'a>,
@@ -115,8 +115,8 @@ impl<'a> Salvage<'a> {
         used_up
     }
 
-    /// Puts the root page that the state before has for the bucket `log` in the place of one that
-    /// is lost. Returns the index of the hole, and the page.
+    /// Replaces the lost root page of the bucket `log` with its root page in the previous state.
+    /// Returns the index of the hole, and the page.
     pub(super) fn root_before(
         &self,
         survey: &Survey<'a>,
@@ -133,7 +133,7 @@ impl<'a> Salvage<'a> {
     }
 }
 
-/// Both in key order; of two elements with one key, that of `elements`.
+/// Merges two sorted sequences. For equal keys, `elements` wins.
 pub(super) fn merge<'a>(
     elements: impl Iterator<Item = Element<'a>>,
     records: &[Element<'a>],

@@ -1,22 +1,22 @@
-//! All that is left of a damaged database, in a new one.
+//! Salvage: copies everything recoverable from a corrupted database to a new one.
 //!
-//! Nothing is invented: no key and no value that was never committed. What can be proved to belong
-//! to a place is put there, and the rule is told ([`Rule`]). What is whole and has lost its place
-//! goes to the bucket `lost+found`, by the page it was found on.
+//! The output has no key or value that was never committed. Orphaned pages are reattached where
+//! their position can be proved, and the evidence is reported ([`Rule`]). Other intact orphaned
+//! pages go to the bucket `lost+found`, named by page ID.
 //!
-//! `plan` goes from one step to the next:
+//! `plan` runs these steps:
 //!
-//! 1. `start`: which state is salvaged: that of a meta, or of a root page that is found or named.
-//! 2. `survey`: what the state reaches, and the holes where it comes to an end.
-//! 3. `orphans`: whole pages that nothing reaches, hung together.
-//! 4. `fill`: which of them belong into which hole.
-//! 5. `log`: what else belongs into the holes of a bucket that only grows.
-//!    `likely`: what probably belongs there, if that is asked for.
-//! 6. `old`: what free pages hold that the state does not have.
-//! 7. `content`: the whole of it, as the writer of new databases takes it.
+//! 1. `start`: choose the state, from a meta page or from a root page that is found or given.
+//! 2. `survey`: walk the state and record its holes (links that lead to no valid page).
+//! 3. `orphans`: assemble intact, unreachable pages into subtrees.
+//! 4. `fill`: match those subtrees to holes.
+//! 5. `log`: recover records of an append-only bucket from stale pages. On request, `likely` adds
+//!    records that are only probably live.
+//! 6. `old`: collect data on free pages that the state does not have.
+//! 7. `content`: turn the result into edits for the writer.
 //!
-//! Each page is read a few times at most, and a page belongs to one place at most, so that this
-//! ends on any file. What is remembered are a few bits for each page, the damage, and some bytes
+//! Each page is read at most a few times and assigned to at most one position, so salvage
+//! terminates on any file. Memory use is a few bits per page, the list of holes, and a few bytes
 //! for each element on free pages.
 
 mod content;

@@ -1,7 +1,7 @@
-//! What free pages hold that the salvaged state does not have: deleted keys, and earlier values.
+//! Deleted keys and old values: data on free pages that the salvaged state does not have.
 //!
-//! A free page is mostly an earlier version of one in use. So each key with its value is looked for
-//! in what was salvaged, wherever it is there, and only what is not found is kept, once.
+//! Most free pages are older versions of pages in use. So each key/value pair is looked up in all
+//! salvaged buckets, and only pairs that are not found are kept, without duplicates.
 
 use super::content::Content;
 use super::places::Places;
@@ -15,7 +15,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 /// Bits of a key's hash that are remembered: that takes 16 MiB at most.
 const KEY_BITS: u32 = 27;
 
-/// For what is a hash already.
+/// A pass-through hasher for keys that are already hashes.
 #[derive(Default)]
 struct Same(u64);
 
@@ -42,7 +42,7 @@ impl Salvage<'_> {
     /// that they are in.
     pub(super) fn only_there(&self, roots: &[u64]) -> Places {
         let state = RandomState::new();
-        // Most keys of the state are told from these without a look at their values.
+        // The key's hash rules out most elements of the state without reading their values.
         let of_key = |element: &Element<'_>| state.hash_one(element.key) >> (64 - KEY_BITS);
         let of_both = |element: &Element<'_>| state.hash_one((element.key, element.value));
 
@@ -78,7 +78,7 @@ impl Salvage<'_> {
     }
 }
 
-/// Calls `each` for every key below `elements`, with the places of the buckets that it is in.
+/// Calls `each` for every key below `elements`, with the offsets of its enclosing buckets.
 fn visit<'p, 'a>(
     salvage: &'p Salvage<'a>,
     elements: impl Iterator<Item = Element<'a>> + 'p,

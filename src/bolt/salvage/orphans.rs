@@ -1,5 +1,5 @@
-//! Whole pages that nothing reaches, hung together: a branch page holds those below it, a leaf the
-//! buckets in it. What is left at the top of each such tree has lost its place.
+//! Orphaned pages: intact but unreachable pages, assembled into subtrees by following branch and
+//! bucket links. The root of each subtree has lost its parent.
 
 use super::pages::Pages;
 use super::walk::Link;
@@ -8,7 +8,7 @@ use crate::bolt::page::Page;
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::MAX_LEVELS;
 
-/// A tree of whole pages.
+/// An orphaned subtree of intact pages.
 #[derive(Clone, Copy)]
 pub(super) struct Orphan<'a> {
     /// Its root page.
@@ -20,7 +20,7 @@ pub(super) struct Orphan<'a> {
     pub last: &'a [u8],
 }
 
-/// The whole pages `among` those which `reached` has not, each run by its first page.
+/// Returns the first page of each intact run in `among` that is not in `reached`.
 pub(super) fn whole_pages(
     pages: &Pages<'_>,
     reached: &PageSet,
@@ -44,11 +44,11 @@ pub(super) fn whole_pages(
     whole
 }
 
-/// The trees that these whole pages make, by the number of their root page. There may be as many as
-/// pages, so that they are made one by one.
+/// Iterates over the subtrees that these intact pages form, by root page ID. There may be as many
+/// as there are pages, so they are built lazily.
 ///
-/// Not each of the pages has to be in one: a link can lead to a page that a link further up rules
-/// out, and links can lead in a circle.
+/// Some pages may be in no subtree: a link can point to a page that an ancestor's key range rules
+/// out, and links can form a cycle.
 pub(super) fn trees<'a>(pages: Pages<'a>, whole: &PageSet) -> impl Iterator<Item = Orphan<'a>> {
     let mut held = PageSet::new();
     for pgid in whole.iter() {
@@ -66,7 +66,7 @@ pub(super) fn trees<'a>(pages: Pages<'a>, whole: &PageSet) -> impl Iterator<Item
     roots.filter_map(move |pgid| tree(&pages, pgid))
 }
 
-/// What a whole page refers to.
+/// Iterates over the links of an intact page.
 fn links(page: Page<'_>) -> impl Iterator<Item = Link<'_>> {
     (0..page.count()).filter_map(move |index| {
         if !page.is_leaf() {
@@ -78,7 +78,7 @@ fn links(page: Page<'_>) -> impl Iterator<Item = Link<'_>> {
     })
 }
 
-/// The tree below the whole page `pgid`; `None` if none of its leaves can be read.
+/// Returns the subtree below the intact page `pgid`, or `None` if none of its leaves is readable.
 pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
     let page = pages.whole(pgid)?;
     Some(Orphan {
@@ -89,8 +89,8 @@ pub(super) fn tree<'a>(pages: &Pages<'a>, pgid: u64) -> Option<Orphan<'a>> {
     })
 }
 
-/// Levels of branch pages from `page` down to its leaves, along the first children that can be
-/// read.
+/// Returns the number of branch levels from `page` down to its leaves, following the first readable
+/// children.
 pub(super) fn height(pages: &Pages<'_>, page: Page<'_>) -> Option<usize> {
     let mut page = page;
     for height in 0..MAX_LEVELS {
@@ -105,7 +105,7 @@ pub(super) fn height(pages: &Pages<'_>, page: Page<'_>) -> Option<usize> {
     None
 }
 
-/// The last key below `page`, or the last of its own where what is below cannot be read.
+/// Returns the last key below `page`, or its own last key if its children are unreadable.
 fn last_key<'a>(pages: &Pages<'a>, page: Page<'a>) -> Option<&'a [u8]> {
     let mut page = page;
     for _ in 0..MAX_LEVELS {

@@ -1,9 +1,8 @@
-//! The pages of a damaged file: which of them are whole, and which of their elements.
+//! A tolerant page reader that decides which pages and elements of a corrupted file are intact.
 //!
-//! A page is whole if it carries its own number, its kind and its extent are possible, each element
-//! lies in it, and the keys ascend. A page on which only the header is damaged is read all the
-//! same: every writer packs the data behind the element headers, in their order, so these say how
-//! many there are.
+//! A page is intact if it carries its own ID, its type and extent are plausible, all elements are
+//! in bounds, and the keys ascend. A page whose header alone is corrupted can still be read: every
+//! writer packs the data in order directly after the element headers, which reveals their count.
 
 use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::map::Map;
@@ -14,14 +13,14 @@ use crate::bolt::snapshot::Snapshot;
 #[derive(Clone, Copy)]
 pub(super) struct Pages<'a> {
     pub map: &'a Map,
-    /// In bytes.
+    /// Page size in bytes.
     pub page_size: usize,
-    /// First page that is not looked at: what lies there was never committed, or is not there.
+    /// The first page to ignore: pages from here on were never committed, or are missing.
     pub end: u64,
 }
 
 impl<'a> Pages<'a> {
-    /// All that the file of `state` has.
+    /// Creates a reader for the whole file of `state`.
     pub fn of(state: &'a Snapshot) -> Pages<'a> {
         let (map, page_size) = (state.map(), state.page_size());
         Pages {
@@ -31,7 +30,7 @@ impl<'a> Pages<'a> {
         }
     }
 
-    /// The bytes from page `pgid` on, up to the last page that is looked at.
+    /// Returns the bytes from page `pgid` up to `end`.
     fn from(&self, pgid: u64) -> Result<&'a [u8]> {
         if pgid < 2 || pgid >= self.end {
             return Err(Error::page(pgid, Damage::OutOfRange { hwm: self.end }));
@@ -49,10 +48,10 @@ impl<'a> Pages<'a> {
         }
     }
 
-    /// The page `pgid`, with the extent that its content needs: some headers claim more.
+    /// Returns page `pgid`, limited to the extent that its content needs: a header may claim more.
     ///
     /// # Errors
-    /// What is wrong with its header, where that cannot be made good.
+    /// The header is corrupted and cannot be reconstructed.
     pub fn page(&self, pgid: u64) -> Result<Page<'a>> {
         let rest = self.from(pgid)?;
         let found = Header::read(rest).map_or(0, |header| header.id);
@@ -68,7 +67,7 @@ impl<'a> Pages<'a> {
         self.page_of_any_number(pgid)
     }
 
-    /// As [`page`](Self::page), whatever number the page carries.
+    /// Like [`page`](Self::page), but ignores the ID in the page header.
     pub fn page_of_any_number(&self, pgid: u64) -> Result<Page<'a>> {
         let rest = self.from(pgid)?;
         let header = Header::read(rest).ok_or(Error::page(pgid, Damage::PastEndOfFile))?;
@@ -104,7 +103,7 @@ impl<'a> Pages<'a> {
             .get(..pages as usize * self.page_size)
             .ok_or_else(too_long)?;
         let page = Page::new(pgid, header, pgid * self.page_size as u64, run)?;
-        // What is claimed beyond the content may be somebody else's.
+        // Overflow pages beyond the content may belong to another run.
         let needed = page
             .used()
             .unwrap_or(run.len())
@@ -116,8 +115,8 @@ impl<'a> Pages<'a> {
         Page::new(pgid, header, page.offset(), run)
     }
 
-    /// The page with the kind, count and extent that its elements prove: data that starts right
-    /// behind so many headers, is packed without a gap, and has ascending keys.
+    /// Reconstructs the page's type, count and extent from its elements. The data must start
+    /// directly after the element headers, have no gaps, and have ascending keys.
     fn with_other_header(&self, pgid: u64, rest: &'a [u8]) -> Option<Page<'a>> {
         [(LEAF, 4), (BRANCH, 0)]
             .into_iter()
@@ -150,8 +149,8 @@ impl<'a> Pages<'a> {
             })
     }
 
-    /// A leaf or branch page that is whole in every element: for one that nothing refers to, this
-    /// is all there is to go by.
+    /// Returns a leaf or branch page only if every element is intact. For an orphaned page, there
+    /// is no other evidence.
     pub fn whole(&self, pgid: u64) -> Option<Page<'a>> {
         let rest = self.from(pgid).ok()?;
         let header = Header::read(rest)?;
@@ -172,7 +171,7 @@ impl<'a> Pages<'a> {
         page.is_leaf() || (0..page.count()).all(is_possible)
     }
 
-    /// A later page was written into the run: then its header is the first thing there.
+    /// Returns true if one of the overflow pages starts with the header of a later page.
     fn is_overwritten(&self, page: &Page<'a>) -> bool {
         let first = page.pgid() + 1;
         let later = page.bytes().chunks(self.page_size).skip(1);
@@ -184,7 +183,7 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// The data of each element follows that of the one before, and the keys ascend.
+/// Returns true if the elements' data is contiguous and the keys ascend.
 fn is_packed(page: &Page<'_>) -> bool {
     let mut next = HEADER + HEADER * page.count();
     let mut previous: &[u8] = &[];
@@ -200,7 +199,7 @@ fn is_packed(page: &Page<'_>) -> bool {
     })
 }
 
-/// Where the data of an element starts and ends in the run; `None` where it reaches out of it.
+/// Returns the start and end of an element's data in the run, or `None` if out of bounds.
 fn extent(page: &Page<'_>, index: usize) -> Option<(usize, usize)> {
     if page.is_leaf() {
         let element = page.leaf(index).ok()?;
@@ -212,7 +211,7 @@ fn extent(page: &Page<'_>, index: usize) -> Option<(usize, usize)> {
     Some((start, start + page.child(index).ok()?.key.len()))
 }
 
-/// The elements of a leaf page that can be believed, in key order.
+/// The trustworthy elements of a leaf page, in key order.
 pub(super) enum Sound {
     /// All of them, as they are stored.
     All,
@@ -221,8 +220,8 @@ pub(super) enum Sound {
 }
 
 impl Sound {
-    /// Looks at each element. Where the data of two overlap, or leave a gap, the one that its
-    /// neighbours speak against is not believed.
+    /// Examines each element. If two overlap or leave a gap, the one that its neighbours contradict
+    /// is rejected.
     pub fn of(page: &Page<'_>) -> Sound {
         if is_packed(page) {
             return Sound::All;
@@ -240,8 +239,8 @@ impl Sound {
         Sound::Some(sound)
     }
 
-    /// They are stored in the order of their keys. If they are not, something else than one element
-    /// is wrong.
+    /// Returns true if the elements are stored in key order. If they are not, more than a single
+    /// element is corrupted.
     pub fn is_ordered(&self) -> bool {
         match self {
             Sound::All => true,
@@ -249,7 +248,7 @@ impl Sound {
         }
     }
 
-    /// The index of the element at `place` in key order.
+    /// Returns the index of the element at position `place` in key order.
     pub fn index(&self, page: &Page<'_>, place: usize) -> Option<usize> {
         match self {
             Sound::All => (place < page.count()).then_some(place),
@@ -258,14 +257,14 @@ impl Sound {
     }
 }
 
-/// The data lies without a gap or overlap, in whatever order.
+/// Returns true if the data has no gaps or overlaps, in any order.
 fn is_tiled(extents: &[Option<(usize, usize)>]) -> bool {
     let mut sorted: Vec<_> = extents.iter().flatten().copied().collect();
     sorted.sort_unstable();
     sorted.len() == extents.len() && sorted.windows(2).all(|pair| pair[0].1 == pair[1].0)
 }
 
-/// The end of this element's data is where its neighbours say.
+/// Returns true if the neighbours confirm where this element's data ends.
 fn is_vouched_for(page: &Page<'_>, extents: &[Option<(usize, usize)>], index: usize) -> bool {
     let at = |index: usize| extents.get(index).copied().flatten();
     let Some((start, end)) = at(index) else {

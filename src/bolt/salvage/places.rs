@@ -1,14 +1,14 @@
-//! A set of elements that takes a bit for each.
+//! A bitmap set of elements.
 
 use crate::bolt::page::{Element, HEADER};
 use crate::bolt::pageset::PageSet;
 
-/// A set of elements, by the places of their headers.
+/// A set of elements, identified by the file offsets of their headers.
 #[derive(Default)]
 pub(super) struct Places(PageSet);
 
 impl Places {
-    /// Headers do not overlap, so that no two have one number.
+    /// Maps an offset to a bit number, which is unique because headers do not overlap.
     fn number(offset: u64) -> u64 {
         offset / HEADER as u64
     }
@@ -18,7 +18,7 @@ impl Places {
         self.0.insert(Places::number(offset));
     }
 
-    /// The element is a member.
+    /// Returns true if the element is a member.
     pub fn contains(&self, element: &Element<'_>) -> bool {
         self.0.contains(Places::number(element.offset))
     }

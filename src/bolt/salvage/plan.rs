@@ -1,4 +1,4 @@
-//! What is salvaged, what is missing, and what is put where.
+//! The salvage plan: the recovered data, the missing data, and where orphaned pages go.
 
 use super::fill::{Rule, fillings};
 use super::orphans::{Orphan, tree, trees, whole_pages};
@@ -16,11 +16,11 @@ use crate::bolt::writer::{Shape, write_whole};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-/// How often what is left of the pages without a place is hung together anew. In the last round
-/// each page is a tree of its own, so that none is forgotten, whatever the links between them.
+/// Number of rounds in which the remaining orphaned pages are assembled into subtrees. In the last
+/// round each page is its own subtree, so that no page is missed, whatever the links.
 const ROUNDS: usize = 4;
 
-/// What takes the place of a page that a link does not lead to.
+/// The replacement for the target of a broken link.
 #[derive(Default)]
 pub(super) struct Instead {
     pub pages: Vec<u64>,
@@ -28,36 +28,36 @@ pub(super) struct Instead {
     pub sequence: Option<u64>,
 }
 
-/// What can be salvaged of a file.
+/// The plan for salvaging a file.
 pub struct Salvage<'a> {
     pub(super) pages: Pages<'a>,
     shape: Shape,
     pub(super) root: u64,
-    /// By the place of the link.
+    /// Replacements, by the file offset of the broken link.
     pub(super) instead: HashMap<u64, Instead>,
-    /// Pages that were in use and cannot be read: those of the holes, and what these led to.
+    /// Number of unreadable pages that were in use: the holes and their descendants.
     unread: usize,
-    /// Keys that belong into the holes of a bucket that only grows, in their order.
+    /// Records that belong in the holes of the append-only bucket, in key order.
     pub(super) records: Vec<Element<'a>>,
-    /// How many of them only probably belong there.
+    /// Number of recovered records that are only probably live.
     pub likely: usize,
-    /// Where the element of that bucket lies, in bytes; 0 for none.
+    /// File offset of the append-only bucket's element; 0 if there is none.
     pub(super) log_at: u64,
-    /// Where the elements lie that are on free pages and nowhere else.
+    /// The elements that exist only on free pages.
     pub(super) only: Places,
-    /// What is missing, with what was found in its place.
+    /// The unreadable parts, each with its replacement if one was found.
     pub missing: Vec<Missing>,
-    /// What is in `lost+found`.
+    /// The subtrees in `lost+found`.
     pub strays: Vec<Stray>,
-    /// The name of the bucket for them: there may be one of that name already.
+    /// The actual name of `lost+found`, which differs if that name is taken.
     pub lost_and_found: Vec<u8>,
-    /// Keys and buckets in all.
+    /// Total number of keys and buckets.
     pub elements: u64,
 }
 
 impl<'a> Salvage<'a> {
-    /// Looks through the whole file. `log` is a bucket that only grows, if the database has one.
-    /// `tick` is called for each page that is looked at.
+    /// Scans the whole file and plans the salvage. `log` describes the append-only bucket, if the
+    /// database has one. `tick` is called for each page scanned.
     pub fn plan(
         map: &'a Map,
         start: &'a Start,
@@ -95,10 +95,9 @@ impl<'a> Salvage<'a> {
         salvage
     }
 
-    /// Finds what was part of the state and has lost its place.
+    /// Finds orphaned pages that were part of the state.
     fn find_lost(&mut self, survey: &mut Survey<'a>, start: &'a Start, log: Option<&Log>) {
-        // Where nothing is missing, nothing has lost its place: such a page was only never listed
-        // as free.
+        // Without holes nothing can be orphaned: an unreachable page was merely leaked.
         let free = start.free.as_ref().filter(|_| !survey.holes.is_empty());
         let free = free.filter(|free| !free.intersects(&survey.reached));
         let is_in_use = |pgid| free.is_some_and(|free| pgid < start.hwm && !free.contains(pgid));
@@ -128,12 +127,12 @@ impl<'a> Salvage<'a> {
         self.unread = in_use.map_or(0, |pages| pages.iter().filter(is_read).count());
     }
 
-    /// Finds what free pages hold, and pages that are not where they belong.
+    /// Collects the data on free pages and misplaced pages.
     fn find_old(&mut self, survey: &mut Survey<'a>) {
         let mut misplaced = self.doubtful(survey, Kind::Misplaced);
         misplaced.retain(|orphan| claim(survey, orphan));
         let free = self.claim_all(survey);
-        // Nothing is missing where a page without a place leads to one that has its own.
+        // A link from an orphaned page to a reachable page is not a loss.
         for hole in &survey.holes {
             self.instead.entry(hole.link.at).or_default();
         }
@@ -156,7 +155,7 @@ impl<'a> Salvage<'a> {
         self.strays.extend(strays);
     }
 
-    /// Walks each whole page that has no place yet, and returns the root pages of the trees.
+    /// Walks each intact page that is still unassigned, and returns the subtrees' root pages.
     fn claim_all(&self, survey: &mut Survey<'a>) -> Vec<u64> {
         let mut roots = Vec::new();
         let mut left = whole_pages(&self.pages, &survey.reached, &|_| true, survey.tick);
@@ -178,8 +177,7 @@ impl<'a> Salvage<'a> {
         roots
     }
 
-    /// The leaf pages of holes that can be read, and are not to be believed: for their number, or
-    /// for the order of their keys.
+    /// Returns the readable leaf pages that were rejected for a wrong ID or unsorted keys.
     fn doubtful(&self, survey: &Survey<'a>, kind: Kind) -> Vec<Orphan<'a>> {
         let lost = survey.holes.iter().filter(|hole| hole.is_page_lost);
         let pages = lost.filter_map(|hole| {
@@ -224,7 +222,7 @@ impl<'a> Salvage<'a> {
         }
     }
 
-    /// Remembers what the survey has found out.
+    /// Stores the results of the survey.
     fn take(
         &mut self,
         survey: &Survey<'a>,
@@ -270,8 +268,8 @@ impl<'a> Salvage<'a> {
         }
     }
 
-    /// Nothing is missing, and nothing has lost its place: each hole is filled, and no page that
-    /// was in use is unread but those that the holes are made of.
+    /// Returns true if nothing is missing or orphaned: every hole is filled, and the holes' own
+    /// pages are the only unreadable pages that were in use.
     pub fn is_whole(&self) -> bool {
         let is_certain = |found: &Found| found.rule != Rule::Grown;
         let filled = self
@@ -284,16 +282,16 @@ impl<'a> Salvage<'a> {
             && self.strays.iter().all(|stray| stray.kind == Kind::Free)
     }
 
-    /// Writes all of it to `disk`, which is empty. `each` is called for each key and each bucket.
+    /// Writes the new database to the empty `disk`. `each` is called for each key and bucket.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error of `disk`.
     pub fn write(&self, disk: &dyn Disk, each: &mut dyn FnMut()) -> Result<Meta> {
         write_whole(disk, self.shape, self.content(), each)
     }
 }
 
-/// Walks the tree, unless it has found its place, or is held by one that came before.
+/// Walks the subtree, unless it was reattached or is part of an earlier subtree.
 fn claim<'a>(survey: &mut Survey<'a>, orphan: &Orphan<'a>) -> bool {
     let is_new = !survey.reached.contains(orphan.page.pgid());
     if is_new {

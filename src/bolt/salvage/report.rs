@@ -1,76 +1,76 @@
-//! What a salvage reports, as values that read as sentences.
+//! The results of a salvage, and their messages.
 
 use super::fill::Rule;
 use crate::bolt::check::{show_key, show_path};
 use std::fmt;
 
-/// The bucket for what has lost its place.
+/// The name of the bucket for orphaned data.
 pub(super) const LOST_AND_FOUND: &[u8] = b"lost+found";
 
 /// Names from the root bucket down to a bucket; none for the root bucket.
 pub type Path = Vec<Vec<u8>>;
 
-/// Something that cannot be read.
+/// An unreadable part of a bucket.
 #[derive(Debug)]
 pub struct Missing {
-    /// The bucket that it was in.
+    /// The path of the bucket.
     pub bucket: Path,
-    /// The keys that are missing are not less than this one.
+    /// Inclusive lower bound of the missing keys.
     pub from: Option<Vec<u8>>,
-    /// They are less than this one.
+    /// Exclusive upper bound of the missing keys.
     pub to: Option<Vec<u8>>,
-    /// The page that it was on.
+    /// The affected page.
     pub page: u64,
-    /// How many keys are missing, where that is known.
+    /// Number of missing keys, if known.
     pub keys: Option<usize>,
-    /// What is wrong, as a clause: "page 9 is all zeros".
+    /// The cause, as a clause: "page 9 is all zeros".
     pub why: String,
-    /// What was found in its place.
+    /// The orphaned pages that were reattached here, if any.
     pub found: Option<Found>,
-    /// How many of the keys were found on pages that are not in use any more. Only in a
+    /// Number of the missing keys that were recovered from stale pages. Only for a
     /// [`Log`](super::Log).
     pub records: usize,
 }
 
-/// What was put back into its place.
+/// Orphaned subtrees that were reattached.
 #[derive(Debug, Clone)]
 pub struct Found {
     /// Root pages of the trees, in key order.
     pub pages: Vec<u64>,
-    /// Why they belong there.
+    /// The evidence that they belong there.
     pub rule: Rule,
 }
 
-/// A tree of whole pages in `lost+found`.
+/// A subtree of intact pages in `lost+found`.
 #[derive(Debug)]
 pub struct Stray {
-    /// Its name there.
+    /// The subtree's name in `lost+found`.
     pub name: Vec<u8>,
     /// Its root page.
     pub page: u64,
     /// The first and the last key in it.
     pub keys: (Vec<u8>, Vec<u8>),
-    /// Why it is there.
+    /// The reason why the subtree is in `lost+found`.
     pub kind: Kind,
 }
 
-/// Why something is in `lost+found`.
+/// The reason why a subtree is in `lost+found`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It was part of the state, and what led to it is lost.
+    /// The subtree was part of the state, but the link to it is lost.
     InUse,
-    /// The page is where it belongs, and its keys are out of order: some may be wrong.
+    /// The page is reachable, but its keys are unsorted, so some may be wrong.
     Doubtful,
-    /// The page stands where another one belongs, by the number that it carries. Only what is
-    /// nowhere else is there.
+    /// The page's header carries the ID of another page. Only data that exists nowhere else is
+    /// included.
     Misplaced,
-    /// It is on free pages, or on pages of which that is not known: deleted keys and earlier
-    /// values, as far as the salvaged state does not have them.
+    /// Deleted keys and old values that the salvaged state does not have, from pages that are free
+    /// or may be free.
     Free,
 }
 
 impl Kind {
-    /// Why it is there, as a clause.
+    /// Returns the reason as a clause.
     pub fn why(self) -> &'static str {
         match self {
             Kind::InUse => "the page is in use, and what led to it is lost",
@@ -80,14 +80,14 @@ impl Kind {
         }
     }
 
-    /// What else is the same somewhere else is left out: it is an earlier version, or a copy.
+    /// Returns true if elements that also exist elsewhere are omitted as old versions or copies.
     pub(super) fn is_told_by_content(self) -> bool {
         matches!(self, Kind::Free | Kind::Misplaced)
     }
 }
 
 impl Missing {
-    /// Which keys are missing.
+    /// Describes the range of missing keys.
     fn keys_in_words(&self) -> String {
         let from = self.from.as_deref().map(show_key);
         let to = self.to.as_deref().map(show_key);

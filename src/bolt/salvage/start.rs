@@ -1,6 +1,6 @@
-//! Which state is salvaged: the newest whose root page can be read, or one that was asked for.
-//! Where there is none, the pages themselves tell which of them may be the root of an earlier one,
-//! and, where both metas are lost, their size.
+//! Chooses the state to salvage: the requested one, or the newest with a readable root page. If
+//! there is none, the file is scanned for the root page of an earlier state. If both meta pages are
+//! lost, the page size is inferred from the pages too.
 
 use super::pages::Pages;
 use super::survey::Survey;
@@ -14,43 +14,43 @@ use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use std::fmt;
 use std::ops::Range;
 
-/// Root pages that are tried out when both metas are lost.
+/// Maximum number of root pages tried when both meta pages are lost.
 const MOST_CANDIDATES: usize = 8;
 
-/// Pages of a tree that are looked at to find out whether it may be the root bucket's.
+/// Maximum number of pages read to decide whether a tree may be the root bucket.
 const MOST_PAGES: usize = 1000;
 
-/// Pages that are looked at to find out how large they are.
+/// Number of pages sampled to infer the page size.
 const SAMPLE: u64 = 1 << 16;
 
-/// What is asked for.
+/// Options for a salvage.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
     /// The state of the meta in this slot, 0 or 1.
     pub meta: Option<u8>,
     /// The state with this root page.
     pub root: Option<u64>,
-    /// Put back what probably belongs there, too, where a [`Log`] tells.
+    /// Also restore records of a [`Log`] that are probably, but not certainly, live.
     pub likely: bool,
 }
 
 /// A page that may be the root of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its number.
+    /// The page ID.
     pub page: u64,
-    /// Keys and buckets that it leads to.
+    /// Number of keys and buckets reachable from the page.
     pub elements: u64,
-    /// Places where what it leads to comes to an end.
+    /// Number of broken links below the page.
     pub holes: usize,
 }
 
-/// Why the state may not be the last one.
+/// The reason why the salvaged state may not be the latest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doubt {
-    /// No meta leads to a state.
+    /// Neither meta page is usable.
     NoMeta,
-    /// No meta leads to a root page that can be read.
+    /// Neither meta page points to a readable root page.
     NoRoot,
     /// The root page of this newer transaction cannot be read.
     Older(u64),
@@ -75,56 +75,56 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// What is known about the state to be salvaged.
+/// The state chosen for salvage.
 pub struct Start {
-    /// In bytes.
+    /// Page size in bytes.
     pub page_size: u32,
     /// The root page.
     pub root: u64,
-    /// The number of the transaction, as far as it is known.
+    /// The transaction ID, as far as it is known.
     pub txid: u64,
     /// The slot of its meta, if it has one.
     pub slot: Option<u8>,
-    /// The pages that may be the root, best first, where no meta leads to one.
+    /// Candidate root pages, best first, if no meta page points to a readable one.
     pub candidates: Vec<Candidate>,
-    /// Why it may not be the last state.
+    /// The reason why this may not be the latest state.
     pub doubt: Option<Doubt>,
     /// First page that the state never allocated.
     pub(super) hwm: u64,
-    /// First page that is not looked at.
+    /// The first page to ignore.
     pub(super) end: u64,
-    /// The free pages, where their list can be relied on.
+    /// The free pages, if the freelist can be trusted.
     pub(super) free: Option<PageSet>,
-    /// The pages of that list.
+    /// The pages that hold the freelist.
     pub(super) list: Range<u64>,
     /// The file's other state.
     other: Option<Snapshot>,
 }
 
-/// What a program promises of a bucket.
+/// An application's guarantees about an append-only bucket, such as etcd's MVCC bucket `key`.
 pub struct Log {
-    /// Its name in the root bucket.
+    /// The bucket's name in the root bucket.
     pub bucket: Vec<u8>,
-    /// What a record is about; `None` for an element of another bucket.
+    /// Parses a record. Returns `None` for an element of another bucket.
     pub about: for<'a> fn(&Element<'a>) -> Option<About<'a>>,
-    /// No record was ever removed that has this key or a greater one. `None`: that is not known.
+    /// No record with this key or a greater one was ever deleted. `None` if unknown.
     pub kept_from: Option<Vec<u8>>,
-    /// No record at all was removed since the state before.
+    /// True if no record was deleted since the previous state.
     pub has_only_grown: bool,
-    /// Put back earlier records too, where they were probably kept.
+    /// Also restore records before `kept_from` that probably survived compaction.
     pub likely: bool,
 }
 
-/// What a record of a [`Log`] is about.
+/// The meaning of one record of a [`Log`].
 pub struct About<'a> {
-    /// The name of a thing. Of the earlier records about it, only the last was kept.
+    /// The record's subject. Compaction keeps only the last old record of each subject.
     pub subject: &'a [u8],
-    /// The thing is no more. As an earlier record this one was not kept either.
+    /// True for a tombstone, which compaction does not keep either.
     pub is_end: bool,
 }
 
 impl Log {
-    /// Whether an element is a record.
+    /// Returns true if `element` is a record of this bucket.
     pub(super) fn has(&self, element: &Element<'_>) -> bool {
         (self.about)(element).is_some()
     }
@@ -134,7 +134,7 @@ impl Start {
     /// Finds the state in `map` that `options` ask for.
     ///
     /// # Errors
-    /// There is none: [`OpenError`] says what the file is.
+    /// There is no such state. The [`OpenError`] describes the file.
     pub fn find(map: &Map, options: Options) -> Result<Start> {
         let open = |slot| {
             let options = OpenOptions {
@@ -177,25 +177,25 @@ impl Start {
                     }
                 }
                 None if start.doubt == Some(Doubt::NoMeta) => return Err(why_not(map).into()),
-                // All that is left has lost its place.
+                // All remaining pages are orphaned.
                 None => {}
             }
         }
         Ok(start)
     }
 
-    /// Takes the state with this root page instead.
+    /// Switches to the state with this root page.
     fn leave_for(&mut self, root: u64) {
         (self.root, self.slot) = (root, None);
-        // Those are of another state.
+        // The freelist and the other snapshot belong to another state.
         (self.free, self.other) = (None, None);
     }
 
-    /// The state of a meta.
+    /// Starts from the state of a meta page.
     fn at(state: &Snapshot, other: Option<Snapshot>) -> Start {
         let (meta, pages) = (state.meta(), Pages::of(state));
         let hwm = meta.hwm.min(pages.end);
-        // Behind the last page of both states lies what was never committed.
+        // Pages past the high-water marks of both states were never committed.
         let end = match &other {
             Some(other) => other.meta().hwm.max(meta.hwm).min(pages.end),
             None => pages.end,
@@ -215,7 +215,7 @@ impl Start {
         }
     }
 
-    /// A state of which the root page is still to be found.
+    /// Starts without a meta page. The root page is still to be found.
     fn without_meta(map: &Map) -> Result<Start> {
         let page_size = page_size(map).ok_or(why_not(map))?;
         let end = map.len() as u64 / u64::from(page_size);
@@ -242,7 +242,7 @@ impl Start {
         }
     }
 
-    /// The elements from `low` on of a bucket in the root of the other state.
+    /// Returns the elements from `low` on of a top-level bucket in the other state.
     pub(super) fn elements_before(
         &self,
         bucket: &[u8],
@@ -254,7 +254,7 @@ impl Start {
         elements.into_iter().flatten().flatten()
     }
 
-    /// The bucket at `path` in the other state.
+    /// Returns the bucket at `path` in the other state.
     pub(super) fn before(&self, path: &[Vec<u8>]) -> Option<BucketRef> {
         let mut bucket = self.other.as_ref()?.root();
         for name in path {
@@ -264,7 +264,7 @@ impl Start {
     }
 }
 
-/// Why the state of the meta in `slot` may not be the last one.
+/// Returns the reason why the state in `slot` may not be the latest, if there is one.
 fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
     let metas = Metas::find(map).ok()?;
     let other = 1 - slot.min(1);
@@ -275,7 +275,7 @@ fn doubt(map: &Map, slot: u8) -> Option<Doubt> {
     }
 }
 
-/// What a file is that has no page of a database.
+/// Diagnoses a file that contains no database page.
 fn why_not(map: &Map) -> OpenError {
     match Metas::find(map) {
         Err(e) => e,
@@ -283,7 +283,7 @@ fn why_not(map: &Map) -> OpenError {
     }
 }
 
-/// The stored list, if nothing speaks against it.
+/// Returns the stored freelist, unless it is visibly corrupted.
 fn free_pages(state: &Snapshot) -> Option<PageSet> {
     let mut free = PageSet::new();
     for pgid in state.freelist().ok()?? {
@@ -294,7 +294,7 @@ fn free_pages(state: &Snapshot) -> Option<PageSet> {
     Some(free)
 }
 
-/// The pages that the stored list itself takes.
+/// Returns the pages that hold the stored freelist.
 fn own_pages(state: &Snapshot) -> Range<u64> {
     let first = state.meta().freelist;
     let run = state.run(first);
@@ -303,7 +303,7 @@ fn own_pages(state: &Snapshot) -> Range<u64> {
     })
 }
 
-/// The page size for which most pages carry their own number.
+/// Returns the page size at which the most pages carry their own ID.
 fn page_size(map: &Map) -> Option<u32> {
     let sizes = (0..).map(|i| MIN_PAGE_SIZE << i);
     let sizes = sizes.take_while(|&size| size <= MAX_PAGE_SIZE);
@@ -321,8 +321,8 @@ fn page_size(map: &Map) -> Option<u32> {
     (count > 0).then_some(size)
 }
 
-/// The pages that may be the root, best first: with nothing but buckets, those that lead to much,
-/// with the fewest holes.
+/// Returns candidate root pages, best first. A candidate holds only buckets; those that reach much
+/// data with the fewest holes rank highest.
 fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     let mut likely: Vec<_> = (2..pages.end)
         .filter_map(|pgid| {
@@ -344,7 +344,7 @@ fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
             }
         })
         .collect();
-    // A small state of long ago is whole too.
+    // A small, long outdated state may have no holes either.
     let most = candidates.iter().map(|c| c.elements).max().unwrap_or(0);
     candidates.retain(|c| c.elements > 0);
     candidates.sort_by_key(|c| {
@@ -357,8 +357,8 @@ fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
     candidates
 }
 
-/// How many buckets of a tree can be entered, and how many cannot; `None` where there is anything
-/// else than buckets. Of a large tree only a part is looked at.
+/// Counts the readable and unreadable buckets of a tree. Returns `None` if the tree has a plain
+/// key. Only a part of a large tree is examined.
 fn buckets(pages: &Pages<'_>, root: Page<'_>) -> Option<(usize, usize)> {
     let (mut sound, mut broken) = (0, 0);
     let mut left = vec![root];

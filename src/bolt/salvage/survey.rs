@@ -1,8 +1,7 @@
-//! What a state reaches, and where it comes to an end: the holes.
+//! The survey: walks a state to find its reachable pages and its holes (broken links).
 //!
-//! A page belongs where a link leads to it and its keys are those that the link promises. A page to
-//! which two such links lead belongs to neither for certain: the survey is made again, and both end
-//! in a hole.
+//! A page is accepted if a link points to it and its keys are in the link's range. If two links
+//! match the same page, neither is certain: the survey is repeated, and both become holes.
 
 use super::pages::{Pages, Sound};
 use super::walk::{Elements, Follow, Link};
@@ -11,34 +10,34 @@ use crate::bolt::error::{Damage, Error, Result};
 use crate::bolt::page::{Element, FREELIST, Header, Page};
 use crate::bolt::pageset::PageSet;
 
-/// A bucket, by its name in the one above.
+/// A bucket, identified by its parent and its name.
 pub(super) struct Nest<'a> {
-    /// Index of the bucket above; the root bucket is its own.
+    /// Index of the parent bucket. The root bucket is its own parent.
     pub above: usize,
     pub name: &'a [u8],
-    /// There are buckets in it, as far as can be seen.
+    /// True if the readable part has sub-buckets.
     pub has_buckets: bool,
-    /// Something in it can be read.
+    /// True if any part of the bucket is readable.
     pub is_read: bool,
 }
 
-/// A link that leads to no page that belongs there.
+/// A link that points to no acceptable page.
 pub(super) struct Hole<'a> {
     pub link: Link<'a>,
     /// Index of the bucket.
     pub nest: usize,
     pub why: Error,
-    /// The page itself is damaged. Otherwise it may be elsewhere: the link is wrong.
+    /// True if the page itself is corrupted. Otherwise the link is wrong, and the page may exist.
     pub is_page_lost: bool,
 }
 
-/// Elements of a leaf page that cannot be believed.
+/// A sequence of untrustworthy elements on a leaf page.
 pub(super) struct Gap<'a> {
     pub nest: usize,
     pub pgid: u64,
-    /// How many there are.
+    /// Number of elements.
     pub count: usize,
-    /// The sound keys next to them.
+    /// The intact keys on either side.
     pub after: Option<&'a [u8]>,
     pub before: Option<&'a [u8]>,
 }
@@ -54,7 +53,7 @@ enum Source<'a> {
     Pages(Vec<Page<'a>>),
 }
 
-/// The walk through all that a state reaches.
+/// A walk over everything that a state reaches.
 pub(super) struct Survey<'a> {
     pub pages: Pages<'a>,
     /// Every page that was read, each once.
@@ -68,9 +67,9 @@ pub(super) struct Survey<'a> {
     pub elements: u64,
     /// Called for each page.
     pub tick: &'a dyn Fn(),
-    /// Pages that this walk has come to by a second link.
+    /// Pages that this walk has reached through a second link.
     reached_twice: PageSet,
-    /// The bucket in hand.
+    /// The current bucket.
     nest: usize,
     tasks: Vec<Task<'a>>,
 }
@@ -114,13 +113,13 @@ impl<'a> Survey<'a> {
         self.run();
     }
 
-    /// Walks a tree that has no place, from its root page. It counts as a part of the root bucket:
-    /// nobody asks any more where its holes are.
+    /// Walks an orphaned subtree from its root page. It counts as part of the root bucket, because
+    /// the location of its holes no longer matters.
     pub fn stray(&mut self, root: Page<'a>) {
         self.walk_pages(0, vec![root]);
     }
 
-    /// Walks pages that take the place of one that is lost in the bucket `nest`.
+    /// Walks the pages that replace a lost page of the bucket `nest`.
     pub fn fill(&mut self, nest: usize, pages: &[u64]) {
         let found = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok());
         let found = found.collect();
@@ -197,14 +196,14 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// The page belongs to what is walked. Returns false if a part of it was met before.
+    /// Marks the run as reached. Returns false if any of its pages was reached before.
     fn claim(&mut self, page: &Page<'a>) -> bool {
         (self.tick)();
         self.reached
             .insert_run(page.pgid(), u64::from(page.overflow()) + 1)
     }
 
-    /// The page that `link` leads to, or what is wrong, and whether it is the page that is damaged.
+    /// Follows `link`. An error comes with `true` if the page, not the link, is corrupted.
     fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, (Error, bool)> {
         let pgid = link.pgid;
         let shared = || (Error::page(pgid, Damage::Shared), false);
@@ -221,7 +220,7 @@ impl<'a> Survey<'a> {
             };
             (why, !is_link_wrong)
         })?;
-        // Of a branch, all has to be right; of a leaf, single elements may be wrong.
+        // A branch page must be fully intact; a leaf may have single bad elements.
         let order = if page.is_leaf() && Sound::of(&page).is_ordered() {
             Ok(())
         } else {
@@ -245,7 +244,7 @@ impl<'a> Survey<'a> {
         header.is_some_and(|header| header.id == pgid && header.flags == FREELIST)
     }
 
-    /// The names from the root bucket down to this one.
+    /// Returns the path from the root bucket to the bucket `nest`.
     pub fn path(&self, nest: usize) -> Vec<Vec<u8>> {
         let mut path = Vec::new();
         let mut at = nest;
@@ -275,7 +274,7 @@ impl<'a> Follow<'a> for Survey<'a> {
         let Sound::Some(indexes) = sound else { return };
         let mut indexes = indexes.clone();
         indexes.sort_unstable();
-        // Each stretch of elements that are not believed, between two that are.
+        // Find each sequence of rejected elements between two trusted ones.
         let ends = [page.count() as u64];
         let sound = indexes.iter().map(|&index| u64::from(index)).chain(ends);
         let mut next = 0;

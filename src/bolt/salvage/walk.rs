@@ -1,26 +1,26 @@
-//! A walk through one bucket, by pages. What a reference leads to is decided elsewhere: by the
-//! survey, which finds out, and by the output, which does as the plan says.
+//! A walk over the pages of one bucket. Links are resolved by a [`Follow`]: the survey examines
+//! them, and the output follows the plan.
 
 use super::pages::Sound;
 use crate::bolt::page::{Element, HEADER, Page};
 
-/// Something that refers to a page: an element of a branch page or of a leaf (a bucket), or a meta.
+/// A reference to a page, from a branch element, a bucket header or a meta page.
 #[derive(Clone, Copy)]
 pub struct Link<'a> {
-    /// Where it lies in the file, in bytes: no two are at one place. 0 for a meta.
+    /// The link's file offset, which identifies it. 0 for a meta page.
     pub at: u64,
-    /// The page that it names.
+    /// The target page.
     pub pgid: u64,
-    /// Keys below the page are not less than this.
+    /// Inclusive lower bound of the keys below the page.
     pub low: Option<&'a [u8]>,
-    /// Keys below the page are less than this.
+    /// Exclusive upper bound of the keys below the page.
     pub high: Option<&'a [u8]>,
-    /// The branch page that it is on.
+    /// The branch page that holds the link.
     pub parent: Option<Page<'a>>,
 }
 
 impl<'a> Link<'a> {
-    /// To the root page of a bucket: it can have any keys.
+    /// Creates a link to the root page of a bucket, with an unbounded key range.
     pub fn to_root(at: u64, pgid: u64) -> Link<'a> {
         Link {
             at,
@@ -31,7 +31,7 @@ impl<'a> Link<'a> {
         }
     }
 
-    /// The links of a branch page whose keys lie between `low` and `high`.
+    /// Returns the links of a branch page whose keys lie between `low` and `high`.
     pub fn of(
         page: Page<'a>,
         index: usize,
@@ -42,21 +42,21 @@ impl<'a> Link<'a> {
         Some(Link {
             at: page.offset() + (HEADER * (index + 1)) as u64,
             pgid: child.pgid,
-            // A key that is lower than all is looked for in the first child.
+            // A lookup for a key below all branch keys descends into the first child.
             low: if index == 0 { low } else { Some(child.key) },
             high: next.map(|next| next.key).or(high),
             parent: Some(page),
         })
     }
 
-    /// The key that a branch has for the page.
+    /// Returns the link's key in its branch page.
     pub fn named(&self) -> Option<&'a [u8]> {
         let parent = self.parent?;
         let index = (self.at.checked_sub(parent.offset())? / HEADER as u64).checked_sub(1)?;
         Some(parent.child(index as usize).ok()?.key)
     }
 
-    /// All keys of the page are where this link says.
+    /// Returns true if all keys of `page` are in the link's range.
     pub fn fits(&self, page: &Page<'_>) -> bool {
         let Some(last) = page.count().checked_sub(1) else {
             return true;
@@ -68,13 +68,13 @@ impl<'a> Link<'a> {
     }
 }
 
-/// Decides what a link leads to.
+/// A strategy for resolving links.
 pub trait Follow<'a> {
-    /// Puts the pages that belong there into `pages`, in key order: one, none, or those that take
-    /// the place of one that is lost.
+    /// Puts the link's targets into `pages`, in key order: one page, none, or the replacements for
+    /// a lost page.
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>);
 
-    /// A leaf page is entered; not all of its elements may be sound.
+    /// Called when a leaf page is entered. Some of its elements may be corrupted.
     fn leaf(&mut self, _page: &Page<'a>, _sound: &Sound) {}
 }
 
@@ -97,24 +97,24 @@ struct Frame<'a> {
     high: Option<&'a [u8]>,
 }
 
-/// The elements of a bucket that can be believed, in key order.
+/// An iterator over the trustworthy elements of a bucket, in key order.
 pub struct Elements<'a, F> {
     pub follow: F,
     stack: Vec<Frame<'a>>,
-    /// Kept to be used again.
+    /// A reusable buffer.
     pages: Vec<Page<'a>>,
 }
 
 impl<'a, F: Follow<'a>> Elements<'a, F> {
-    /// Those of the bucket whose root page `link` leads to.
+    /// Iterates over the bucket whose root page `link` points to.
     pub fn below(link: Link<'a>, mut follow: F) -> Elements<'a, F> {
         let mut pages = Vec::new();
         follow.follow(link, &mut pages);
         Elements::on(pages, follow)
     }
 
-    /// Those on these pages and below, which are in key order: an inline page, or what takes the
-    /// place of a page that is lost.
+    /// Iterates over the subtrees of these pages, which are in key order: an inline page, or the
+    /// replacements for a lost page.
     pub fn on(pages: Vec<Page<'a>>, follow: F) -> Elements<'a, F> {
         let mut elements = Elements {
             follow,
@@ -125,7 +125,7 @@ impl<'a, F: Follow<'a>> Elements<'a, F> {
         elements
     }
 
-    /// Puts the pages in hand on the stack, the first one on top.
+    /// Pushes the buffered pages on the stack, with the first one on top.
     fn enter(&mut self, low: Option<&'a [u8]>, high: Option<&'a [u8]>) {
         while let Some(page) = self.pages.pop() {
             let sound = if page.is_leaf() {

@@ -1,14 +1,14 @@
-//! Builds the new tree of one bucket from left to right, bottom-up, and writes its pages as they
-//! fill.
+//! Bulk-loads the new B+tree of one bucket, bottom-up and from left to right, and writes its pages
+//! as they fill.
 //!
-//! It is fed, in key order, with elements and with whole subtrees of the old tree. A subtree is
-//! kept by reference, unless what comes before it is too little to stand alone: then the subtree's
-//! outermost pages are taken in. Each level holds little more than a page of pending content, so
-//! the memory needed does not depend on how much changes.
+//! The builder is fed, in key order, with elements and with whole subtrees of the old tree. A
+//! subtree is kept by reference, unless the content before it is too small for a page of its own:
+//! then the subtree's outermost pages are *taken in* (merged with that content and rewritten). Each
+//! level buffers little more than one page, so memory use does not depend on the amount of change.
 //!
-//! The new tree is sound whatever the old one was like (docs/format.md, P1 to P6): branch keys are
-//! the first keys of the children that were found there, and each subtree goes to the level that
-//! its own depth asks for.
+//! The new tree is valid whatever the shape of the old one (docs/format.md, P1 to P6): branch keys
+//! are the actual first keys of the children, and each subtree is linked at the level that matches
+//! its actual height.
 
 use super::element::{Child, Entry, Item, element_headers};
 use super::level::Level;
@@ -29,11 +29,11 @@ pub(super) enum Built {
     Inline(Vec<u8>),
 }
 
-/// What became of the page to the left of one that is too small.
+/// The outcome of merging an underfull page with its left neighbour.
 enum Left {
-    /// Its content was taken in.
+    /// The neighbour's content was taken in.
     TakenIn,
-    /// It could not be taken in. 0: there is none.
+    /// This neighbour could not be taken in. 0 if there is no neighbour.
     Stays(u64),
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Builder<'a> {
     last: Vec<u8>,
     /// There is a bucket among the elements.
     has_bucket: bool,
-    /// Old pages that are being taken in, one inside the other.
+    /// Nesting depth of the old pages that are being taken in.
     depth: usize,
 }
 
@@ -55,7 +55,7 @@ impl<'a> Builder<'a> {
         Builder::of(Level::new(page_size, page_size))
     }
 
-    /// Fills `room` bytes of each page, at least half of it, and takes as few pages as can be.
+    /// Creates a builder that fills `room` bytes (at least half) of each page and minimises pages.
     pub fn packed(page_size: usize, room: usize) -> Builder<'a> {
         Builder::of(Level::dense(page_size, room))
     }
@@ -91,7 +91,7 @@ impl<'a> Builder<'a> {
         self.item(tx, element.into(), from)
     }
 
-    /// Keys must ascend, or elements would be lost to every search.
+    /// Verifies that keys ascend. Lookups would otherwise miss elements.
     fn ascend(&mut self, key: &[u8], from: u64) -> Result<()> {
         if key <= &self.last[..] && !self.last.is_empty() {
             return Err(Error::page(from, Damage::Unsorted { index: 0 }));
@@ -119,8 +119,8 @@ impl<'a> Builder<'a> {
             if page.is_leaf() && page.count() == 0 {
                 return tx.release(&page);
             }
-            // bbolt breaks branches with one child, and those whose first key is not that of the
-            // leaf below.
+            // bbolt corrupts a branch that has one child, or whose first key differs from the first
+            // key of the leaf below.
             if !page.is_leaf()
                 && (page.count() == 1 || page.key(0).is_ok_and(|key| key != child.key))
                 && tx.is_sound(&page)
@@ -175,7 +175,7 @@ impl<'a> Builder<'a> {
         self.entry(tx, level + 1, entry)
     }
 
-    /// Frees an old page and feeds what is on it. The page has been found sound.
+    /// Frees an old page, which has been validated, and feeds its content.
     fn expand(&mut self, tx: &mut Transaction<'a>, level: usize, page: &Page<'a>) -> Result<()> {
         tx.release(page)?;
         if page.is_leaf() {
@@ -195,7 +195,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Takes in the page to the left of what is pending at `level`, which is too little.
+    /// Takes in the left neighbour of the underfull content pending at `level`.
     fn absorb_left(&mut self, tx: &mut Transaction<'a>, level: usize) -> Result<Left> {
         let Some(above) = (level + 1..=self.branches.len()).find(|&l| !self.is_empty(l)) else {
             return Ok(Left::Stays(0));
@@ -239,9 +239,9 @@ impl<'a> Builder<'a> {
         Ok(Left::TakenIn)
     }
 
-    /// Like [`expand`](Self::expand), for a branch page that this transaction wrote. This is seldom
-    /// needed. What is under-filled has not been cut, so the page to its left is an old one. Only
-    /// if that one held very little too, the page before it is taken back.
+    /// Like [`expand`](Self::expand), for a branch page that this transaction wrote. Rarely needed:
+    /// underfull content has never been split, so its left neighbour is an old page. Only if that
+    /// page was nearly empty too is the page before it taken back.
     fn take_back(&mut self, tx: &mut Transaction<'a>, level: usize, pgid: u64) -> Result<()> {
         let (header, bytes) = tx.sink.take_back(pgid)?;
         let page = Page::new(pgid, header, 0, &bytes)?;
@@ -257,9 +257,9 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    /// Like [`expand`](Self::expand), for a page that was kept already. This is the last resort for
-    /// a branch page with one entry, since bbolt breaks such a tree. `left` is the page to its
-    /// left, which could not be taken in.
+    /// Like [`expand`](Self::expand), for a page that was already kept. This is the last resort to
+    /// avoid a branch page with one entry, which bbolt would corrupt. `left` is its left neighbour,
+    /// which could not be taken in.
     fn take_in_again(
         &mut self,
         tx: &mut Transaction<'a>,
@@ -290,7 +290,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// A single entry of a branch level.
+    /// Returns true if `level` is a branch level with a single entry.
     fn is_lone(&self, level: usize) -> bool {
         level > 0 && self.branches.get(level - 1).is_some_and(|l| l.len() == 1)
     }
@@ -389,8 +389,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The page image of an inline bucket, if this may be one: nothing but plain keys, and no
-    /// more than a quarter of a page.
+    /// Returns the page image of an inline bucket, if the bucket qualifies: only plain keys, and at
+    /// most a quarter of a page.
     fn inline_image(&mut self, page_size: usize) -> Option<Vec<u8>> {
         if self.has_bucket || !self.leaves.is_one_page() || self.leaves.size() > page_size / 4 {
             return None;
@@ -413,7 +413,7 @@ impl<'a> Builder<'a> {
 }
 
 impl Built {
-    /// The value of the bucket's element.
+    /// Encodes the value of the bucket's element.
     pub fn into_value(self, sequence: u64) -> Vec<u8> {
         let (root, image) = match self {
             Built::Paged(root) => (root, Vec::new()),

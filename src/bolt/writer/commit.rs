@@ -1,4 +1,4 @@
-//! The commit, step by step.
+//! The commit protocol: write the new pages and the freelist, sync, write the meta page, sync.
 
 use super::merge::merge;
 use super::sink::{Sink, Written};
@@ -21,12 +21,13 @@ use std::sync::Arc;
 
 /// Commits `changes` to the database on `disk`, of which `base` is a state, as one transaction.
 ///
-/// `prior` is the last transaction that was committed on the same base, if there is one: the base
-/// stays readable as long as it is in use, so `changes` are always relative to it and take the
-/// place of what `prior` committed.
+/// `prior` is the last transaction committed on the same base, if any. The base stays readable
+/// while it is in use, so `changes` are always relative to the base and replace the changes of
+/// `prior`.
 ///
 /// # Errors
-/// [`CommitError`]: whether the state before stands, or that it is not known.
+/// A [`CommitError`], which reports whether the previous state still holds or the outcome is
+/// unknown.
 pub fn commit<'a>(
     disk: &'a dyn Disk,
     base: &'a Snapshot,
@@ -44,7 +45,7 @@ pub fn commit<'a>(
         let text = "the proof of free pages is of another state".to_owned();
         return Err(Error::Contradiction(text).into());
     }
-    // 1. The file must be what it was.
+    // 1. Verify that the file is unchanged.
     let losses = base.map().losses();
     let before = job.verify_unchanged()?;
     let (txid, slot) = job.next_transaction()?;
@@ -69,7 +70,7 @@ pub fn commit<'a>(
             Ok(prepared)
         });
     let prepared = prepared.map_err(|e| {
-        // If bytes were lost, that is the reason, whatever error came of it.
+        // If bytes were lost, report that as the cause of any other error.
         let lost = job.lost_since(losses);
         let lost = lost.or_else(|| job.verify_not_cut(witness.as_slice(), 0).err());
         job.cut_off(before);
@@ -79,7 +80,7 @@ pub fn commit<'a>(
         job.cut_off(before);
         return Err(changed);
     }
-    // 5. The new state comes into being with its meta.
+    // 5. Writing the meta page is the commit point.
     match job.write_meta(&prepared, slot) {
         Ok(()) => Ok(job.committed(prepared, slot)),
         Err(why) => Err(CommitError::Unknown {
@@ -95,12 +96,12 @@ fn sync(disk: &dyn Disk, what: &str) -> Result<()> {
         .map_err(|e| Error::io(format!("make {what} durable (sync)"), e))
 }
 
-/// The transaction number that these metas make current.
+/// Returns the ID of the current transaction according to these meta pages.
 fn current(metas: &[Option<Meta>; 2]) -> Option<u64> {
     metas.iter().flatten().map(|meta| meta.txid).max()
 }
 
-/// What a commit is given, without the changes.
+/// The arguments of a commit, except for the changes.
 struct Job<'a, 'o> {
     disk: &'a dyn Disk,
     base: &'a Snapshot,
@@ -121,7 +122,7 @@ struct Prepared {
 }
 
 impl<'a> Job<'a, '_> {
-    /// The metas as they must stand in the file.
+    /// Returns the meta pages that the file is expected to have.
     fn metas(&self) -> [Option<Meta>; 2] {
         match self.prior {
             Some(prior) => prior.metas,
@@ -129,7 +130,7 @@ impl<'a> Job<'a, '_> {
         }
     }
 
-    /// The metas as they do stand there.
+    /// Reads the meta pages that the file actually has.
     fn read_metas(&self) -> Result<[Option<Meta>; 2]> {
         let size = self.base.page_size() as u64;
         let mut metas = [None; 2];
@@ -149,7 +150,7 @@ impl<'a> Job<'a, '_> {
         size.map_err(|e| Error::io("read the length of the file", e))
     }
 
-    /// Verifies that nobody has written to the file or cut it. Returns its length in bytes.
+    /// Verifies that the file was not modified or truncated. Returns its length in bytes.
     fn verify_unchanged(&self) -> Result<u64, CommitError> {
         let size = self.size()?;
         let prior = self.prior.and_then(|prior| prior.meta.bytes_in_use());
@@ -170,8 +171,8 @@ impl<'a> Job<'a, '_> {
         Ok(size)
     }
 
-    /// What the base has lost since it had this many losses. Bytes that were lost before are
-    /// damage, beside which a commit is possible, unless the file was cut.
+    /// Returns an error if the base has lost bytes since the loss count was `losses`. Earlier
+    /// losses count as corruption, which does not prevent a commit, unless the file was truncated.
     fn lost_since(&self, losses: usize) -> Option<CommitError> {
         let map = self.base.map();
         let lost = map.has_lost_since(losses);
@@ -183,8 +184,7 @@ impl<'a> Job<'a, '_> {
         }
     }
 
-    /// Verifies that nobody has cut the file since these bytes were read, and that it has `len`
-    /// bytes.
+    /// Verifies that the file was not truncated since `witnesses` were read, and has `len` bytes.
     fn verify_not_cut(&self, witnesses: &[Witness], len: u64) -> Result<(), CommitError> {
         let mut cut = self.size()? < len;
         for witness in witnesses {
@@ -193,14 +193,14 @@ impl<'a> Job<'a, '_> {
         if !cut {
             return Ok(());
         }
-        // From an unknown place on, zeros stand where bytes were.
+        // The file has zeros instead of data from an unknown offset on.
         self.base.map().give_up();
-        let what = "it was cut while the commit was at work".to_owned();
+        let what = "it was truncated during the commit".to_owned();
         Err(CommitError::Changed { what })
     }
 
-    /// Removes what was appended. Nobody sees it, so a failure only costs space. A file that
-    /// another program cut keeps its length.
+    /// Removes the appended pages. Nothing refers to them, so a failure only costs space. A file
+    /// that another program truncated keeps its length.
     fn cut_off(&self, before: u64) {
         let is_ours = self.base.map().cut().is_none();
         if is_ours && self.disk.size().is_ok_and(|size| size > before) {
@@ -208,14 +208,14 @@ impl<'a> Job<'a, '_> {
         }
     }
 
-    /// The slot with the meta that the next transaction must leave alone.
+    /// Returns the slot of the meta page that the next transaction must not overwrite.
     fn live_slot(&self) -> u8 {
         self.prior.map_or(self.base.slot(), |prior| prior.slot)
     }
 
-    /// Number of the next transaction, and the slot of its meta. bbolt takes slot `txid % 2`, so
-    /// the number must be one whose slot is not that of the state to be kept: in a copy made by
-    /// `Tx.WriteTo` that takes a step of two.
+    /// Returns the next transaction ID and its meta slot. bbolt uses slot `txid % 2`, so the ID
+    /// must not map to the slot of the state to be kept. In a copy made by `Tx.WriteTo`, this
+    /// requires a step of two.
     fn next_transaction(&self) -> Result<(u64, u8)> {
         let last = current(&self.metas()).unwrap_or(self.base.meta().txid);
         let step = |n: u64| {
@@ -230,7 +230,7 @@ impl<'a> Job<'a, '_> {
         Ok((txid, slot(txid)))
     }
 
-    /// The run of the base's freelist: first page and number of pages, if that is what is there.
+    /// Returns the first page and page count of the base's freelist, if it is a valid freelist.
     fn old_freelist(&self) -> Option<(u64, u64)> {
         let pgid = self.base.meta().freelist;
         let (header, run) = self.base.run(pgid).ok()?;
@@ -239,8 +239,8 @@ impl<'a> Job<'a, '_> {
         let pages = match self.options.free {
             Some(_) => claimed as u64,
             None => {
-                // bbolt counts the ids before it takes the list's own pages out, and allocates for
-                // one more.
+                // bbolt counts the IDs before it removes the freelist's own pages, and allocates
+                // room for one more.
                 let (used, most) = (ids.len(), ids.len().saturating_add(claimed));
                 let (used, most) = (freelist::size(used), freelist::size(most) + 1);
                 extent(run, used, most, self.base.page_size())
@@ -249,11 +249,11 @@ impl<'a> Job<'a, '_> {
         (header.flags == FREELIST).then_some((pgid, pages))
     }
 
-    /// The pages that may be written to: those that neither the base reaches, nor `prior`, nor the
-    /// state of a newer meta. If the base is not the newest state, every page of the newest one
-    /// stays as it is, since the user may have chosen the older state by mistake. Only the meta of
-    /// the newest state is replaced, and not that of the base: if that write is torn, the file
-    /// shows the base, which is the chosen state.
+    /// Creates an allocator for the pages that are unreachable from the base, from `prior` and from
+    /// any newer state. If the base is not the newest state, all pages of the newest state are
+    /// preserved, because the user may have chosen the older state by mistake. The commit replaces
+    /// the newest state's meta page, not the base's: if that write is torn, the file shows the
+    /// base, which the user chose.
     fn allocator(&self) -> Allocator {
         let base_hwm = self.base.meta().hwm;
         let mut hwm = self.prior.map_or(base_hwm, |prior| prior.meta.hwm);
@@ -307,7 +307,7 @@ impl<'a> Job<'a, '_> {
         if self.options.damaged {
             verify(&mut tx, root)?;
         }
-        // 3. The freelist: what neither the new tree reaches, nor the list itself.
+        // 3. The freelist: all pages that neither the new tree nor the freelist itself uses.
         let mut listed = None;
         let (freelist, pages_unlisted) = match self.free_pages(&tx) {
             Some(mut free) => {
@@ -334,7 +334,7 @@ impl<'a> Job<'a, '_> {
             txid,
             ..*self.base.meta()
         };
-        // 4. All of it durable, with the length of the file.
+        // 4. Sync the pages and the file length.
         let in_use = meta.bytes_in_use().ok_or(Error::Limit(Limit::FileSize))?;
         let unknown = |e| Error::io("read the length of the file", e);
         let size = self.disk.size().map_err(unknown)?;
@@ -356,8 +356,8 @@ impl<'a> Job<'a, '_> {
         })
     }
 
-    /// Writes the meta of `prepared` to `slot`, and makes it durable. If this fails nobody knows
-    /// whether the new state is there.
+    /// Writes the meta page of `prepared` to `slot` and syncs it. If this fails, the outcome of the
+    /// commit is unknown.
     fn write_meta(&self, prepared: &Prepared, slot: u8) -> Result<()> {
         let page = prepared.meta.to_page(slot);
         let offset = u64::from(slot) * self.base.page_size() as u64;
@@ -404,15 +404,15 @@ impl<'a> Job<'a, '_> {
         }
     }
 
-    /// The list is made anew, of what is proved to be free: that of an older state may be wrong.
+    /// Returns true if the freelist is rebuilt from the proof. An older state's list may be wrong.
     fn renews_freelist(&self) -> bool {
         let is_stored = self.base.meta().freelist != NO_FREELIST;
         let is_old = is_stored && !self.options.abandon_freelist && self.base.newer().is_some();
         self.options.free.is_some() && (self.options.renew_freelist || is_old)
     }
 
-    /// The pages to be listed as free; `None` where no list is to be stored, or none can be
-    /// trusted.
+    /// Returns the pages for the new freelist, or `None` if no freelist is to be stored or none can
+    /// be trusted.
     fn free_pages(&self, tx: &Transaction<'_>) -> Option<PageSet> {
         let base = self.base.meta();
         let renew = self.renews_freelist();
@@ -451,8 +451,7 @@ impl<'a> Job<'a, '_> {
         Some(free)
     }
 
-    /// Number of pages that are no longer in use after `tx` and that the stored list `free` does
-    /// not have.
+    /// Counts the pages that are unused after `tx` but missing from the freelist `free`.
     fn unlisted(&self, tx: &Transaction<'_>, free: &PageSet) -> u64 {
         let mut out_of_use = tx.left();
         out_of_use.extend(tx.freed().iter());
@@ -468,8 +467,8 @@ impl<'a> Job<'a, '_> {
         out_of_use.iter().filter(is_out).count() as u64
     }
 
-    /// The list that the base stores, if nothing is obviously wrong with it: it has each page once,
-    /// none outside the pages in use, and not the pages it is written on.
+    /// Returns the base's freelist, unless it is visibly corrupted: it must have no duplicates, no
+    /// pages out of range, and none of its own pages.
     fn stored_free_pages(&self) -> Option<PageSet> {
         let hwm = self.base.meta().hwm;
         let ids = self.base.freelist().ok()??;

@@ -1,5 +1,4 @@
-//! What the pages of the new tree are made of: elements to be written, and pages of the old tree
-//! that are kept.
+//! The building blocks of the new B+tree: elements to be written, and references to old pages.
 
 use super::level::Piece;
 use crate::bolt::page::{Element, HEADER, Page};
@@ -34,7 +33,7 @@ impl Piece for Item<'_> {
 pub(super) struct Entry<'a> {
     pub key: Cow<'a, [u8]>,
     pub pgid: u64,
-    /// A page of the old tree, not one of this transaction.
+    /// True for a page of the old tree, false for one that this transaction wrote.
     pub old: bool,
 }
 
@@ -46,13 +45,13 @@ impl Piece for Entry<'_> {
     }
 }
 
-/// The element headers of a leaf page whose data follows them in order, without gaps.
+/// Encodes the element headers of a leaf page whose data follows in order, without gaps.
 pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; HEADER]> {
     let mut pos = HEADER * items.len();
     items.iter().map(move |item| {
         let mut header = [0; HEADER];
         let (ksize, vsize) = (item.key.len(), item.value.len());
-        // `header` has refused what does not fit.
+        // `header` has already rejected sizes that do not fit.
         for (at, n) in [item.flags, pos as u32, ksize as u32, vsize as u32]
             .into_iter()
             .enumerate()
@@ -64,20 +63,20 @@ pub(super) fn element_headers(items: &[Item<'_>]) -> impl Iterator<Item = [u8; H
     })
 }
 
-/// A page of the old tree as its parent has it.
+/// A child of a branch page in the old tree.
 #[derive(Clone, Copy)]
 pub(super) struct Child<'a> {
     pub pgid: u64,
-    /// The first key of the page; what the parent says it is, where the page does not fit in.
+    /// The page's actual first key, or `claimed` if the page does not fit between its neighbours.
     pub key: &'a [u8],
-    /// What the parent says the first key is.
+    /// The first key according to the parent.
     pub claimed: &'a [u8],
     /// The page, if it can be read and fits in between its neighbours.
     pub page: Option<Page<'a>>,
 }
 
 impl<'a> Child<'a> {
-    /// The child as the parent has it: its page is better left alone.
+    /// Returns the child as its parent describes it, so that its page is left untouched.
     pub fn as_claimed(self) -> Child<'a> {
         Child {
             key: self.claimed,

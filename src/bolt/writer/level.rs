@@ -1,7 +1,7 @@
-//! One level of a tree under construction: content that is not written yet, and where to cut it.
+//! One level of a B+tree under construction: buffers elements and splits them into pages.
 //!
-//! What must hold: what is left after a cut is not under-filled. So whatever is under-filled has
-//! never been cut, and the page to its left is an old page, which can be taken in.
+//! Invariant: the remainder after a split is never underfull. So underfull content has never been
+//! split, and its left neighbour is an old page, with which it can be merged.
 
 use crate::bolt::page::{HEADER, MAX_COUNT};
 
@@ -9,15 +9,15 @@ use crate::bolt::page::{HEADER, MAX_COUNT};
 /// of a small neighbour.
 pub(super) const LARGE: usize = 8;
 
-/// Most pages of a leaf that is made longer so that less of its last page is lost.
+/// Maximum length in pages to which a leaf is extended to waste less of its last page.
 const SHARED: usize = 8;
 
 /// One element of a page.
 pub(super) trait Piece {
-    /// Fewest elements of a page that is not the root.
+    /// Minimum number of elements on a non-root page.
     const FEWEST: usize;
 
-    /// Bytes on the page, element header included.
+    /// Returns the element's size on the page in bytes, including its header.
     fn size(&self) -> usize;
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Level<T> {
 }
 
 impl<T: Piece> Level<T> {
-    /// Fills `room` bytes of each page, at least half of it.
+    /// Creates a level that fills `room` bytes (at least half) of each page.
     pub fn new(page_size: usize, room: usize) -> Level<T> {
         Level {
             page_size,
@@ -51,8 +51,8 @@ impl<T: Piece> Level<T> {
         }
     }
 
-    /// As [`new`](Self::new), in as few pages as can be. A value of 5,000 bytes alone would take
-    /// two pages of 4,096; three of them take four.
+    /// Like [`new`](Self::new), but minimises the number of pages. One 5,000-byte value takes two
+    /// pages of 4,096 bytes; three such values together take four.
     pub fn dense(page_size: usize, room: usize) -> Level<T> {
         Level {
             is_dense: true,
@@ -60,7 +60,7 @@ impl<T: Piece> Level<T> {
         }
     }
 
-    /// An empty level for pages of the same size and fill.
+    /// Creates an empty level with the same page size and fill.
     pub fn alike<U: Piece>(&self) -> Level<U> {
         Level {
             is_dense: self.is_dense,
@@ -68,7 +68,7 @@ impl<T: Piece> Level<T> {
         }
     }
 
-    /// More than an eighth of a long leaf would stay empty.
+    /// Returns true if more than an eighth of a multi-page leaf would stay empty.
     fn is_wasteful(&self) -> bool {
         let pages = self.limit / self.page_size;
         (2..SHARED).contains(&pages) && (self.limit - self.head_size) * 8 > self.limit
@@ -86,23 +86,23 @@ impl<T: Piece> Level<T> {
         self.rest.last().or(self.head.last())
     }
 
-    /// All of it goes on one page.
+    /// Returns true if all pending content goes on one page.
     pub fn is_one_page(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// Bytes of all of it as one page, header included.
+    /// Returns the size in bytes of the pending content as one page, including the header.
     pub fn size(&self) -> usize {
         self.head_size + self.rest_size - HEADER
     }
 
-    /// Too little to stand as a page while there are others.
+    /// Returns true if the pending content is too small for a non-root page.
     pub fn is_underfull(&self) -> bool {
         self.too_little(self.len(), self.size())
     }
 
-    /// A quarter of a page, as bbolt has it. Where a page is large and its elements tiny, a quarter
-    /// of the elements that a page can have is enough.
+    /// Applies bbolt's threshold of a quarter of a page. For large pages with tiny elements, a
+    /// quarter of the maximum element count is enough.
     fn too_little(&self, count: usize, size: usize) -> bool {
         count < T::FEWEST || (size < self.page_size / 4 && count < MAX_COUNT / 4)
     }
@@ -111,7 +111,7 @@ impl<T: Piece> Level<T> {
         size > LARGE * self.page_size
     }
 
-    /// `head` may take a piece of this size.
+    /// Returns true if `head` has room for a piece of this size.
     fn has_room(&self, size: usize) -> bool {
         let count = self.head.len();
         if count < T::FEWEST {
@@ -139,7 +139,7 @@ impl<T: Piece> Level<T> {
         }
     }
 
-    /// Takes the next page off, if enough is left.
+    /// Splits off the next page, if enough content remains after it.
     pub fn cut(&mut self) -> Option<Vec<T>> {
         if self.rest.is_empty() || self.too_little(self.rest.len(), self.rest_size) {
             return None;
@@ -151,7 +151,7 @@ impl<T: Piece> Level<T> {
         Some(head)
     }
 
-    /// Takes all there is, in order.
+    /// Removes and returns all pieces, in order.
     pub fn take(&mut self) -> Vec<T> {
         let empty = self.alike();
         let Level { mut head, rest, .. } = std::mem::replace(self, empty);
@@ -159,7 +159,7 @@ impl<T: Piece> Level<T> {
         head
     }
 
-    /// Takes the last piece off.
+    /// Removes and returns the last piece.
     pub fn pop(&mut self) -> Option<T> {
         let mut all = self.take();
         let last = all.pop();
@@ -167,8 +167,8 @@ impl<T: Piece> Level<T> {
         last
     }
 
-    /// Takes all there is as pages: one, or two that share it so that neither is under-filled
-    /// where that can be.
+    /// Removes all pieces and returns them as one page, or as two that are balanced so that, if
+    /// possible, neither is underfull.
     pub fn flush(&mut self) -> Vec<Vec<T>> {
         let empty = self.alike();
         let mut all = std::mem::replace(self, empty);

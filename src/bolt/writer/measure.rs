@@ -1,11 +1,11 @@
-//! How many pages a tree would take if it were written anew. Only the lengths of its elements
-//! decide that, so nothing is written.
+//! Computes how many pages a B+tree would take after compaction. Only element lengths matter, so
+//! nothing is written.
 
 use super::level::{Level, Piece};
 use crate::bolt::bucket::BUCKET_HEADER;
 use crate::bolt::page::HEADER;
 
-/// An element of a leaf page, as far as it takes room. Lengths are bytes.
+/// The size of a leaf element. Lengths are in bytes.
 struct Leaf {
     key: usize,
     value: usize,
@@ -39,7 +39,7 @@ pub struct Measure {
     pages: u64,
 }
 
-/// What a bucket would take.
+/// The size of a bucket after compaction.
 pub struct Measured {
     /// Pages of its own; 0 if it would be inline.
     pub pages: u64,
@@ -48,7 +48,7 @@ pub struct Measured {
 }
 
 impl Measure {
-    /// A bucket in full pages of this size.
+    /// Starts measuring a bucket with full pages of this size.
     pub fn new(page_size: usize) -> Measure {
         Measure {
             page_size,
@@ -78,8 +78,7 @@ impl Measure {
         self.pages += size.div_ceil(self.page_size) as u64;
     }
 
-    /// Adds an entry to a branch level, 0 for that above the leaves, and to those above it that
-    /// fill up.
+    /// Adds an entry to a branch level (0 is just above the leaves), and propagates splits upwards.
     fn entry(&mut self, level: usize, entry: Branch) {
         let (mut level, mut entries) = (level, vec![entry]);
         while !entries.is_empty() {

@@ -1,8 +1,8 @@
-//! Walks the old tree of each changed bucket beside its sorted changes, and feeds the builder.
+//! Merges the old B+tree of each changed bucket with its sorted edits, and feeds the builder.
 //!
-//! A page is entered only if a change falls into it; every other subtree is handed on whole.
-//! Buckets in buckets are worked on with a stack of our own: they can be nested deeper than the
-//! machine's stack would bear.
+//! A page is entered only if an edit falls into its key range; every other subtree is passed on by
+//! reference. Nested buckets use an explicit stack, because they can be nested deeply enough to
+//! overflow the call stack.
 
 use super::build::{Builder, Built};
 use super::element::{Child, Item};
@@ -16,7 +16,7 @@ use crate::bolt::snapshot::{Bucket, MAX_LEVELS};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-/// A page of the old tree that is being walked. What is on it has keys below `bound`.
+/// A page of the old tree that is being walked. All its keys are below `bound`.
 enum Step<'a> {
     Leaf {
         page: Page<'a>,
@@ -28,13 +28,13 @@ enum Step<'a> {
     Branch {
         children: Vec<Child<'a>>,
         next: usize,
-        /// Of the page itself, above the leaves.
+        /// The page's height above the leaves.
         level: usize,
         bound: Option<&'a [u8]>,
     },
 }
 
-/// The changes of one bucket, the next one in sight.
+/// The edits of one bucket, with one edit of lookahead.
 struct Ahead<'a> {
     edits: Edits<'a>,
     next: Option<(Cow<'a, [u8]>, Edit<'a>)>,
@@ -47,7 +47,7 @@ impl<'a> Ahead<'a> {
         Ok(ahead)
     }
 
-    /// How the next change's key compares with `key`; none comes after all.
+    /// Compares the next edit's key with `key`. The end of the edits sorts after every key.
     fn cmp(&self, key: &[u8]) -> Ordering {
         match &self.next {
             Some((next, _)) => next[..].cmp(key),
@@ -55,7 +55,7 @@ impl<'a> Ahead<'a> {
         }
     }
 
-    /// There is a change below `bound`.
+    /// Returns true if the next edit's key is below `bound`.
     fn below(&self, bound: Option<&[u8]>) -> bool {
         self.next.is_some() && bound.is_none_or(|bound| self.cmp(bound) == Ordering::Less)
     }
@@ -87,23 +87,23 @@ struct Frame<'a> {
     at: u64,
 }
 
-/// What a frame needs next.
+/// The next action for a frame.
 enum Next<'a> {
-    /// The bucket of this frame first.
+    /// Process this sub-bucket first.
     Open(Box<Frame<'a>>),
-    /// Nothing: its bucket is complete.
+    /// The frame's bucket is complete.
     Done,
 }
 
-/// What the walk over a leaf page has come to.
+/// The result of one step over a leaf page.
 enum Passed<'a> {
     /// The next change belongs here, where the old tree has this element.
     Change(Option<Element<'a>>),
-    /// Nothing that changes.
+    /// No edit applies here.
     Unchanged,
 }
 
-/// Writes the tree that `edits` make of the base. Returns its root page.
+/// Applies `edits` to the base and writes the new tree. Returns its root page.
 pub(super) fn merge<'a>(tx: &mut Transaction<'a>, edits: Edits<'a>) -> Result<u64> {
     let edits = Ahead::new(edits)?;
     let base = tx.base();
@@ -219,7 +219,7 @@ impl<'a> Frame<'a> {
         Ok(())
     }
 
-    /// Goes on until the bucket is complete, or one inside it has to be made first.
+    /// Continues until the bucket is complete, or a sub-bucket must be built first.
     fn advance(&mut self, tx: &mut Transaction<'a>) -> Result<Next<'a>> {
         loop {
             let existing = match self.path.last() {
@@ -316,7 +316,7 @@ impl<'a> Frame<'a> {
         self.enter(tx, page, level, low, bound)
     }
 
-    /// Makes one change. Returns a frame if it is about a bucket that has changes of its own.
+    /// Applies one edit. Returns a frame if the edit is of a bucket that has edits of its own.
     fn apply(
         &mut self,
         tx: &mut Transaction<'a>,
@@ -406,14 +406,14 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// The bucket that was at a key is gone, unless it lives on elsewhere.
+/// Frees the bucket that was at a key, unless it was moved elsewhere.
 fn drop_bucket<'a>(tx: &mut Transaction<'a>, existing: Option<Element<'a>>) {
     if let Some(e) = existing.filter(|e| e.is_bucket() && !tx.moved.contains(&e.offset)) {
         tx.free_bucket(&e);
     }
 }
 
-/// Refuses what bbolt could not read back.
+/// Rejects an element that bbolt could not read back.
 fn verify_limits(key: &[u8], value: usize, is_new: bool) -> Result<()> {
     limits::verify(key, value, is_new).map_err(|why| Error::edit(key, why))
 }

@@ -1,10 +1,10 @@
-//! Writes all changes as one transaction.
+//! The copy-on-write transaction writer.
 //!
-//! bbolt changes a tree in memory. This writer makes one pass instead: it merges the sorted changes
-//! of each bucket with the pages they fall in (`merge`), and builds the new tree from left to
-//! right, bottom-up, so that every page is written once (`build`, `level`). Pages that do not
-//! change are kept by reference. Nothing that the committed state reaches is overwritten. So one
-//! write makes the new state visible: that of its meta ([`commit`]).
+//! bbolt modifies a B+tree in memory. This writer makes a single pass instead: it merges the sorted
+//! edits of each bucket with the affected pages (`merge`), and builds the new tree bottom-up from
+//! left to right, so that every page is written once (`build`, `level`). Unchanged pages are kept
+//! by reference. No page reachable from the committed state is overwritten, so a single write, that
+//! of the meta page, makes the new state visible ([`commit`]).
 
 mod build;
 mod commit;
@@ -35,14 +35,14 @@ pub(super) use whole::write_from;
 #[doc(hidden)]
 pub use whole::{Shape, write_whole};
 
-/// How to commit.
+/// Options for [`commit`].
 #[derive(Clone, Copy, Default)]
 pub struct CommitOptions<'o> {
     /// The pages of the base that a [check](super::check::check) has proved to be free. Only these
     /// are used again; without a proof pages are appended.
     pub free: Option<&'o FreePages>,
-    /// Pages from the high-water mark on that something damaged refers to, as the check found them.
-    /// They are not written to, or the damaged reference would lead to new content.
+    /// Pages past the high-water mark that a corrupted page refers to, as found by the check. They
+    /// are skipped, or the dangling reference would point to new content.
     pub avoid: Option<&'o PageSet>,
     /// The check found damage that leaves it uncertain which pages are in use. The commit then
     /// walks through the whole database, and verifies that no damaged page leads back to old
@@ -51,11 +51,11 @@ pub struct CommitOptions<'o> {
     /// The check has followed everything that can be read, and found no page reached twice. So even
     /// if `damaged` is set, pages that are replaced have no other use and are listed as free.
     pub unshared: bool,
-    /// Store no freelist, since the one of the base is known to be wrong. (If the base stores none,
-    /// the new state has none either.)
+    /// Store no freelist, because the base's freelist is known to be wrong. (If the base stores
+    /// none, the new state has none either.)
     pub abandon_freelist: bool,
-    /// Store the list that `free` proves, whatever the base stores, and whatever `abandon_freelist`
-    /// says.
+    /// Rebuild the freelist from `free`, regardless of the base's freelist and of
+    /// `abandon_freelist`.
     pub renew_freelist: bool,
     /// Called with the meta of the new state right before it is written, when everything else is
     /// durable. After an error the meta is not written.
@@ -63,7 +63,7 @@ pub struct CommitOptions<'o> {
 }
 
 impl<'o> CommitOptions<'o> {
-    /// What a check of the base has proved, or has shown to be uncertain.
+    /// Returns the options that follow from `report`, a check of the base.
     pub fn proven_by(report: &'o Report) -> CommitOptions<'o> {
         CommitOptions {
             free: report.free.as_ref(),
@@ -71,7 +71,7 @@ impl<'o> CommitOptions<'o> {
             damaged: report.free.is_none(),
             unshared: report.unshared,
             abandon_freelist: !report.freelist_ok,
-            // Programs built with the original boltdb/bolt cannot open a file without a list.
+            // Programs built with the original boltdb/bolt cannot open a file without a freelist.
             renew_freelist: !report.freelist_ok && report.free.is_some(),
             before_meta: None,
         }
@@ -81,26 +81,26 @@ impl<'o> CommitOptions<'o> {
 /// A function that runs before a new state becomes visible.
 pub type BeforeMeta<'o> = dyn Fn(&Meta) -> Result<(), Error> + 'o;
 
-/// What a transaction did.
+/// Statistics of a transaction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Keys that were not there before.
     pub keys_added: u64,
     /// Keys that have a new value.
     pub keys_changed: u64,
-    /// Keys that are gone, those in deleted buckets among them.
+    /// Deleted keys, including those in deleted buckets.
     pub keys_deleted: u64,
     /// Buckets that were not there before.
     pub buckets_added: u64,
-    /// Buckets that are gone, those in deleted buckets among them.
+    /// Deleted buckets, including nested ones.
     pub buckets_deleted: u64,
     /// Buckets that were moved to another place.
     pub buckets_moved: u64,
-    /// Pages written, the freelist's among them, the meta's not.
+    /// Pages written, including the freelist and excluding the meta page.
     pub pages_written: u64,
     /// Pages of the base that the new state no longer has.
     pub pages_freed: u64,
-    /// Bytes written, the meta's page among them.
+    /// Bytes written, including the meta page.
     pub bytes_written: u64,
 }
 
@@ -109,63 +109,63 @@ pub struct Stats {
 pub struct Committed {
     /// The meta of the new state.
     pub meta: Meta,
-    /// The slot (0 or 1) where it stands.
+    /// The slot (0 or 1) of the new meta page.
     pub slot: u8,
-    /// What was done.
+    /// The transaction's statistics.
     pub stats: Stats,
-    /// Number of pages that are no longer in use and that the stored list of free pages does not
-    /// have. `bbolt check` calls them "unreachable unfreed". 0 if no list is stored.
+    /// Number of leaked pages: unused, but missing from the stored freelist. `bbolt check` calls
+    /// them "unreachable unfreed". 0 if no freelist is stored.
     pub pages_unlisted: u64,
     /// The base has a freelist, and the new state has none, since the old one could not be trusted.
     pub freelist_abandoned: bool,
-    /// Every page that the transaction wrote. They are not written to until the next transaction is
-    /// durable, and as long as anybody holds this set.
+    /// Every page that the transaction wrote. These pages are not reused until the next transaction
+    /// is durable and nobody holds this set.
     written: Arc<PageSet>,
     /// The sets of earlier transactions over the same base that somebody still holds.
     held: Vec<Weak<PageSet>>,
     /// The pages that are free in the new state, where the base's were proven and a list is stored.
     pub(in crate::bolt) free: Option<FreePages>,
-    /// The two metas as they stand in the file now.
+    /// The two meta pages now in the file.
     metas: [Option<Meta>; 2],
 }
 
 impl Committed {
-    /// Every page that the transaction wrote, without its meta. A program that reads the new state
-    /// must hold this set: then no later commit over the same base writes to these pages.
+    /// Returns every page that the transaction wrote, except its meta page. A reader of the new
+    /// state must hold this set, which keeps later commits on the same base from reusing the pages.
     pub fn pages(&self) -> &Arc<PageSet> {
         &self.written
     }
 
-    /// The pages of this transaction and of earlier ones that must not be written to.
+    /// Returns the page sets of this and earlier transactions that must not be overwritten.
     fn live(&self) -> impl Iterator<Item = Arc<PageSet>> {
         let held = self.held.iter().filter_map(Weak::upgrade);
         held.chain([Arc::clone(&self.written)])
     }
 }
 
-/// Why a transaction is not, or may not be, durable.
+/// The reason why a transaction is not, or may not be, durable.
 #[derive(Debug)]
 pub enum CommitError {
-    /// Nothing was committed. The state before is current, and none of its pages was changed.
+    /// Nothing was committed. The previous state is current, and none of its pages was changed.
     NotCommitted(Error),
-    /// The file is not as it was when it was opened: a program that ignores the lock wrote to it,
-    /// or cut it. Nothing was written.
+    /// A program that ignores the lock has modified or truncated the file since it was opened.
+    /// Nothing was written.
     Changed {
-        /// What differs.
+        /// A description of the change.
         what: String,
     },
-    /// The last write, or the sync after it, failed. It is not known what the disk holds now.
+    /// Writing or syncing the meta page failed. The state on disk is unknown.
     Unknown {
-        /// What failed.
+        /// The underlying error.
         why: Error,
-        /// The transaction that the file shows now, read back; `None` where that failed too.
+        /// The current transaction ID as read back from the file; `None` if that failed too.
         shows: Option<u64>,
         /// The transaction that was being committed.
         txid: u64,
     },
 }
 
-/// The reason inside an error of something that came after a durable commit.
+/// Marks an error that occurred after a durable commit.
 #[derive(Debug)]
 struct AfterCommit(Box<dyn std::error::Error + Send + Sync>);
 
@@ -182,14 +182,14 @@ impl std::error::Error for AfterCommit {
 }
 
 impl CommitError {
-    /// The transaction is durable: it must not be made again. Only what came after it has failed,
-    /// so that the database has to be opened again.
+    /// Returns true if the transaction is durable and must not be repeated. Only a later step
+    /// failed, so the database must be reopened.
     pub fn is_committed(&self) -> bool {
         matches!(self, CommitError::Unknown { why: Error::Io { source, .. }, .. }
             if source.get_ref().is_some_and(|why| why.is::<AfterCommit>()))
     }
 
-    /// The same error, of something that came after transaction `txid` was durable.
+    /// Marks this error as having occurred after transaction `txid` became durable.
     pub(in crate::bolt) fn after_commit(self, txid: u64) -> CommitError {
         if self.is_committed() {
             return self;
@@ -217,7 +217,7 @@ impl fmt::Display for CommitError {
             CommitError::Unknown { why, txid, .. } if self.is_committed() => {
                 write!(
                     f,
-                    "transaction {txid} is committed, and what follows is not done: {why}"
+                    "transaction {txid} is committed, but a later step failed: {why}"
                 )
             }
             CommitError::NotCommitted(why) => {
@@ -234,7 +234,7 @@ impl fmt::Display for CommitError {
                 )?;
                 match shows {
                     Some(shows) => write!(f, "The file shows transaction {shows}"),
-                    None => write!(f, "The file's metas cannot be read back"),
+                    None => write!(f, "The meta pages cannot be read back"),
                 }?;
                 write!(f, "; the state before is intact on every page but the meta")
             }

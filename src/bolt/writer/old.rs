@@ -1,8 +1,8 @@
-//! The old tree as it really is: what can be read of it, and what of that can be trusted.
+//! Defensive reading of the old B+tree: determines which pages are readable and can be trusted.
 //!
-//! bbolt takes the shape of a tree for granted and breaks one that has another: a branch key that
-//! is not the first key below, a branch with one child, an empty leaf, leaves at different depths.
-//! This writer trusts nothing that it can verify by reading the pages.
+//! bbolt assumes a well-formed tree, and corrupts one that has a branch key other than the first
+//! key below it, a branch with one child, an empty leaf, or leaves at different depths. This writer
+//! assumes nothing that it can verify by reading the pages.
 
 use super::element::Child;
 use super::level::LARGE;
@@ -13,14 +13,14 @@ use crate::bolt::snapshot::MAX_LEVELS;
 use std::cmp::Ordering;
 
 impl<'a> Transaction<'a> {
-    /// The children of a branch page, with the first keys that are really there (bbolt takes them
-    /// for granted, and breaks the tree where a branch has another one). A key that is not between
-    /// the neighbours' is not taken over, since that would hide keys of theirs; `low` is where the
-    /// page's own neighbour to the left may end, if the page itself does not fit in.
+    /// Returns the children of a branch page with their actual first keys (bbolt corrupts a tree
+    /// whose branch keys differ from these). A first key outside the neighbours' keys is not
+    /// adopted, because it would hide some of their keys. If the page itself does not fit between
+    /// its neighbours, `low` is where its left neighbour may end.
     ///
     /// # Errors
-    /// An element that cannot be read or is out of order; a child that was met already, so that the
-    /// new tree would have its content twice.
+    /// An element is unreadable or out of order, or a child was already reached, which would
+    /// duplicate its content in the new tree.
     pub fn children(&self, page: &Page<'a>, low: Option<&[u8]>) -> Result<Vec<Child<'a>>> {
         page.verify_order()?;
         let mut children: Vec<Child<'a>> = Vec::with_capacity(page.count());
@@ -55,7 +55,7 @@ impl<'a> Transaction<'a> {
         Ok(children)
     }
 
-    /// Every key below `children` is known to be lower than `key`.
+    /// Returns true if every key below `children` is known to be lower than `key`.
     fn is_right_of(&self, children: &[Child<'a>], key: &[u8]) -> bool {
         let mut budget = BUDGET;
         let last = children.iter().rev().map(|child| match child.page {
@@ -69,8 +69,8 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// The first or the last key below `page`, which is `depth` levels below where the search
-    /// began.
+    /// Finds the first or last key below `page`, which is `depth` levels below the start of the
+    /// search.
     fn edge(&self, page: Page<'a>, edge: Edge, budget: &mut u32, depth: usize) -> Found<'a> {
         if *budget == 0 || depth > MAX_LEVELS {
             return Found::Unknown;
@@ -102,7 +102,7 @@ impl<'a> Transaction<'a> {
         Found::None
     }
 
-    /// How many levels the leaves are below `page`: along the first children that can be read.
+    /// Returns the height of `page` above the leaves, following the first readable children.
     pub fn level_of(&self, page: Page<'a>) -> Result<usize> {
         let mut page = page;
         for level in 0..MAX_LEVELS {
@@ -122,7 +122,8 @@ impl<'a> Transaction<'a> {
         Err(Error::page(page.pgid(), Damage::TooDeep))
     }
 
-    /// Every element of the page can be read, their keys ascend, and nothing of it was met before.
+    /// Returns true if all elements are readable and sorted, and no part of the page was seen
+    /// before.
     pub fn is_sound(&self, page: &Page<'a>) -> bool {
         let is_new = |pgid| !self.freed().contains(pgid);
         let are_new = |child: Result<page::Child<'_>>| child.is_ok_and(|child| is_new(child.pgid));
@@ -132,7 +133,7 @@ impl<'a> Transaction<'a> {
             && (page.is_leaf() || (0..page.count()).all(|i| are_new(page.child(i))))
     }
 
-    /// An old page whose content may be moved to a new one for the sake of a neighbour.
+    /// Returns true if this old page may be merged with an underfull neighbour.
     pub fn may_take_in(&self, page: &Page<'a>) -> bool {
         !is_large(page) && self.is_sound(page)
     }
@@ -143,7 +144,7 @@ impl<'a> Transaction<'a> {
         self.may_take_in(page) && first.key() == Some(key)
     }
 
-    /// What is wrong with one of these pages, which could not be taken in. 0 stands for none.
+    /// Returns the error that kept one of these pages from being taken in. 0 means no page.
     pub fn why_not_taken_in(&self, pages: [u64; 2]) -> Error {
         let pages = pages.into_iter().filter(|&pgid| pgid != 0);
         let why = |pgid| match self.base().page(pgid) {
@@ -156,7 +157,7 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// A leaf that is not worth copying for the sake of a small neighbour.
+/// Returns true for a leaf that is too large to be worth merging with a small neighbour.
 fn is_large(page: &Page<'_>) -> bool {
     page.is_leaf() && page.overflow() as usize >= LARGE
 }
@@ -175,9 +176,9 @@ enum Edge {
 /// The key at one end of a subtree.
 enum Found<'a> {
     Key(&'a [u8]),
-    /// There is none: only empty leaves.
+    /// The subtree has only empty leaves.
     None,
-    /// It cannot be read.
+    /// The key is unreadable.
     Unknown,
 }
 

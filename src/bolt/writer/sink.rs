@@ -1,4 +1,4 @@
-//! Where new pages go: allocated, laid out, and written in large sequential pieces.
+//! The page sink: allocates and encodes new pages, and writes them in large sequential chunks.
 
 use super::element::{Entry, Item, element_headers};
 use super::level::Piece;
@@ -13,7 +13,7 @@ use crate::bolt::pageset::PageSet;
 
 /// Bytes that are gathered before they are written.
 const BUFFER: usize = 1 << 20;
-/// A piece of at least this many bytes is written from where it is.
+/// Data of at least this many bytes bypasses the buffer.
 const DIRECT: usize = 256 << 10;
 
 /// Writes runs of pages.
@@ -26,11 +26,11 @@ pub(super) struct Sink<'d> {
     /// Bytes not yet on the disk, and the offset in the file where they belong.
     buffer: Vec<u8>,
     start: u64,
-    /// One of each piece that was written.
+    /// One truncation probe for each chunk written.
     witnesses: Vec<Witness>,
 }
 
-/// What was written.
+/// The result of writing all pages.
 pub(super) struct Written {
     pub pages: PageSet,
     /// The new high-water mark.
@@ -63,7 +63,7 @@ impl<'d> Sink<'d> {
         &self.written
     }
 
-    /// Writes what is not written yet.
+    /// Flushes the buffer.
     pub fn finish(mut self) -> Result<Written> {
         self.flush()?;
         Ok(Written {
@@ -73,8 +73,8 @@ impl<'d> Sink<'d> {
         })
     }
 
-    /// Allocates a run for `size` bytes and moves to it. The same run twice, or a page that is not
-    /// the allocator's to give, would destroy a committed state.
+    /// Allocates a run for `size` bytes and seeks to it. Fails rather than write a page twice or
+    /// write a page that is not free, which would destroy a committed state.
     fn begin(&mut self, size: usize) -> Result<(u64, u32)> {
         let pages = size.div_ceil(self.page_size) as u64;
         let overflow =
@@ -117,7 +117,7 @@ impl<'d> Sink<'d> {
         Ok(())
     }
 
-    /// Reads a run that was written, and forgets it: nothing refers to it any more.
+    /// Reads back a written run and releases it, because nothing refers to it any more.
     pub fn take_back(&mut self, pgid: u64) -> Result<(Header, Vec<u8>)> {
         let (header, bytes) = self.read_back(pgid)?;
         self.written

@@ -1,5 +1,5 @@
-//! What all buckets of one commit share: the base that it reads, the pages that it writes, and a
-//! record of which old pages the new tree keeps and which it does not.
+//! The state shared by all buckets of one commit: the base snapshot, the page sink, and the record
+//! of which old pages are kept or freed.
 
 use super::Stats;
 use super::element::{Child, Entry, Item};
@@ -18,9 +18,9 @@ pub(super) struct Transaction<'a> {
     pub stats: Stats,
     /// Bucket elements of the base that are moved to another place, by offset.
     pub moved: HashSet<u64>,
-    /// Those that have been put there.
+    /// The elements of `moved` that have been inserted at their new location.
     pub placed: HashSet<u64>,
-    /// By its new root page, the old one of each bucket that was rewritten.
+    /// Maps the new root page of each rewritten bucket to its old root page.
     pub replaced: HashMap<u64, u64>,
     /// The check proved that no page of the base is reached twice: the extent that a page header
     /// claims can be trusted.
@@ -29,8 +29,7 @@ pub(super) struct Transaction<'a> {
     freed: PageSet,
     /// Pages that the new tree no longer has either, but too damaged to be freed.
     damaged: PageSet,
-    /// Pages that nothing of the new tree refers to any more, and that cannot be read or belong to
-    /// nobody.
+    /// Pages that the new tree no longer refers to, and that are unreadable or have no owner.
     left: PageSet,
     /// Pages of the base that the new tree was seen to keep.
     kept: PageSet,
@@ -77,15 +76,15 @@ impl<'a> Transaction<'a> {
         &self.kept
     }
 
-    /// Pages that the new tree no longer has, and that could not be freed: damaged ones, and the
-    /// end of a run that claims more than it needs.
+    /// Returns the pages that were dropped but could not be freed: corrupted pages, and surplus
+    /// overflow pages.
     pub fn left(&self) -> PageSet {
         let mut left = self.left.clone();
         left.extend(self.damaged.iter());
         left
     }
 
-    /// The base turned out to reach a page twice.
+    /// Returns true if the base was found to reach a page twice.
     pub fn is_shared(&self) -> bool {
         self.shared || self.freed.intersects(&self.kept)
     }
@@ -112,10 +111,10 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    /// The new tree no longer has this page.
+    /// Frees a page that the new tree no longer uses.
     ///
     /// # Errors
-    /// What is wrong with an element of the page.
+    /// An element of the page is corrupted.
     pub fn release(&mut self, page: &Page<'a>) -> Result<()> {
         let used = page.used()?;
         self.free_run(page, used);
@@ -135,17 +134,17 @@ impl<'a> Transaction<'a> {
             .insert_run(page.pgid() + pages, claimed.saturating_sub(pages));
     }
 
-    /// The new tree has this page of the base.
+    /// Records that the new tree keeps this page of the base.
     pub fn keep(&mut self, child: &Child<'a>) {
         let pages = child.page.map_or(1, |page| u64::from(page.overflow()) + 1);
         let pages = pages.min(self.base.meta().hwm.saturating_sub(child.pgid));
         self.shared |= !self.kept.insert_run(child.pgid, pages);
     }
 
-    /// The new tree has this bucket of the base where it was, unchanged.
+    /// Records that the new tree keeps this bucket unchanged, at the same location.
     ///
     /// # Errors
-    /// It was said to have moved away.
+    /// The bucket was declared as moved.
     pub fn keep_bucket(&mut self, element: &Element<'a>) -> Result<()> {
         if self.moved.contains(&element.offset) {
             return Err(misplaced(element.key, "moved away and still there"));
@@ -154,7 +153,7 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// The new tree has the pages of this bucket of the base.
+    /// Records that the new tree keeps the pages of this bucket.
     pub fn keep_root(&mut self, element: &Element<'a>) {
         let on = self.base.pgid_at(element.offset);
         if let Ok(BucketRef { root, .. }) = BucketRef::read(element, on)
@@ -164,7 +163,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Takes back [`keep`](Self::keep).
+    /// Undoes [`keep`](Self::keep).
     pub fn keep_no_more(&mut self, page: &Page<'a>) {
         let pages = u64::from(page.overflow()) + 1;
         self.kept.remove_run(page.pgid(), pages);
@@ -242,8 +241,7 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// Loads the heads of these pages into the processor's cache, all at once. One after the other,
-/// each would be a wait.
+/// Prefetches the headers of these pages into the CPU cache, so that the cache misses overlap.
 fn touch(base: &Snapshot, pages: &[u64]) {
     let (map, size) = (base.map(), base.page_size() as u64);
     let heads = pages
@@ -253,9 +251,9 @@ fn touch(base: &Snapshot, pages: &[u64]) {
     std::hint::black_box(bytes.fold(0, |sum, byte| sum ^ byte));
 }
 
-/// How many pages of a run may be freed if nothing is proved about the file. A header that claims
-/// more pages than its content needs may claim those of others. They are freed only if they are
-/// empty and bbolt can have made the claim, which allocates for up to `most` bytes.
+/// Returns how many pages of a run may be freed in an unchecked file. A header that claims more
+/// overflow pages than its content needs may be claiming pages of other runs. Those are freed only
+/// if they are empty and bbolt, which allocates up to `most` bytes, could have made the claim.
 pub(super) fn extent(run: &[u8], used: usize, most: usize, page_size: usize) -> u64 {
     let needed = used.div_ceil(page_size);
     let claimed = run.len() / page_size;
@@ -264,7 +262,7 @@ pub(super) fn extent(run: &[u8], used: usize, most: usize, page_size: usize) -> 
     (if is_bbolts { claimed } else { needed }) as u64
 }
 
-/// What is to become of the bucket `key` contradicts another edit or the base.
+/// Creates the error for an edit of the bucket `key` that contradicts another edit or the base.
 pub(super) fn misplaced(key: &[u8], what: &str) -> Error {
     Error::Contradiction(format!("bucket \"{}\" is {what}", key.escape_ascii()))
 }

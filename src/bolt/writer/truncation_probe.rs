@@ -1,16 +1,16 @@
-//! Whether the file was made shorter while a commit was at work.
+//! Detects whether the file was truncated during a commit.
 //!
-//! The file's length does not show that: the commit writes after the cut itself, which makes the
-//! file long again, with zeros between. But then a byte that was not zero, and that nobody writes
-//! to, has become zero. So the commit remembers one such byte that lies after everything it reads,
-//! and one from the end of each piece that it writes. If all of them are unchanged at the end, the
-//! file was never cut before any of them, and what was read was real.
+//! The file's length does not reveal this: the commit's own writes extend the file again, leaving
+//! zeros in between. But a non-zero byte that nobody writes to has then become zero. So the commit
+//! records one such byte after everything it reads, and one at the end of each chunk it writes. If
+//! all are unchanged at the end, the file was never truncated before any of them, and the data read
+//! was valid.
 
 use crate::bolt::error::{Error, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::snapshot::Snapshot;
 
-/// A byte that is not zero.
+/// A non-zero byte at a known file offset.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::bolt) struct Witness {
     offset: u64,
@@ -18,9 +18,9 @@ pub(in crate::bolt) struct Witness {
 }
 
 impl Witness {
-    /// The last byte of `bytes`, which lie at `offset` of the file, that is not zero.
+    /// Returns the last non-zero byte of `bytes`, which start at file offset `offset`.
     pub fn last_of(bytes: &[u8], offset: u64) -> Option<Witness> {
-        // By the line: mostly there are many that are all zero, or none.
+        // Scan by cache line: usually either many lines are all zeros, or none.
         const LINE: usize = 64;
         let is_zero = |line: &[u8]| line.iter().fold(0, |any, &byte| any | byte) == 0;
         let behind: usize = bytes
@@ -36,8 +36,8 @@ impl Witness {
         })
     }
 
-    /// The last byte of `base` that is not zero and on no page that was or may be written to. None
-    /// if there is none in a long stretch at the end: no database has one.
+    /// Returns the last non-zero byte of `base` on a page that is not written to. Returns `None` if
+    /// a long stretch at the end has none, which no real database does.
     pub fn of_base(base: &Snapshot, is_written_to: impl Fn(u64) -> bool) -> Option<Witness> {
         const STRETCH: u64 = 16 << 20;
         let size = base.page_size() as u64;
@@ -53,10 +53,10 @@ impl Witness {
         })
     }
 
-    /// The byte is where it was.
+    /// Returns true if the byte is unchanged.
     ///
     /// # Errors
-    /// What the disk says.
+    /// Any I/O error of `disk`.
     pub fn is_there(&self, disk: &dyn Disk) -> Result<bool> {
         let mut byte = [0];
         match disk.read_exact_at(&mut byte, self.offset) {

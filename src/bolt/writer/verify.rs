@@ -1,8 +1,8 @@
-//! Proof, where the base is damaged, that the new tree keeps clear of what it replaces.
+//! Verifies, for a corrupted base, that the new B+tree does not reach pages that it replaced.
 //!
-//! A page that leads back to one of its ancestors is kept by reference as any other. If the
-//! ancestor was rewritten, its old content would come back to life below the new. That a page of
-//! another bucket, which is untouched, was replaced here does no harm: it stays what it was there.
+//! A page with a link back to one of its ancestors is kept by reference like any other. If that
+//! ancestor was rewritten, its old content would reappear below the new. A replaced page that also
+//! belongs to an untouched bucket is harmless: it stays unchanged there.
 
 use super::transaction::Transaction;
 use crate::bolt::bucket::{BucketRef, inline_page};
@@ -13,19 +13,19 @@ use crate::bolt::pageset::PageSet;
 /// A page to be visited.
 struct Visit {
     pgid: u64,
-    /// How many buckets it is in, the root bucket not counted.
+    /// Nesting depth of the page's bucket; 0 for the root bucket.
     depth: usize,
-    /// The root page of its bucket.
+    /// True for the root page of a bucket.
     is_root: bool,
-    /// Its bucket was rewritten.
+    /// True if the page's bucket was rewritten.
     rewritten: bool,
 }
 
 /// Walks everything that the root page `root` of the new tree reaches.
 ///
 /// # Errors
-/// [`Damage::Shared`] and [`Damage::BucketCycle`] with the page that was replaced and is still
-/// reached; what reading back new pages says.
+/// [`Damage::Shared`] or [`Damage::BucketCycle`] for a replaced page that is still reachable, or an
+/// I/O error while reading back new pages.
 pub(super) fn verify(tx: &mut Transaction<'_>, root: u64) -> Result<()> {
     // In untouched buckets, and in rewritten ones.
     let mut seen = [PageSet::new(), PageSet::new()];
@@ -74,7 +74,7 @@ fn bucket(tx: &Transaction<'_>, root: u64, depth: usize) -> Visit {
     }
 }
 
-/// Notes the pages that this one leads to.
+/// Queues the children of this page.
 fn follow(tx: &Transaction<'_>, visit: &Visit, page: &Page<'_>, next: &mut Vec<Visit>) {
     if !page.is_leaf() {
         let children = (0..page.count()).filter_map(|i| page.child(i).ok());

@@ -1,11 +1,10 @@
-//! A whole database written to an empty file: once, from left to right, in as few pages as its
-//! content needs.
+//! Bulk-loads a whole database into an empty file, sequentially and in as few pages as possible.
 //!
-//! The tree comes first, from page 2 on, then an empty list of free pages, then both metas, for the
-//! same state. Until these are there the file is no database. What is pending takes little more
-//! than a page for each level, whatever the size of the database.
+//! The B+tree comes first, starting at page 2, then an empty freelist, then both meta pages for the
+//! same state. The file is not a database until the meta pages are written. Memory use is little
+//! more than one page per tree level, whatever the size of the database.
 //!
-//! The same pages can be written behind those of another database ([`write_from`]).
+//! The same pages can also be appended to an existing database ([`write_from`]).
 
 use super::build::{Builder, Built};
 use super::element::Item;
@@ -26,24 +25,24 @@ use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-/// What a new database is to look like.
+/// The parameters of a new database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
     /// Page size in bytes: a power of two, 512 to 16 MiB.
     pub page_size: u32,
-    /// Number of the transaction that it shows, at least 1.
+    /// The transaction ID, at least 1.
     pub txid: u64,
     /// How full to pack pages, in percent, 50 to 100. Pages that are full are split by the first
     /// key that is put into them.
     pub fill: u8,
 }
 
-/// Writes a database with `content`, the edits that make it of an empty one, to `disk`, which is
-/// empty, and makes it durable. `each` is called for each key and each bucket. Keys may have any
-/// length that can be read.
+/// Writes a new database to the empty `disk` and syncs it. `content` holds the edits to apply to an
+/// empty database. `each` is called for each key and each bucket. Keys may have any readable
+/// length.
 ///
 /// # Errors
-/// Those of `content` and of `disk`; keys out of order; [`Error::Limit`] for what cannot be stored.
+/// Any error from `content` or `disk`; unsorted keys; [`Error::Limit`] if a limit is exceeded.
 pub fn write_whole(
     disk: &dyn Disk,
     shape: Shape,
@@ -55,8 +54,8 @@ pub fn write_whole(
     Ok(meta)
 }
 
-/// Writes the pages of such a database from page `first` on, with a list that has all pages before
-/// them as free. Returns the meta that makes it the current state; nothing is durable yet.
+/// Writes the database's pages starting at page `first`, with a freelist of all earlier pages.
+/// Returns the meta record that would make it the current state. Does not sync.
 pub(in crate::bolt) fn write_from(
     disk: &dyn Disk,
     shape: Shape,
@@ -64,7 +63,7 @@ pub(in crate::bolt) fn write_from(
     content: Edits<'_>,
     each: &mut dyn FnMut(),
 ) -> Result<(Meta, Vec<Witness>)> {
-    // The builder can take in pages of an older state. This one has nothing.
+    // The builder needs a base state to take pages from, so give it an empty one.
     let nothing = Map::from(empty_database(shape.page_size));
     let nothing = Snapshot::open(nothing, OpenOptions::default())?;
     let page_size = nothing.page_size();
@@ -88,7 +87,7 @@ pub(in crate::bolt) fn write_from(
     Ok((meta, written.witnesses))
 }
 
-/// Writes both metas: `meta`, and one for the transaction before, with the same tree.
+/// Writes both meta pages: `meta`, and one with the previous txid and the same tree.
 fn finish(disk: &dyn Disk, meta: &Meta) -> Result<()> {
     let writing = |e| Error::io("write the new database", e);
     let too_long = || Error::Limit(Limit::FileSize);
@@ -104,7 +103,7 @@ fn finish(disk: &dyn Disk, meta: &Meta) -> Result<()> {
         .map_err(|e| Error::io("make the new database durable (sync)", e))
 }
 
-/// A bucket of which a part is written.
+/// A partly written bucket.
 struct Frame<'s, 't> {
     name: Cow<'s, [u8]>,
     sequence: u64,
@@ -112,8 +111,8 @@ struct Frame<'s, 't> {
     builder: Builder<'t>,
 }
 
-/// Writes the tree; returns its root page. Buckets in buckets are worked on with a stack of our
-/// own: they can be nested deeper than the machine's stack would bear.
+/// Writes the tree and returns its root page. Nested buckets use an explicit stack, because they
+/// can be nested deeply enough to overflow the call stack.
 fn build<'s: 't, 't>(
     tx: &mut Transaction<'t>,
     room: usize,
