@@ -69,13 +69,15 @@ impl<'a> Walker<'_, 'a> {
             scan.broken = true;
             let (last, below) = (scan.keys.last, bounds.below);
             self.bucket(Kind::Unreadable, page.pgid(), || {
-                let from = last.map_or("all keys".to_owned(), |key| {
-                    format!("the keys after {}", show_key(key))
-                });
                 let to = below.map_or(String::new(), |key| {
                     format!(", to before {},", show_key(key))
                 });
-                format!("{e}; {from}{to} of this bucket cannot be read")
+                match last.map(show_key) {
+                    Some(key) => {
+                        format!("{e}; the keys after {key}{to} of this bucket cannot be read")
+                    }
+                    None => format!("{e}; no key{to} of this bucket can be read"),
+                }
             });
         }
         self.order(page.pgid(), &scan.keys, &bounds);

@@ -213,7 +213,7 @@ fn extent(page: &Page<'_>, index: usize) -> Option<(usize, usize)> {
 
 /// The trustworthy elements of a leaf page, in key order.
 pub(super) enum Sound {
-    /// All of them, as they are stored.
+    /// All elements, in stored order.
     All,
     /// These indexes.
     Some(Vec<u16>),

@@ -73,8 +73,8 @@ impl<'d> Sink<'d> {
         })
     }
 
-    /// Allocates a run for `size` bytes and seeks to it. Fails rather than write a page twice or
-    /// write a page that is not free, which would destroy a committed state.
+    /// Allocates a run for `size` bytes and seeks to it. Writing a run twice, or writing a page
+    /// that did not come from the allocator, would destroy a committed state.
     fn begin(&mut self, size: usize) -> Result<(u64, u32)> {
         let pages = size.div_ceil(self.page_size) as u64;
         let overflow =
