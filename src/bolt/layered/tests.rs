@@ -93,7 +93,7 @@ fn what_is_written_to_a_layer_is_what_would_be_in_a_copy() {
         assert!(read == wanted, "{step}");
         let found = check::check(&now, Default::default(), &mut |_| ());
         assert_eq!(found.findings.count(check::Severity::Error), 0);
-        // It is as large as what was written.
+        // The layer takes only as much space as was written.
         let blocks = file.layer().unwrap().0.metadata().unwrap().blocks() * 512;
         assert!(blocks < before.len() as u64 / 10, "{blocks}");
     }

@@ -66,7 +66,7 @@ fn a_map_whose_file_is_closed_is_as_good_until_it_is_cut() {
     assert!(map.has_lost(20_480..LEN) && !map.has_lost(0..20_480));
 }
 
-/// What a reader of one map gets can come from another map of the same open file.
+/// Data returned to a reader of one map can come from another map of the same open file.
 #[test]
 fn a_page_that_cannot_be_read_is_told_to_all_maps_of_the_file() {
     let numbered = Numbered::new(8192);
@@ -106,7 +106,7 @@ fn what_is_cut_off_is_known_to_be_lost_and_the_rest_is_served() {
                 );
                 assert!(found.is_none_or(|bytes| is_right(start, &bytes)));
             }
-            // What was lost stays lost, even if there are bytes again.
+            // Lost bytes stay lost, even if the file grows again.
             numbered.file.set_len(len as u64).unwrap();
         }
         assert_eq!(map.cut(), Some(cut as u64));

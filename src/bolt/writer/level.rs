@@ -246,7 +246,7 @@ mod tests {
                 pages.push(page);
             }
             assert_eq!(level.last().map(Piece::size), Some(piece.size()));
-            // What is pending never grows far beyond one page and what must be left.
+            // Pending content never grows far beyond one page plus the minimum remainder.
             assert!(level.size() <= 2 * page_size + 4 * largest);
         }
         pages.extend(level.flush());

@@ -215,7 +215,7 @@ fn keys_out_of_order() {
     s.build.put(s.branch, element(0) + 8, 8, low);
     let report = check(&s.build);
     only(&report, Kind::KeyOrder, &["b"], low);
-    assert!(all_text(&report).contains("element 2 is \"b\" behind \"c\""));
+    assert!(all_text(&report).contains("element 2 is \"b\" after \"c\""));
     assert!(report.free.is_none());
 
     // Below what the branch says, and not below the next child.
