@@ -31,8 +31,8 @@ pub struct CommitDiscardHandler {
 }
 
 impl CommitDiscardHandler {
-    /// Creates the handler for `own_mount`, the mount of `store`. Call [`live`](Self::live) once the
-    /// mount is established.
+    /// Creates the handler for `own_mount`, the mount of `store`. Call [`live`](Self::live) once
+    /// the mount is established.
     pub fn new(
         store: Arc<Store>,
         own_mount: Arc<OwnMount>,

@@ -39,8 +39,8 @@ fn lost_content_stops_the_commit_as_root() {
             format!(
                 "cat: mnt/b/long: Input/output error\nshort\nNOT COMMITTED: cannot read what was \
                  written to b/long back from the journal: {why}. {} is as it was. Write that key \
-                 again, or take its old value back (see .boltfs/base), and commit again. Your \
-                 edits are still pending; write commit again when that is mended.\n",
+                 again, or restore its old value (see .boltfs/base), and commit again. Your \
+                 edits are still pending; fix the cause, then commit again.\n",
                 case.db().display()
             ),
             "{harm}"
@@ -82,10 +82,11 @@ fn a_journal_damaged_at_the_end_is_kept() {
             &ended,
             1,
             &format!(
-                " is the database as it was mounted, with your edits but for what was written to \
-                 {lost}, which is lost. What is left of the journal is kept too, in {journal}: see \
-                 it with `boltfs journal {journal}`, and mount again with --recover to have what \
-                 comes before the damage."
+                " is the database as it was mounted, plus your edits, except the content written \
+                 to {lost}, which is lost. Fix the cause, then put that file in place of {db}. The \
+                 rest of the journal is also kept, in {journal}: see it with `boltfs journal \
+                 {journal}`, and mount again with --recover to get the edits before the damage.",
+                db = case.db().display()
             ),
         );
         assert!(fs::read(case.db()).unwrap() == before, "{harm}");
@@ -129,8 +130,11 @@ fn edits_after_lost_content_are_not_safe() {
     assert_failed(
         &ended,
         1,
-        " is the database as it was mounted, with them. \
-         What is left of the journal is kept too, in ",
+        &format!(
+            " is the database as it was mounted, plus your edits. Fix the cause, then put that \
+             file in place of {}. The rest of the journal is also kept, in ",
+            case.db().display()
+        ),
     );
     case.sh("mv db.rescued-* db").expect_success();
     assert_eq!(case.value("b", "k").as_deref(), Some("behind"));

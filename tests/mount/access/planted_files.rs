@@ -69,7 +69,8 @@ fn a_planted_journal_is_left_alone_as_root() {
             "#,
         );
         let text = output.expect_success().text();
-        let refused = "open/db.boltfs-journal is not a boltfs journal, or belongs to another user. Look at it, and move it away.\n";
+        let refused = "open/db.boltfs-journal is not a boltfs journal, or belongs to another user. \
+                       Look at it, and move it away.\n";
         assert_eq!(text.matches(refused).count(), 3, "{kind}: {text}");
         assert!(
             text.contains("committed transaction 3 to "),
