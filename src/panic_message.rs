@@ -1,4 +1,4 @@
-//! What a panic says.
+//! Extracts the message from a panic's payload.
 
 use std::any::Any;
 

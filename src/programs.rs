@@ -28,7 +28,7 @@ pub fn is_tree(name: &[u8]) -> bool {
     all.any(|program| program.names().revision(name).is_some())
 }
 
-/// Returns true if `name` is that of a key tree at an older revision.
+/// Returns true if `name` names a key tree at an older revision.
 pub fn is_older_tree(name: &[u8]) -> bool {
     let mut all = ALL.into_iter();
     all.any(|program| matches!(program.names().revision(name), Some(Some(_))))

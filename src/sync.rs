@@ -1,5 +1,5 @@
 //! The synchronization primitives of the file system. The `shuttle` feature replaces them with
-//! those of a test scheduler that explores thread interleavings.
+//! the primitives of a test scheduler that explores thread interleavings.
 
 use std::time::Duration;
 

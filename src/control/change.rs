@@ -10,11 +10,11 @@ use crate::view::visible::line;
 pub struct ShownChange {
     /// `added`, `changed`, `deleted` or `moved`.
     pub kind: String,
-    /// The path in the mount; that of a bucket ends in `/`.
+    /// The path in the mount; a bucket's path ends in `/`.
     pub path: String,
     /// A bucket, not a key.
     pub bucket: bool,
-    /// Where a moved bucket was.
+    /// The previous path of a moved bucket.
     pub from: Option<String>,
     /// Length of the value in the database, in bytes.
     pub old_len: Option<u64>,

@@ -16,9 +16,9 @@ pub enum ChangeValue<'a> {
     Whole(Cow<'a, [u8]>),
     /// A value that is too long to be shown.
     Long {
-        /// Its length in bytes.
+        /// The value's length in bytes.
         len: u64,
-        /// Its SHA-256, in hex.
+        /// The value's SHA-256, in hex.
         sha256: String,
     },
 }

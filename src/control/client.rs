@@ -49,7 +49,7 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// How to unmount, and what becomes of the edits.
+/// The options of an unmount, including whether to commit the edits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Unmount {
     /// Drop the edits.
@@ -265,7 +265,7 @@ impl Client {
     /// The last message.
     ///
     /// # Errors
-    /// The connection has ended, or the process cannot read all of them; and those of `each`.
+    /// The connection has ended, the mount daemon cannot read all changes, or `each` fails.
     pub fn changes(&mut self, each: &mut EachChange<'_>) -> io::Result<Value> {
         self.send(&json!({ "request": "changes" }))?;
         loop {

@@ -31,7 +31,7 @@ use crate::fuse::SECRET;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, LEARN};
 
-/// How often to check whether a killed process is gone, and how long to wait in between.
+/// The number of checks that a killed process is gone, and the interval between them.
 const CHECKS: u32 = 50;
 const CHECK_AFTER: Duration = Duration::from_millis(10);
 
@@ -94,7 +94,7 @@ impl Secret {
         hex::encode(&self.mac(&[role(side), client, server]))
     }
 
-    /// Returns true if `proof` is that of `side`.
+    /// Returns true if `proof` is the valid proof for `side`.
     pub fn is_proved(&self, proof: &str, side: Side, client: &Nonce, server: &Nonce) -> bool {
         let Some(proof) = hex::decode(proof) else {
             return false;
@@ -122,7 +122,7 @@ fn role(side: Side) -> &'static [u8] {
     }
 }
 
-/// Why a command cannot reach a mount daemon.
+/// The reason why a command cannot reach a mount daemon.
 #[derive(Debug)]
 pub enum Unreachable {
     /// The daemon is gone, and the mount is stale.

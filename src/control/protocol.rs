@@ -63,7 +63,7 @@ pub fn receive(stream: &mut impl BufRead, longest: u64) -> io::Result<Option<Val
     }
 }
 
-/// Why an unmount was refused.
+/// The reason why an unmount was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
     /// These processes use the mount, as far as the daemon can see.

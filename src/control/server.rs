@@ -81,7 +81,7 @@ pub enum Attempt {
 /// Takes one change as JSON, with its old and its new value.
 pub type EachChange<'a> = dyn FnMut(Value, [Option<&[u8]>; 2]) -> io::Result<()> + 'a;
 
-/// Why not all changes could be sent.
+/// An error that kept some changes from being sent.
 #[derive(Debug)]
 pub enum ChangesError {
     /// The changes cannot be read, for this reason.

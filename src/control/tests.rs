@@ -240,7 +240,7 @@ fn of_a_command_that_has_given_up_nothing_is_committed_or_dropped() {
 /// unmounted.
 #[test]
 fn a_command_that_has_to_unmount_by_itself_decides_if_it_does() {
-    // What it says, whether it stays, and whether it decides.
+    // Columns: the command's report, whether it stays connected, and whether it decides.
     for (said, stays, decides) in [
         (Some(true), true, true),
         (Some(true), false, true),

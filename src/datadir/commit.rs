@@ -54,7 +54,8 @@ impl CommitTarget for DataDirTarget {
         if let Some((mut kept, cluster)) = replaced {
             let first = self.committed.lock().take();
             if let Some((first, _)) = first {
-                // An earlier commit of this mount made these; the backup is that of the first.
+                // Remove the `member` and WAL directories of an earlier commit of this mount; keep
+                // the backup from before the first commit.
                 for interim in kept.member.iter().chain(&kept.wal) {
                     let _ = fs::remove_dir_all(interim);
                 }

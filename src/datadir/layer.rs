@@ -14,7 +14,7 @@ use crate::store::copy;
 /// Returns the database with the `edits` of `added` in a layer. Its file is not written to.
 ///
 /// # Errors
-/// As [`commit`], or there is no room for the layer.
+/// As [`commit`], or there is no disk space for the layer.
 pub fn with_added<T>(
     file: &DbFile,
     base: &Snapshot,
@@ -48,7 +48,7 @@ pub fn commit_to<'a>(
 /// Reads the current state of a layer or a copy.
 ///
 /// # Errors
-/// It cannot be mapped or read.
+/// The file cannot be mapped or read.
 pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
     let map = file
         .map()
@@ -56,7 +56,7 @@ pub fn state_of(file: &DbFile) -> Result<Snapshot, CommitError> {
     Ok(Snapshot::open(map, OpenOptions::default())?)
 }
 
-/// Says why the WAL of the database at `path` cannot be replayed.
+/// Returns the failure for a WAL that cannot be replayed into the database at `path`.
 pub fn not_applied(path: &Path, e: &dyn std::fmt::Display) -> Failure {
     let shown = path.maybe_quote();
     Failure::new(

@@ -1,8 +1,8 @@
 //! A new `member` of etcd's data directory: a database, and the WAL of a new cluster.
 //!
-//! It is built under a hidden name and exchanged for the old one in one step, so a process that is
-//! killed leaves the old `member` or the new one. A WAL outside of `member` takes a second
-//! exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new
+//! The directory is built under a hidden name and exchanged for the old one in one step, so a
+//! process that is killed leaves the old `member` or the new one. A WAL outside of `member` takes a
+//! second exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new
 //! database.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
@@ -36,7 +36,7 @@ pub struct NewMember {
     database: DbFile,
 }
 
-/// Where the replaced directories are kept.
+/// The paths at which the replaced directories are kept.
 #[derive(Debug, Clone, Default)]
 pub struct Kept {
     /// The old `member`.
@@ -77,8 +77,8 @@ impl NewMember {
         &self.database
     }
 
-    /// Writes the WAL of `cluster`, and puts the new directories in place. `meta` is that of the
-    /// new database; `old` is the locked database that is replaced.
+    /// Writes the WAL of `cluster`, and puts the new directories in place. `meta` is the new
+    /// database's meta page; `old` is the locked database that is replaced.
     ///
     /// # Errors
     /// [`CommitError::Unknown`] if `member` was exchanged; the message names the old one. After any

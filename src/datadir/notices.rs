@@ -1,5 +1,5 @@
-//! What the operator is told about a data directory. Mounts, single commands and `etcd restore`
-//! share these texts.
+//! Warnings and notes about a data directory. Mounts, single commands and `etcd restore` share
+//! these texts.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use crate::host::failure::Failure;
 use crate::view::plural;
 use crate::view::visible::line;
 
-/// Warns, before anything is replaced, that a cluster of several `members` is about to be split.
+/// Warns, before anything is replaced, that a multi-member cluster is about to be split.
 pub fn warn_of_split(source: &Path, members: usize) {
     if members > 1 {
         log::warn!(
@@ -66,7 +66,7 @@ pub fn identity(cluster: &NewCluster) -> String {
     line(&text).into_owned()
 }
 
-/// Says how to clear the alarms that the new cluster has inherited from `state`, if any.
+/// Returns advice on clearing the alarms that the new cluster has inherited from `state`, if any.
 pub fn alarms(state: &Snapshot) -> Option<String> {
     let alarm = Cluster::read(state).alarms.first()?.kind;
     let cure = match alarm {
@@ -78,7 +78,7 @@ pub fn alarms(state: &Snapshot) -> Option<String> {
     ))
 }
 
-/// Says that `count` WAL entries are not in the new cluster, if there are any.
+/// Returns a note that `count` WAL entries are not in the new cluster, if there are any.
 pub fn skipped_entries(count: u64) -> Option<String> {
     (count > 0).then(|| {
         format!(

@@ -1,4 +1,4 @@
-//! How far a WAL is replayed, and point-in-time recovery: a WAL replayed on top of a snapshot.
+//! The limits of WAL replay, and point-in-time recovery: a WAL replayed on top of a snapshot.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use crate::etcd::wal::replay::{
 };
 use crate::host::failure::{Failure, Result};
 
-/// How far a WAL is replayed.
+/// The options that decide how far a WAL is replayed.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReplayOptions {
     /// Stop after the entry that creates this revision.

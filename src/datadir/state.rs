@@ -29,7 +29,7 @@ use crate::view::plural;
 /// more than a cluster creates between two backups.
 pub const BUMP: i64 = 1_000_000_000;
 
-/// What a WAL holds, compared with its database.
+/// A summary of a WAL's entries, compared with its database.
 #[derive(Debug, Clone, Copy)]
 pub struct WalSummary {
     /// Index of the first entry and of the last one.
@@ -132,7 +132,7 @@ pub fn replay<T>(
 /// Returns `base` with `replayed` in a layer over its file.
 ///
 /// # Errors
-/// There is no room for the layer.
+/// There is no disk space for the layer.
 pub fn layered(
     (file, base): (&DbFile, &Snapshot),
     replayed: &Replayed<'_>,

@@ -19,10 +19,10 @@ use crate::host::failure::{Failure, Result};
 use crate::overlay::{PendingKind, Selection};
 use crate::vfs::{StagedSnapshot, Vfs};
 
-/// What is known of an opened data directory beyond its database.
+/// The facts about an opened data directory, apart from its database.
 #[derive(Debug, Clone)]
 pub struct MemberFacts {
-    /// Where its files are.
+    /// The paths of the data directory's files.
     pub directory: DataDir,
     /// The member ID in the WAL.
     pub id: u64,

@@ -17,7 +17,7 @@ use crate::store::copy;
 use crate::store::copy::snapshot_hash::SnapshotHash;
 
 /// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
-/// open. Returns the copy, locked. `meta` is that of the new database.
+/// open. Returns the copy, locked. `meta` is the new database's meta page.
 ///
 /// # Errors
 /// The copy cannot be made. The message names the process.

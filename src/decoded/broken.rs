@@ -100,7 +100,7 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
 }
 
 /// Returns true if one message is the other with whole fields inserted at `changed`. The insertion
-/// can start earlier if its first bytes equal those of the field that follows it.
+/// can start earlier if its first bytes equal the first bytes of the next field.
 fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {
     /// The number of start offsets that are tried.
     const TRIED: usize = 1000;

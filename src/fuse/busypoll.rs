@@ -24,9 +24,9 @@ use std::time::{Duration, Instant};
 const MOMENT: Duration = Duration::from_micros(50);
 /// If two requests were answered within this time, the next one is expected soon.
 const CLOSE: Duration = Duration::from_micros(150);
-/// How long a thread stays away; the next one eight times as long, and the last one sixteen times:
-/// the fewer threads take turns, the faster they are. If a request takes long unexpectedly, the
-/// next one may have to wait this long.
+/// The time for which the first idle thread stays away from `read(2)`. The next thread stays away
+/// eight times as long, and the last one sixteen times: the fewer threads take turns, the faster
+/// they are. If a request takes long unexpectedly, the next request may have to wait this long.
 const AWAY: Duration = Duration::from_millis(5);
 
 /// The state of busy polling, shared by the event loops.

@@ -1,7 +1,8 @@
 //! Verifies that all event loops are running before the mount is reported as ready.
 //!
-//! A thread may have failed to start, or to allocate its buffer. The others would hide that until
-//! one of them is busy. So at the start no `statfs` is answered until every thread holds one.
+//! An event loop's thread may have failed to start, or to allocate its buffer. The remaining
+//! threads would hide the failure until one of them is busy. So at startup no `statfs` request is
+//! answered until every thread has received a `statfs` request.
 
 use parking_lot::{Condvar, Mutex};
 use std::collections::HashSet;

@@ -37,7 +37,7 @@ pub struct Piece {
     crc: u32,
 }
 
-/// Why written content cannot be read back.
+/// An error from reading written content back.
 #[derive(Debug)]
 pub enum ReadError {
     /// Memory allocation failed.

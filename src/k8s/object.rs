@@ -135,7 +135,7 @@ pub fn is_known(schema: &Schema, node: &Node) -> bool {
 /// object is encoded as protobuf if the schema has its kind, and otherwise as JSON.
 ///
 /// # Errors
-/// kube-apiserver could not decode the object, or its kind differs from that of `was`.
+/// kube-apiserver could not decode the object, or `was` has a different kind.
 pub fn encode(
     schema: &Schema,
     node: &Node,

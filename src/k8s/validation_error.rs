@@ -32,7 +32,7 @@ pub enum Reason {
     CurlyQuotes(String),
     /// The object has no kind or no apiVersion.
     NoKind,
-    /// The kind differs from that of the stored object.
+    /// The stored object has a different kind.
     OtherKind {
         /// The stored kind and apiVersion.
         was: String,

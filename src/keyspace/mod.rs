@@ -123,7 +123,7 @@ pub struct WellKnownNames {
 
 impl WellKnownNames {
     /// Parses a name in the root of a mount. Returns `Some(None)` for the latest revision, and
-    /// `None` if the name is not that of a key tree.
+    /// `None` if no key tree has this name.
     pub fn revision(&self, name: &[u8]) -> Option<Option<i64>> {
         match name.strip_prefix(self.tree.as_bytes())? {
             [] => Some(None),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use os_display::Quotable;
 
-/// Where the WAL of a data directory is, and how much of it is replayed.
+/// The location of a data directory's WAL, and how much of the WAL is replayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WalOptions {
     /// `--wal-dir`: the WAL is in this directory, not in the data directory.

@@ -33,7 +33,7 @@ pub struct MountRequest {
     pub point: Option<PathBuf>,
     /// The meta page (0 or 1) whose state is mounted, in place of the current one.
     pub meta: Option<u8>,
-    /// How the database is presented. A read-only mount takes a shared lock.
+    /// The options for presenting the database. A read-only mount takes a shared lock.
     pub view: ViewOptions,
     /// Create the database first. The file must not exist.
     pub create: bool,
@@ -41,11 +41,11 @@ pub struct MountRequest {
     pub snapshot: bool,
     /// Salvage the database, and mount what was saved. Only with `read_only`.
     pub salvage: bool,
-    /// Where commits go. Nothing is committed if `read_only`.
+    /// The destination of commits. Nothing is committed if `read_only`.
     pub destination: Destination,
     /// Forbid executing the files of the mount.
     pub no_exec: bool,
-    /// Who may use the mount.
+    /// The users who may use the mount.
     pub allow: Allow,
     /// Load small files into the page cache before they are read.
     pub prefetch: bool,
@@ -53,7 +53,7 @@ pub struct MountRequest {
     pub wait: Duration,
     /// The action for the edits of a killed mount; `None` prompts the user.
     pub earlier_edits: Option<Decision>,
-    /// Which process serves the mount, and until when.
+    /// The process that serves the mount, and the mount's lifetime.
     pub mode: Mode,
 }
 

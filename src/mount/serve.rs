@@ -31,7 +31,7 @@ use crate::store::commit::finish::{self, FinalAction};
 use crate::store::damage;
 use crate::store::open_store::Store;
 
-/// Which process serves a mount, and until when.
+/// The process that serves a mount, and the mount's lifetime.
 #[derive(Debug, Clone)]
 pub enum Mode {
     /// This process, until an unmount or Ctrl-C.

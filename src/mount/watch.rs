@@ -31,7 +31,7 @@ pub enum Event {
     Command(ExitStatus),
 }
 
-/// How the FUSE session ended.
+/// The way in which the FUSE session ended.
 pub enum SessionEnd {
     /// By an unmount. If the mount is still in use, the session continues but refuses edits.
     Unmounted,

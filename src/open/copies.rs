@@ -108,7 +108,7 @@ pub fn salvage(
     Ok(salvaged)
 }
 
-/// What became of a WAL's writes in a copy.
+/// The outcome of replaying a WAL into a copy.
 enum FromWal {
     /// There is no WAL, or the copy had all of its entries.
     Nothing,

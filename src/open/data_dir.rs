@@ -161,7 +161,7 @@ pub(super) fn unapplied(
     }
 }
 
-/// Says which writes were replayed into a copy, if any.
+/// Returns a note on the writes that were replayed into a copy, if any.
 pub(super) fn included(wal: &WalSummary) -> Option<String> {
     (wal.writes > 0).then(|| {
         format!(

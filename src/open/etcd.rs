@@ -12,7 +12,7 @@ use crate::host::failure::{Failure, Result};
 /// Refuses a database that is not etcd's.
 ///
 /// # Errors
-/// It is another program's, or too damaged to tell.
+/// The database belongs to another application, or is too damaged to identify.
 pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
     if is_etcd(snapshot) {
         return Ok(());

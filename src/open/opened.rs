@@ -37,7 +37,7 @@ pub struct Opened {
     pub original: Option<DbFile>,
     /// The etcd member, if the database is in a data directory with a WAL.
     pub member: Option<MemberFacts>,
-    /// What the WAL holds, if it has entries.
+    /// A summary of the WAL, if it has entries.
     pub wal: Option<WalSummary>,
     /// Compacted revisions, as far as the replayed WAL has them.
     pub history: Option<Arc<WalHistory>>,
@@ -222,7 +222,7 @@ impl Opened {
         Ok(())
     }
 
-    /// Says which writes of the WAL a copy of this database includes, if any.
+    /// Returns a note on the writes of the WAL that a copy of this database includes, if any.
     pub fn note_on_copy(&self) -> Option<String> {
         self.history
             .as_ref()

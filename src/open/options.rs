@@ -1,16 +1,16 @@
-//! What a command asks for when it opens a database.
+//! The options with which a command opens a database.
 
 use std::time::Duration;
 
 use crate::bolt::OpenOptions;
 use crate::keyspace::wal::WalOptions;
 
-/// What a command does with a database.
+/// The purpose for which a command opens a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// Shows it. If the WAL cannot be replayed, the file alone is shown, with a warning.
+    /// Shows the database. If the WAL cannot be replayed, the file alone is shown, with a warning.
     Read,
-    /// Makes a copy of it, which must not lack the WAL's writes.
+    /// Copies the database. The copy must not lack the WAL's writes.
     Copy,
     /// Rewrites or replaces the file. Takes the exclusive lock.
     Rewrite,
@@ -18,10 +18,10 @@ pub enum Access {
     Edit,
 }
 
-/// What becomes of the WAL entries that the database file lacks.
+/// The handling of the WAL entries that the database file lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WalMode {
-    /// They are replayed, as etcd does at its start.
+    /// The entries are replayed, as etcd does at its start.
     Replay,
     /// The command works on the pages of the file alone, and says how many writes it leaves out.
     Leave,
@@ -32,11 +32,11 @@ pub enum WalMode {
 /// The options of a command that say how to open its database.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Which meta page to read, and whether the file may be truncated.
+    /// The meta page to read, and whether the file may be truncated.
     pub state: OpenOptions,
     /// How long to wait for the lock.
     pub wait: Duration,
-    /// Where the WAL is, and how much of it to replay.
+    /// The location of the WAL, and how much of the WAL to replay.
     pub wal: WalOptions,
     /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
     /// it, or the command keeps the old file. See [`lost_commit`].

@@ -1,5 +1,5 @@
 //! The cure for a full etcd: MVCC compaction, defragmentation and the end of the NOSPACE alarm, in
-//! one pass. Only the result is written, to a new file, so no more room is needed than that.
+//! one pass. Only the result is written, to a new file, so only the result needs disk space.
 
 use std::io;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::store::proof::Proved;
 pub struct Defragmentation<'a> {
     /// The locked database.
     pub file: &'a DbFile,
-    /// Its state, which was checked.
+    /// The database's state, which was checked.
     pub base: &'a Snapshot,
     /// The MVCC records to drop.
     pub plan: &'a CompactionPlan,

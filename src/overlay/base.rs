@@ -104,7 +104,7 @@ impl Base {
     /// Returns the base element of `ino`; `None` for a root and for a staged or fixed node.
     ///
     /// # Errors
-    /// [`Damage::ElementOutside`] for a number that was never given out.
+    /// [`Damage::ElementOutside`] for an inode number that was never assigned.
     pub fn element(&self, ino: Ino) -> Result<Option<Element<'_>>> {
         if ino.is_in_tree() {
             return self.trees.element(&self.snapshot, ino);

@@ -28,7 +28,7 @@ pub struct Found<'a> {
     pub ino: Ino,
     /// File or directory.
     pub kind: Kind,
-    /// Its element in the base, if it has one.
+    /// The node's element in the base, if it has one.
     pub element: Option<Element<'a>>,
 }
 
@@ -217,8 +217,8 @@ impl<'a> Merged<'a> {
         }
     }
 
-    /// Lists the entries of `dir` after `position`: first the new ones, newest first, then those of
-    /// the base, with edits applied, in the base's order.
+    /// Lists the entries of `dir` after `position`: first the new ones, newest first, then the
+    /// base's entries, with edits applied, in the base's order.
     ///
     /// A reader therefore never sees an entry twice that is created or renamed during the listing,
     /// and every listing ends, even if damage has put the base's keys out of order.

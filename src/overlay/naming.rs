@@ -1,5 +1,5 @@
 //! File names of directory entries. Keys follow the rules of `view::name`; the steps of a key tree
-//! follow those of [`keyspace::step`](crate::keyspace::step).
+//! follow the rules of [`keyspace::step`](crate::keyspace::step).
 
 use super::options::ViewOptions;
 use crate::keyspace::step::{self, Level, Step};

@@ -59,7 +59,7 @@ impl ViewOptions {
     }
 }
 
-/// Owner and permissions of keys and buckets. `None` means those of the database file.
+/// Owner and permissions of keys and buckets. `None` inherits from the database file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Owner {
     /// `uid=`, a number or a name.

@@ -57,7 +57,7 @@ pub struct Node {
     pub content: Option<Arc<Content>>,
     /// The attributes; `None` means the initial ones.
     pub attrs: Option<Box<Attrs>>,
-    /// Its directory and key, where they are not those of the base.
+    /// The node's directory and key, if they differ from the base.
     pub place: Option<(Ino, Key)>,
     /// A bucket's new sequence number; the lease that a file in a key tree was given.
     pub sequence: Option<u64>,

@@ -177,7 +177,7 @@ pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
         let new = NewFile::start(place)?;
         Layered::new(source, base, new.file().try_clone()?)
     };
-    // On a nearly full disk the remaining room is left to the result.
+    // On a nearly full disk the remaining space is left to the result.
     let disk = rustix::fs::fstatvfs(source.file());
     let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let mut places = [source.path().to_owned(), temporary()];

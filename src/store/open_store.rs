@@ -55,7 +55,7 @@ pub trait CommitTarget: Send + Sync {
     /// Commits the staged edits, and moves all files into place. Returns the new database.
     ///
     /// # Errors
-    /// As those of [`writer::commit`](crate::bolt::writer::commit).
+    /// The same errors as [`writer::commit`](crate::bolt::writer::commit).
     fn write(
         &self,
         store: &Store,

@@ -292,7 +292,7 @@ impl Vfs {
 
     /// Removes the journal if nothing is pending because the staged edits cancel out. The staged
     /// tree then counts as committed: its values equal the database's, though its inodes may differ
-    /// from those of the last commit. Returns true if nothing is pending.
+    /// from the last commit's inodes. Returns true if nothing is pending.
     ///
     /// # Errors
     /// Damage in an edited part of the base.

@@ -17,7 +17,7 @@ pub fn may_open_tree(dir: Ino, name: &[u8]) -> bool {
 
 /// The facts about a key tree that are cheap to get at mount time.
 pub struct KeysAtHand {
-    /// Its name in the root; empty if it is the root itself.
+    /// The tree's name in the root; empty if the tree is the root itself.
     pub name: &'static str,
     /// The latest revision.
     pub revision: i64,

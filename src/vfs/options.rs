@@ -17,7 +17,7 @@ pub struct VfsOptions {
     pub gid: u32,
     /// Initial permission bits of keys: the database file's.
     pub file_mode: u16,
-    /// Initial permission bits of buckets: those of keys, plus search permission for readers.
+    /// Initial permission bits of buckets: the keys' bits, plus search permission for readers.
     pub dir_mode: u16,
     /// Initial timestamps: the database file's modification time.
     pub time: SystemTime,
@@ -32,7 +32,7 @@ pub struct VfsOptions {
 pub type Space = dyn Fn() -> Option<(u64, u64)> + Send + Sync;
 
 impl VfsOptions {
-    /// Returns options whose initial attributes follow those of the database file.
+    /// Returns options whose initial attributes are derived from the database file.
     pub fn of_file(uid: u32, gid: u32, mode: u32, time: SystemTime) -> VfsOptions {
         let file_mode = (mode & 0o666) as u16;
         let dir_mode = file_mode | (file_mode & 0o444) >> 2;

@@ -39,7 +39,7 @@ impl ByteOrder {
     }
 }
 
-/// How a number is stored.
+/// The binary layout of a stored number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Layout {
     /// Length in bytes: 1, 2, 4 or 8.
@@ -51,8 +51,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Guesses the layout of `value`. Returns `None` for text and for other lengths than those of
-    /// numbers.
+    /// Guesses the layout of `value`. Returns `None` for text and for a length that no number has.
     pub fn guess(value: &[u8]) -> Option<Layout> {
         use ByteOrder::{BigEndian, LittleEndian};
         if !matches!(value.len(), 1 | 2 | 4 | 8) || is_text(value) {

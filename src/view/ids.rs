@@ -12,7 +12,7 @@ use super::text::is_text;
 /// hash, or chosen to stay out of the application's way.
 const REACH: u64 = 1 << 24;
 
-/// How an application turns an ID into a key.
+/// An application's encoding of an ID as a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Encoding {
     Binary(usize, ByteOrder),

@@ -32,7 +32,7 @@ pub struct MountInfo {
     pub database: String,
     /// The mount point.
     pub mountpoint: String,
-    /// Where edits go.
+    /// The destination of edits.
     pub mode: Mode,
     /// The file that commits go to, if it is not the database.
     pub output: Option<String>,

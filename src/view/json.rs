@@ -1,7 +1,7 @@
 //! Indents JSON values and restores them, by changing white space only.
 //!
 //! A JSON object or array is *shown* indented if its white space follows a known [style](Style), so
-//! that the stored bytes can be restored. The layout is that of `jq .`: two spaces per level and a
+//! that the stored bytes can be restored. The layout matches `jq .`: two spaces per level and a
 //! final newline. But tokens are copied verbatim, so numbers, escapes, member order and duplicate
 //! members are preserved. For every `v`
 //!

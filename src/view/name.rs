@@ -48,8 +48,8 @@ const HASH_LEN: usize = 18;
 /// The shown part of a long key's name is at most this long.
 const MAX_CUT: usize = MAX_NAME - HASH_LEN;
 
-/// The shown part of a long text key is at least this long: what did not fit after it has at most 4
-/// bytes, those of a character.
+/// The shown part of a long text key is at least this long: the character that did not fit after it
+/// has at most 4 bytes.
 const MIN_TEXT_CUT: usize = MAX_CUT - 3;
 
 /// The shown part of a long binary key has just this length: `0x` and whole pairs.
@@ -92,7 +92,7 @@ pub enum Decoded {
     },
 }
 
-/// Why a name stands for no key.
+/// The reason why a name stands for no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameError {
     /// Longer than [`MAX_NAME`] bytes (ENAMETOOLONG).

@@ -1,7 +1,7 @@
 //! Finds numbers in JSON that a tool has rounded.
 //!
 //! Many tools read every number as a double: jq before 1.7, and anything written in JavaScript.
-//! They silently change 64-bit IDs, such as etcd's member IDs.
+//! These tools silently change 64-bit IDs, such as etcd's member IDs.
 
 use std::collections::{HashMap, HashSet};
 use std::str;

@@ -71,7 +71,7 @@ pub enum Remark {
     },
     /// A binary number was replaced by text, or by a value of another length.
     NoLongerNumber {
-        /// How the number was stored.
+        /// The layout in which the number was stored.
         layout: Layout,
         /// The new value, if it is a number in decimal.
         typed: Option<String>,
@@ -427,7 +427,7 @@ mod tests {
             ["only escapes differ"]
         );
         assert_eq!(remarks(Some(go), br#"{"id":8,"url":"a<b&c"}"#), [""; 0]);
-        // What is no JSON has no escapes.
+        // Invalid JSON has no escapes.
         assert_eq!(remarks(Some(br#"["\u003c",]"#), br#"["<",]"#), [""; 0]);
         assert_eq!(
             remarks(

@@ -42,13 +42,13 @@ use super::{encoding, json};
 /// The value to store for saved content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored<'a> {
-    /// The bytes to store: those of the previous value if [`Note::Unchanged`].
+    /// The bytes to store: the previous value if [`Note::Unchanged`].
     pub bytes: Cow<'a, [u8]>,
-    /// How the bytes were derived from the content.
+    /// The rule by which the bytes were derived from the content.
     pub note: Note,
 }
 
-/// How a value was derived from saved content.
+/// The rule by which a value was derived from saved content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Note {
     /// The value is the content.

@@ -41,7 +41,7 @@ pub fn all(value: &[u8]) -> Vec<u8> {
 pub struct RedactionContext {
     /// The keys that decrypt its objects.
     pub keys: Arc<EncryptionKeys>,
-    /// Its CustomResourceDefinitions.
+    /// The cluster's CustomResourceDefinitions.
     pub api: Discovery,
 }
 

@@ -44,7 +44,7 @@ pub enum Concern {
     Undecryptable(DecryptError),
     /// The key must hold an object, but kube-apiserver could not decode the value for this reason.
     Unreadable(String),
-    /// The kind differs from that of the other objects in the directory.
+    /// The other objects in the directory have a different kind.
     OtherKind {
         /// The kind of the object.
         says: String,

@@ -1,5 +1,5 @@
-//! Turns a database into that of a new one-member cluster, like etcd's `--force-new-cluster`, in
-//! the same transaction as the edits. Unlike that flag it gives the member and the cluster new IDs.
+//! Rewrites a database for a new one-member cluster, like etcd's `--force-new-cluster`, in the same
+//! transaction as the edits. Unlike that flag it gives the member and the cluster new IDs.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -32,7 +32,7 @@ pub struct NewCluster {
     own: u64,
 }
 
-/// Why a list of members is invalid.
+/// An error in a list of members.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
     /// No member has the name of the local member.

@@ -52,7 +52,7 @@ pub struct Appended {
     pub compact_at: Option<i64>,
 }
 
-/// Why records cannot be appended.
+/// An error from appending MVCC records.
 #[derive(Debug, thiserror::Error)]
 pub enum EditError {
     /// The database has no bucket `key`.

@@ -32,7 +32,7 @@ pub struct CompactionPlan {
     kept_offsets: Vec<u64>,
 }
 
-/// Why a database cannot be compacted.
+/// An error from compacting a database.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactError {
     /// The keys at the revision cannot be indexed.

@@ -1,4 +1,4 @@
-//! The history of keys: their changes, who made them, and when keys were deleted.
+//! The MVCC history of keys: their changes, who made them, and when keys were deleted.
 
 pub mod authorship;
 pub mod changes;

@@ -33,7 +33,7 @@ pub struct Index {
     plaintexts: PlaintextCache,
 }
 
-/// Why an index cannot be built.
+/// An error from building the MVCC index.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexError {
     /// The database has no bucket `key`.

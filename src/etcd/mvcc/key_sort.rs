@@ -1,4 +1,4 @@
-//! Sorts keys with long common prefixes, such as paths.
+//! Sorts the keys of the MVCC index, which are paths with long common prefixes.
 
 /// The number of bytes that are compared at once.
 const PIECE: usize = 8;

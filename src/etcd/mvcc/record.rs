@@ -113,7 +113,7 @@ impl RecordKey {
     }
 }
 
-/// Why a record key is malformed.
+/// The defect of a malformed record key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The length is neither 17 nor 18 bytes.
@@ -216,7 +216,7 @@ pub struct Record<'a> {
     pub kv: KeyValue<'a>,
 }
 
-/// Why an element of bucket `key` is not an MVCC record.
+/// The reason why an element of bucket `key` is not an MVCC record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The key is not a revision.

@@ -126,7 +126,7 @@ fn is_same_object(one: &[u8], other: &[u8]) -> bool {
     one != Shown::AsStored && one == other
 }
 
-/// Returns the length of the common prefix plus that of the common suffix, plus one.
+/// Returns the sum of the lengths of the common prefix and the common suffix, plus one.
 fn likeness(one: &[u8], other: &[u8]) -> usize {
     let start = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     let rest = one.iter().rev().zip(other.iter().rev());

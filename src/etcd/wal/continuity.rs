@@ -33,7 +33,7 @@ const RECENT_KEYS: usize = 10_000;
 /// all of them.
 const MAX_RANGES: usize = 64;
 
-/// How well a WAL that is not refuted fits a snapshot.
+/// The evidence that a WAL continues a snapshot, when nothing refutes that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Continuity {
     /// The WAL holds the snapshot's last write.

@@ -58,7 +58,7 @@ pub(super) struct WalRecord<'a> {
     pub next: usize,
 }
 
-/// Why a WAL record cannot be read.
+/// An error from reading a WAL record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The file ends inside the record.

@@ -1,5 +1,5 @@
 //! etcd's write-ahead log (WAL): the raft entries since the database was last written, and often
-//! those of hours before.
+//! hours of earlier entries.
 //!
 //! etcd writes each request to the WAL first and applies it to the database later. After a crash
 //! the last writes are therefore only in the WAL. From the lowest layer up:
@@ -17,7 +17,7 @@
 //! | [`continuity`] | checks that a WAL continues a snapshot |
 //! | [`history`] | rebuilds compacted revisions from the requests |
 //!
-//! WAL bytes are untrusted input, like those of a database. This module opens no files.
+//! WAL bytes are untrusted input, like database bytes. This module opens no files.
 
 mod alarms;
 pub(super) mod apply;

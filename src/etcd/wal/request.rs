@@ -1,4 +1,4 @@
-//! Parses `etcdserverpb.InternalRaftRequest`, the client request in a raft entry.
+//! Parses `etcdserverpb.InternalRaftRequest`, the client request in a raft entry of the WAL.
 
 use crate::codec::protobuf::{Field, Fields, Payload, WireError};
 
@@ -196,7 +196,7 @@ pub struct Compare<'a> {
     pub with: CompareTarget<'a>,
 }
 
-/// Why a request cannot be parsed.
+/// An error from parsing a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// The data is not a valid `InternalRaftRequest`.

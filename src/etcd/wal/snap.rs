@@ -1,5 +1,6 @@
-//! A `.snap` file: `snappb.Snapshot {1 crc, 2 data}` around a `raftpb.Snapshot {1 data,
-//! 2 metadata {1 conf_state, 2 index, 3 term}}`.
+//! A `.snap` file, the raft snapshot from which etcd replays the WAL:
+//! `snappb.Snapshot {1 crc, 2 data}` around a
+//! `raftpb.Snapshot {1 data, 2 metadata {1 conf_state, 2 index, 3 term}}`.
 
 use crate::codec::protobuf::{Field, Fields};
 

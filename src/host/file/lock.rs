@@ -224,8 +224,8 @@ impl Wanted {
     }
 }
 
-/// Returns the file's `MAJOR:MINOR:INODE` as in `/proc/locks`. The device is that of the mount
-/// table; stat(2) may report another one, as on btrfs.
+/// Returns the file's `MAJOR:MINOR:INODE` as in `/proc/locks`. The device number comes from the
+/// mount table; stat(2) may report another one, as on btrfs.
 fn number(file: &File) -> Option<String> {
     let status = rustix::fs::fstat(file).ok()?;
     let mount = procfs::mount_of(file).and_then(|id| {

@@ -23,7 +23,7 @@ pub struct NewFile {
     hidden: Option<PathBuf>,
 }
 
-/// Which existing file a new file may replace.
+/// The rule for which existing file a new file may replace.
 #[derive(Clone, Copy)]
 pub enum Replace<'a> {
     /// None: the path must not exist.
@@ -37,7 +37,7 @@ pub enum Replace<'a> {
 /// Bytes to copy between two progress reports.
 const PART: u64 = 32 << 20;
 
-/// Why a new file does not have its name, or may lose it.
+/// The reason why a new file does not have its name, or may lose it.
 #[derive(Debug)]
 pub enum PutError {
     /// The file did not get its name; nothing was changed.

@@ -29,7 +29,7 @@ pub fn read(file: &File, name: &str) -> Result<Option<Vec<u8>>, Errno> {
 /// Returns the attribute `name` of the file at `path`, which need not be readable.
 ///
 /// # Errors
-/// Those of [`read`].
+/// The same errors as [`read`].
 pub fn read_at(path: &Path, name: &str) -> Result<Option<Vec<u8>>, Errno> {
     value(|buffer| rustix::fs::getxattr(path, name, buffer))
 }

@@ -75,7 +75,7 @@ impl Mount {
 /// All mounts this process sees, later ones (which hide earlier ones at the same place) last.
 ///
 /// # Errors
-/// Those of reading `/proc/self/mountinfo`.
+/// `/proc/self/mountinfo` cannot be read.
 pub fn table() -> io::Result<Vec<Mount>> {
     Ok(parse(&fs::read("/proc/self/mountinfo")?))
 }
@@ -261,7 +261,7 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
     )
 }
 
-/// Returns the mount that contains a canonical path; of several on one mount point, the topmost.
+/// Returns the mount that contains a canonical path; the topmost, if mounts are stacked.
 fn innermost<'a>(path: &Path, table: &'a [Mount]) -> Option<&'a Mount> {
     table
         .iter()

@@ -122,7 +122,7 @@ impl MountPoint {
     /// Returns the current path, which differs if the directory was moved.
     ///
     /// # Errors
-    /// Those of reading `/proc`.
+    /// `/proc` cannot be read.
     pub fn path_now(&self) -> io::Result<PathBuf> {
         fs::read_link(self.handle())
     }

@@ -28,7 +28,7 @@ pub struct OwnMount {
     device: Device,
 }
 
-/// Why a mount point does not lead to our mount.
+/// The reason why a mount point does not lead to our mount.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Hidden {
     /// The mount with this ID covers it.

@@ -341,23 +341,23 @@ fn receive_device(socket: &UnixStream) -> io::Result<OwnedFd> {
         .ok_or_else(|| io::Error::other("fusermount3 passed no connection to the kernel"))
 }
 
-/// How to unmount.
+/// The kind of unmount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnmountMode {
     /// Only if the mount is not busy.
     Plain,
-    /// Detach it now (`umount -l`); open files stay usable.
+    /// Detach the mount now (`umount -l`); open files stay usable.
     Lazy,
     /// Abort the FUSE connection, then unmount (`umount -f`). Only root may.
     Force,
 }
 
-/// Why something could not be unmounted.
+/// The reason why an unmount failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refused {
     /// A process has an open file or its working directory in the mount.
     Busy,
-    /// It is not mounted (any more).
+    /// The file system is not mounted (any more).
     NotMounted,
     /// Another mount covers it; with that mount's path, if known.
     Covered(Option<PathBuf>),

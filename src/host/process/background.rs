@@ -125,7 +125,7 @@ pub fn leave_callers_files() {
         .filter(|&number| number > 2)
         .collect();
     for number in numbers {
-        // One of the descriptors was that of the listing, and is closed already.
+        // One of the descriptors belonged to the directory listing, and is closed already.
         let _ = nix::unistd::close(number);
     }
     // Through /proc/self/exe the kernel named us "exe".

@@ -94,7 +94,7 @@ impl Running {
         self.pid.as_raw().cast_unsigned()
     }
 
-    /// Forwards a signal, except those of Ctrl-C and Ctrl-\, which the terminal has sent already.
+    /// Forwards a signal, unless it is for Ctrl-C or Ctrl-\, which the terminal has sent already.
     pub fn signal(&self, signal: Signal) {
         if !matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
             let _ = kill(self.pid, signal);
@@ -102,7 +102,7 @@ impl Running {
     }
 }
 
-/// How a command ended.
+/// The way in which a command ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Exit {
     /// The exit status as a shell reports it: 128 plus the signal number, if it was killed.

@@ -1,7 +1,7 @@
 //! Pauses other processes for `--freeze`, and always resumes them.
 //!
-//! They are stopped with ptrace(2), as by a debugger. So the kernel resumes them when this process
-//! exits, even if it is killed.
+//! The processes are stopped with ptrace(2), as by a debugger. So the kernel resumes them when this
+//! process exits, even if it is killed.
 
 use std::fs;
 use std::io;

@@ -1,6 +1,6 @@
 //! Log messages go to standard error and, once a mount daemon is in the background, to syslog too.
-//! Its terminal may be gone by then, and the report of a commit after a plain `umount` must still
-//! be available.
+//! The daemon's terminal may be gone by then, and the report of a commit after a plain `umount`
+//! must still be available.
 
 use std::fmt::Display;
 use std::io::{self, Write};

@@ -135,8 +135,8 @@ impl EncryptionKeys {
     }
 
     /// Returns the value to store for `plaintext` at `etcd_key`, whose current value is `before`.
-    /// That is `before` itself if the plaintext is unchanged. Otherwise the plaintext is encrypted
-    /// as `before` was, or for a new etcd key as kube-apiserver would encrypt it.
+    /// The result is `before` itself if the plaintext is unchanged. Otherwise the plaintext is
+    /// encrypted as `before` was, or for a new etcd key as kube-apiserver would encrypt it.
     ///
     /// # Errors
     /// Only a KMS plugin could encrypt the value.

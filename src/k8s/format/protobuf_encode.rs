@@ -117,7 +117,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// Encodes an inline message, whose members are among those of the enclosing message.
+    /// Encodes an inline message, whose members appear directly in the enclosing message.
     fn inline(
         &self,
         out: &mut Vec<u8>,

@@ -1,8 +1,8 @@
 //! Reads and edits a database without a mount, for `boltfs ls`, `cat`, `put`, `mv`, `rm` and
 //! `sequence`. [`crate::ops::worktree`] builds on this.
 //!
-//! The operations call the VFS directly, so paths, values, warnings and reports are those of a
-//! mount. There is no journal: a command that fails or is killed has changed nothing.
+//! The operations call the VFS directly, so paths, values, warnings and reports are the same as in
+//! a mount. There is no journal: a command that fails or is killed has changed nothing.
 
 pub mod commit;
 pub mod compare;
@@ -35,7 +35,7 @@ use crate::view::visible::line;
 pub struct Source {
     /// The path that the user gave.
     pub database: PathBuf,
-    /// How keys and values are shown.
+    /// The options for showing keys and values.
     pub view: ViewOptions,
     /// How long to wait for the database's lock.
     pub wait: Duration,

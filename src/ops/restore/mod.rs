@@ -36,7 +36,7 @@ pub use members::MemberOptions;
 use members::{Restored, refuse_earlier_ids};
 use replaced::{Created, Replaced};
 
-/// What `boltfs etcd restore` is asked to do.
+/// The parameters of `boltfs etcd restore`.
 #[derive(Debug, Clone)]
 pub struct Restore {
     /// The snapshot, database or data directory, as given.
@@ -45,7 +45,7 @@ pub struct Restore {
     pub directory: PathBuf,
     /// The members of the new cluster.
     pub members: MemberOptions,
-    /// How the revision is raised.
+    /// The revision bump.
     pub bump: Bump,
     /// Accept a snapshot whose hash is wrong.
     pub skip_hash_check: bool,
@@ -63,7 +63,7 @@ pub struct Restore {
     pub wait: Duration,
 }
 
-/// How the revision of a restored database is raised.
+/// The rule for raising the revision of a restored database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bump {
     /// Not at all.
@@ -141,7 +141,7 @@ impl Restore {
         Ok(Message { text, notes })
     }
 
-    /// Opens and checks the source, and replays its own WAL and that of `--log`.
+    /// Opens and checks the source, and replays its own WAL and the WAL that `--log` names.
     fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
         let is_own = target.database() == path;
         let log = self.log.as_deref().map(|log| locate_wal(log, target));
@@ -288,7 +288,7 @@ impl Restore {
     }
 }
 
-/// Finds the WAL that `--log` names: that of a data directory, or a directory of segments.
+/// Finds the WAL that `--log` names: a data directory's WAL, or a directory of segments.
 fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
     let directory = replaced::with_or_without_database(given);

@@ -16,12 +16,12 @@ use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
 use crate::open;
 
-/// What is known of the directory that is replaced. All of it may be unreadable.
+/// The facts about the data directory that is replaced. The whole directory may be unreadable.
 #[derive(Debug, Default)]
 pub struct Replaced {
     /// The revision of its database.
     pub revision: Option<i64>,
-    /// etcd has run on it, as far as is known, and may have given out later revisions.
+    /// etcd has run on the directory, as far as is known, and may have assigned later revisions.
     pub has_run: bool,
     /// The member IDs of its cluster, if it has run.
     pub member_ids: Vec<u64>,
@@ -30,7 +30,7 @@ pub struct Replaced {
 }
 
 impl Replaced {
-    /// Reads what can be read of `directory`.
+    /// Reads the facts from `directory`, skipping unreadable parts.
     pub fn read(directory: &DataDir) -> Replaced {
         let database = open::peek(&directory.database());
         let files = WalFiles::open(directory.wal()).ok();
@@ -49,8 +49,9 @@ impl Replaced {
         }
     }
 
-    /// Returns how many revisions to skip after `restored`, so that none is given out twice. It is
-    /// a multiple of [`BUMP`], so that members whose directories differ a little still agree.
+    /// Returns how many revisions to skip after `restored`, so that no revision is reused. The
+    /// count is a multiple of [`BUMP`], so that members whose directories differ a little still
+    /// agree.
     pub fn bump_after(&self, restored: i64) -> i64 {
         // The WAL or other members can be ahead of the database.
         let margin = if self.has_run { BUMP / 2 } else { 0 };
@@ -91,7 +92,7 @@ impl Created {
     /// Creates the directory around `member` if there is none, with the owner of `source`.
     ///
     /// # Errors
-    /// It cannot be created.
+    /// The directory cannot be created.
     pub fn around(member: &Path, source: &File) -> Result<Created> {
         let Some(directory) = member.parent().filter(|directory| !directory.exists()) else {
             return Ok(Created(None));

@@ -32,7 +32,7 @@ pub struct ApplyRequest {
     pub database: Option<PathBuf>,
     /// How long to wait for the database's lock.
     pub wait: Duration,
-    /// Which writes of a WAL next to the database are included.
+    /// The options that select the writes to include from a WAL next to the database.
     pub wal: WalOptions,
 }
 
@@ -100,7 +100,7 @@ fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf>
     Ok(known.to_owned())
 }
 
-/// How the database has changed since the export.
+/// The result of comparing the database with the export.
 #[derive(Debug, Clone, Copy, Default)]
 struct Compared {
     /// The exported buckets were changed in the database.

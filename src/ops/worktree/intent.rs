@@ -21,7 +21,7 @@ pub struct CommitIntent<'a> {
     exported: &'a Worktree,
     /// The content of `origin` until the commit.
     origin: Origin,
-    /// Why the commit to the base copy has failed.
+    /// The error of the commit to the base copy, if it failed.
     base_error: Option<Failure>,
 }
 

@@ -19,7 +19,7 @@ use crate::store::open_store::Store;
 use crate::vfs;
 
 /// Returns `exported` with a base copy that includes whatever the last apply has committed to
-/// `store`, even if that apply was interrupted. The other parameters are those of
+/// `store`, even if that apply was interrupted. The other parameters are the same as for
 /// [`Worktree::open_to_apply`].
 ///
 /// # Errors

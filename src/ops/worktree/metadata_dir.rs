@@ -1,7 +1,7 @@
 //! `DIRECTORY/.boltfs`, the metadata directory of an export.
 //!
-//! Its files are accessed through a directory file descriptor, because root may apply a directory
-//! that another user can replace at any moment.
+//! The metadata files are accessed through a directory file descriptor, because root may apply a
+//! directory that another user can replace at any moment.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

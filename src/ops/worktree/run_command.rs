@@ -32,7 +32,7 @@ pub struct CommandRequest {
     pub source: Source,
     /// The command, with its arguments.
     pub command: Vec<OsString>,
-    /// How to commit if the command exits with 0.
+    /// The options for the commit, if the command exits with 0.
     pub apply: ApplyRequest,
 }
 

@@ -44,7 +44,7 @@ impl KeySample {
         sample
     }
 
-    /// Returns the sampled keys of nested buckets, or those of values.
+    /// Returns the sampled keys of either nested buckets or values.
     pub fn keys(&self, of_buckets: bool) -> &[Vec<u8>] {
         match of_buckets {
             true => &self.buckets,

@@ -87,7 +87,7 @@ impl<'a> StagedDir<'a> {
     /// Opens the directory `dir` of `tree`.
     ///
     /// # Errors
-    /// Its bucket in the base is damaged.
+    /// The directory's bucket in the base is damaged.
     pub fn new(tree: Merged<'a>, dir: Ino, rules: StoreRules<'a>) -> Result<StagedDir<'a>> {
         let base = tree.base.dir(dir)?;
         Ok(StagedDir {

@@ -27,7 +27,7 @@ pub struct Trees {
 
 /// A tree in a directory of the mount.
 struct Opened {
-    /// The root of the mount, or that of the tree as it was at mounting.
+    /// The mount's root, or the root of the tree as it was at mounting.
     parent: Ino,
     name: Box<[u8]>,
     /// The revision that it shows; `None` for the latest.
@@ -239,7 +239,7 @@ impl Trees {
     /// Returns the entry of `ino`; `None` for a number that was never assigned.
     ///
     /// # Errors
-    /// Its record cannot be read.
+    /// The entry's MVCC record cannot be read.
     pub fn element<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<Element<'a>>> {
         let Some((slot, offset)) = ino.element() else {
             return Ok(self.root(ino));
@@ -265,7 +265,7 @@ impl Trees {
     /// Returns the directory `ino`; `None` for a file.
     ///
     /// # Errors
-    /// Its record cannot be read.
+    /// The MVCC record for `ino` cannot be read.
     pub fn dir<'a>(&'a self, snapshot: &'a Snapshot, ino: Ino) -> Result<Option<KeyDir<'a>>> {
         let known = self.dirs.read().by_ino.get(&ino).copied();
         if let Some(slot) = known {

@@ -79,7 +79,7 @@ impl Content {
     /// Returns all bytes, reading them from the journal if necessary.
     ///
     /// # Errors
-    /// They cannot be read back from the journal, or there is no memory for them.
+    /// The bytes cannot be read back from the journal, or there is no memory for them.
     pub fn bytes(&self) -> Result<Cow<'_, [u8]>, ReadError> {
         match &self.0 {
             Bytes::InMemory(bytes) => Ok(Cow::Borrowed(bytes)),

@@ -10,7 +10,7 @@
 use crate::overlay::ino::Ino;
 use std::collections::HashMap;
 
-/// The numbers that the kernel has for files, where they are not those of the tree.
+/// The kernel's inode numbers for files, where they differ from the tree's inode numbers.
 #[derive(Debug, Clone, Default)]
 pub struct InodeRemap {
     /// The latest number of each file that got a new one.

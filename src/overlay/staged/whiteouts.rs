@@ -26,7 +26,7 @@ pub struct Whiteouts {
 struct Block {
     /// The keys after the first.
     rest: Vec<u8>,
-    /// How many keys there are, with the first.
+    /// The number of keys, including the first.
     count: usize,
     last: Vec<u8>,
 }
@@ -98,7 +98,7 @@ impl Whiteouts {
     }
 
     /// Rebuilds the block with this first key. `change` must leave its keys in order, and between
-    /// those of the neighbouring blocks. A full block becomes two.
+    /// the keys of the neighbouring blocks. A full block becomes two.
     fn change(&mut self, first: &[u8], change: impl FnOnce(&mut Vec<Vec<u8>>)) {
         let Some(block) = self.blocks.remove(first) else {
             return;

@@ -2,8 +2,8 @@
 //!
 //! An etcd snapshot ends in a hash of everything before it. No order of writes in place would keep
 //! that hash right at every moment. So the file is copied, the transaction and the new hash are
-//! written to the copy, and the copy replaces the file. The mounted tree stays that of the old
-//! file.
+//! written to the copy, and the copy replaces the file. The mount keeps showing the old file's
+//! tree.
 
 use std::io;
 use std::path::Path;
@@ -36,7 +36,7 @@ use crate::vfs::{Committing, StagedSnapshot};
 pub struct CommitOutcome {
     /// The transaction ID.
     pub txid: u64,
-    /// How many keys and buckets changed, and how much was written.
+    /// The number of changed keys and buckets, and the amount written.
     pub stats: Stats,
     /// Changes to an application's own key space. Their records are not counted in `stats`.
     pub keys: Option<KeyStats>,

@@ -33,7 +33,7 @@ pub struct TransactionRequest {
     pub database: PathBuf,
     /// The meta page (0 or 1) to start from; `None` for the newer state.
     pub meta: Option<u8>,
-    /// Where to keep a copy of the database from before the transaction.
+    /// The path for a copy of the database from before the transaction.
     pub backup: Option<PathBuf>,
     /// Path of a new copy that gets the transaction; the database itself is then not modified.
     pub output: Option<PathBuf>,

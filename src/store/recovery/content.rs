@@ -22,7 +22,7 @@ use crate::view::name::Style;
 /// under the name `.boltfs`.
 pub const PARTIAL: &str = ".boltfs/partial";
 
-/// How many files were saved.
+/// The counts of saved files.
 #[derive(Debug, Default)]
 pub struct Saved {
     /// Files with their whole content.

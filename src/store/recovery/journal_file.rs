@@ -1,4 +1,4 @@
-//! The journal file: creates that of this mount, and finds and opens that of an earlier mount.
+//! The journal file: creates this mount's journal, and finds and opens an earlier mount's.
 //!
 //! A journal is named after the path that the earlier mount was given. The database may have other
 //! names (hard links), or may have been renamed since. So its directory is searched, and an

@@ -9,7 +9,7 @@ use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot};
 use crate::journal::{self, Op, Origin, Reader};
 use crate::view::plural;
 
-/// How a journal relates to a database.
+/// The relation of a journal to a database.
 pub enum JournalRelation<'a> {
     /// The journal holds no edit.
     Empty,
@@ -17,13 +17,13 @@ pub enum JournalRelation<'a> {
     Foreign,
     /// The journal holds edits, but its header is damaged, so their base state is unknown.
     Headless,
-    /// Its edits were committed to the database by this transaction.
+    /// The journal's edits were committed to the database by this transaction.
     Committed(u64),
-    /// Its edits start from the state that is mounted.
+    /// The journal's edits start from the state that is mounted.
     Pending(Reader<'a>),
-    /// Its edits start from the state of the other meta page.
+    /// The journal's edits start from the state of the other meta page.
     OtherMeta(Origin),
-    /// Its edits start from a state that the database no longer has.
+    /// The journal's edits start from a state that the database no longer has.
     Outdated(Origin),
 }
 
@@ -117,7 +117,7 @@ pub fn state<'a>(
     (state, damage)
 }
 
-/// Returns true if one of the meta pages is that of transaction `txid`.
+/// Returns true if one of the meta pages belongs to transaction `txid`.
 fn has_state(metas: &Metas, txid: u64, checksum: u64) -> bool {
     [metas.get(0), metas.get(1)]
         .iter()

@@ -22,14 +22,14 @@ pub enum RecordedJournal {
     At(PathBuf),
     /// No journal is recorded. One may still be next to the database.
     Nothing,
-    /// Its file system keeps no extended attributes.
+    /// The database's file system keeps no extended attributes.
     Unsupported,
 }
 
 /// Records that the journal of `database` is at `journal`.
 ///
 /// # Errors
-/// The file system keeps no extended attributes, or has no room.
+/// The file system keeps no extended attributes, or has no free space.
 pub fn write(database: &File, journal: &Path) -> io::Result<()> {
     Ok(xattr::write(
         database,

@@ -240,7 +240,7 @@ fn note_discarded(left: &LeftoverJournal, damage: Option<&JournalDamage>) {
     }
 }
 
-/// Warns that `--recover` found no journal, and points to that of another output file, if any.
+/// Warns that `--recover` found no journal, and points to another output file's journal, if any.
 fn warn_of_no_journal(store: &Store, own: &Path) {
     let directories = [store.path().parent(), own.parent()];
     let directories: Vec<_> = directories.into_iter().flatten().collect();

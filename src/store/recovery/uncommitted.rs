@@ -16,7 +16,7 @@ use crate::store::recovery::journal_xattr::{self, RecordedJournal};
 pub struct Uncommitted {
     /// The path of the journal.
     pub journal: PathBuf,
-    /// How the journal relates to the database.
+    /// The journal's relation to the database.
     pub relation: Relation,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn warn_of_orphan(database: &Path, journal: &Path) {
     );
 }
 
-/// Warns that `--recover` takes such a journal for that of `database` itself.
+/// Warns that `--recover` treats an orphaned journal as the journal of `database` itself.
 pub(super) fn warn_of_orphan_recovery(database: &Path, journal: &Path) {
     let other = database_of(journal).unwrap_or_default();
     let (database, other) = (database.maybe_quote(), other.maybe_quote());

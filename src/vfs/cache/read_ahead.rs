@@ -8,7 +8,7 @@ use crate::vfs::{Result, Vfs};
 pub struct Sibling<'a> {
     /// The inode number.
     pub ino: Ino,
-    /// Its [location](Vfs::place_of) in the database.
+    /// The file's [location](Vfs::place_of) in the database.
     pub place: u64,
     /// The complete rendered content.
     pub content: &'a [u8],

@@ -12,7 +12,7 @@ use crate::vfs::{Attr, DirEntry, Error, Result, Vfs};
 use std::sync::Arc;
 
 impl Vfs {
-    /// Converts a node's attributes to those of its mirror.
+    /// Converts a node's attributes to its mirror's attributes.
     fn decoded_attr(&self, attr: Attr) -> Result<Attr> {
         let size = match attr.kind {
             Kind::Directory => 0,

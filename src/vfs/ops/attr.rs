@@ -85,7 +85,7 @@ impl Vfs {
     /// Root may search any directory.
     ///
     /// # Errors
-    /// [`Error::NotExecutable`], and those of [`getattr`](Self::getattr).
+    /// [`Error::NotExecutable`], and the errors of [`getattr`](Self::getattr).
     pub fn verify_executable(&self, ino: Ino) -> Result<()> {
         let attr = self.getattr(ino)?;
         if attr.kind == Kind::Directory || attr.attrs.mode & 0o111 != 0 {

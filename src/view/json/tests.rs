@@ -26,7 +26,7 @@ const STYLES: [Style; 4] = [
     },
 ];
 
-/// What is shown of a value, having checked all that must hold of it.
+/// Renders a value, and asserts the invariants of the rendering.
 fn show(value: &[u8]) -> Option<(Vec<u8>, Style)> {
     let inspected = inspect(value);
     let mut out = b"before".to_vec();
@@ -281,7 +281,7 @@ fn limits() {
     ]
     .concat();
     assert!(show(&objects).is_some());
-    // What opens must close as what it is, at every depth.
+    // A closing bracket must match its opening bracket, at every depth.
     let mut mixed = nested(MAX_DEPTH, "1");
     let last = mixed.len() - 1;
     for at in 0..MAX_DEPTH {

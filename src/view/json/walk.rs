@@ -220,7 +220,7 @@ const HIGH: u64 = u64::from_ne_bytes([0x80; 8]);
 
 /// Finds quotes, backslashes and control characters in eight bytes at once.
 ///
-/// The lowest top bit that is set is that of the first such byte. (Bits above it may be wrong: the
+/// The lowest top bit that is set belongs to the first such byte. (Bits above it may be wrong: the
 /// subtractions borrow.)
 #[inline(always)]
 const fn string_ends(eight: u64) -> u64 {

@@ -262,7 +262,7 @@ fn hashed_names_of_a_wrong_form() {
     }
 }
 
-/// What every name must be, and the way back from it.
+/// Asserts that the name of `key` is a valid file name and decodes back to the key.
 fn check_law(key: &[u8], at_root: bool) -> Vec<u8> {
     let n = encode(key, at_root);
     assert!(!n.is_empty() && n.len() <= MAX_NAME && n != b"." && n != b"..");

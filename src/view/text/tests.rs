@@ -1,5 +1,5 @@
-//! What a saved content means: a row for each rule and for what lies next to it, and the laws over
-//! random contents.
+//! Tests the conversion of saved content to a value: a row for each rule and its edge cases, and
+//! properties over random contents.
 
 use super::Note::*;
 use super::*;
@@ -307,8 +307,8 @@ fn random_value(rng: &mut Rng) -> Vec<u8> {
         .collect()
 }
 
-/// What must hold whatever is saved: what is read is saved unchanged, also with the newline that an
-/// editor adds, and what is stored differs from the content by white space alone.
+/// For any content: a file saved as it was read leaves the value unchanged, also with the newline
+/// that an editor adds, and the stored value differs from the content by white space alone.
 #[test]
 fn laws_on_random_values() {
     let mut rng = Rng::new(20);

@@ -1,4 +1,5 @@
-//! Infers who changed a Kubernetes object, and when, from its `managedFields` and timestamps.
+//! Infers the author and time of an MVCC revision of a Kubernetes object from the object's
+//! `managedFields` and timestamps.
 //!
 //! etcd records neither. An object has timestamps, but many writes leave them as they were: a
 //! deletion, a second update within one second, an edit by boltfs. So a timestamp counts for a
@@ -9,8 +10,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
 
-/// How much earlier than a preceding write a timestamp may be. kube-apiserver sets it before
-/// admission, and the clocks of several servers differ.
+/// The most by which a timestamp may predate a preceding write. kube-apiserver sets the timestamp
+/// before admission, and the clocks of different servers disagree.
 const CLOCK_SLACK: SignedDuration = SignedDuration::from_secs(60);
 
 /// The author and time of a change.

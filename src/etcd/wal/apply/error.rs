@@ -4,7 +4,7 @@ use super::rules::Ambiguity;
 use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::request::RequestError;
 
-/// Why a WAL cannot be replayed.
+/// An error from replaying a WAL.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// The keys of the database cannot be indexed.

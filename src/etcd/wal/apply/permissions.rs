@@ -39,7 +39,7 @@ pub enum Access<'a> {
     Admin,
 }
 
-/// Which parts of a transaction etcd checks.
+/// The parts of a transaction that etcd checks.
 #[derive(Debug, Clone, Copy)]
 pub struct Scope {
     /// Nested transactions, and the lease and `prev_kv` of a put.

@@ -91,7 +91,7 @@ pub struct Ambiguity {
     pub cause: Cause,
 }
 
-/// Why the outcome of an entry is not known.
+/// The reason why the outcome of an entry is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// See `Release::counts_nested_puts`.

@@ -181,8 +181,7 @@ fn serde_judges(text: &[u8]) -> Option<Result<serde_json::Value, serde_json::Err
 /// Every text that can be made of a few bytes, in a frame: the whole grammar, bit by bit.
 #[test]
 fn every_short_text_is_judged_as_serde_json_does() {
-    // What is before, the bytes to choose from, how many at most, what is behind, and how many are
-    // valid at least.
+    // Prefix, alphabet, maximum length, suffix, and minimum number of valid texts.
     type Frame = (&'static [u8], &'static [u8], usize, &'static [u8], usize);
     let frames: [Frame; 4] = [
         (b"", b"[]{},:\"1 \n", 6, b"", 1_000),
