@@ -20,7 +20,7 @@ pub enum Process {
     Server,
 }
 
-/// Why nothing was mounted.
+/// The reason that no mount was created.
 pub enum NotMounted {
     /// The command line is invalid.
     Usage(clap::Error),
@@ -32,7 +32,7 @@ pub enum NotMounted {
 pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     cli.view.apply_to(&mut view);
     view.read_only |= cli.read_only;
-    view.keys_alone |= cli.etcd;
+    view.keys_only |= cli.etcd;
     view.strict |= cli.strict;
     view.bump = cli.bump_revision;
     view

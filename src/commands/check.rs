@@ -18,7 +18,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
 use crate::open;
-use crate::store::advice::{COPY_AGAIN, look};
+use crate::store::advice::{COPY_AGAIN, read_only_mount_command};
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::copy::snapshot_hash;
 use crate::store::recovery::warn_of_edits;
@@ -224,17 +224,17 @@ fn readability(path: &Path, snapshot: &Snapshot, report: &Report) -> Option<Stri
     } else {
         format!("All content{of} can be read")
     };
-    let look = look(path, older_slot(snapshot));
+    let mount_command = read_only_mount_command(path, older_slot(snapshot));
     Some(if has(|kind| kind == Kind::Truncated) {
         format!(
             "{COPY_AGAIN} The truncated part cannot be recovered.\nSave what is left in a new \
-             database: boltfs salvage {} OUT\nOr look at it: {look}",
+             database: boltfs salvage {} OUT\nOr look at it: {mount_command}",
             path.maybe_quote()
         )
     } else if has(Kind::hides_pages) {
         format!(
             "Keep this file as it is, and work on a copy. Everything not listed above can be read: \
-             {look}\nSave it in a new database: boltfs salvage {0} OUT\nOr mount the readable \
+             {mount_command}\nSave it in a new database: boltfs salvage {0} OUT\nOr mount the readable \
              part, for cp -a or tar: boltfs -o salvage {0} MOUNTPOINT",
             path.maybe_quote()
         )
@@ -265,7 +265,7 @@ fn other_state(path: &Path, other: &OtherMeta, can_be_repaired: bool) -> String 
             format!(
                 "The file's other state (transaction {txid}, meta {slot}) has no such error. Look \
                  at it with: {}{go_back}",
-                look(path, Some(slot))
+                read_only_mount_command(path, Some(slot))
             )
         }
         OtherState::Walked { txid, errors, .. } => format!(

@@ -25,7 +25,7 @@ use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::Proved;
-use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
 
 /// Shrink a database by removing free pages (defragment)
@@ -89,7 +89,7 @@ impl CompactArgs {
         };
         let (file, base) = (opened.file.clone(), opened.snapshot.clone());
         let target = output.as_deref().unwrap_or(file.path());
-        refuse_beside_journal(target)?;
+        refuse_if_journal_exists(target)?;
         warn_of_edits(&path);
         let _claim = output.as_deref().map(output_lock::claim).transpose()?;
         if output.is_none() {
@@ -113,7 +113,7 @@ impl CompactArgs {
             fill: self.fill,
         };
         let old = remaining_values(&path, &base, output.is_none().then_some(&options.wal));
-        let names = match output.is_none() && snapshot_hash::is_there(&base) {
+        let names = match output.is_none() && snapshot_hash::is_snapshot(&base) {
             true => copy::note_other_names(file.file(), &path),
             false => None,
         };

@@ -43,7 +43,7 @@ impl ExportArgs {
     /// As [`export_to`].
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
-        source.view.keys_alone = self.etcd;
+        source.view.keys_only = self.etcd;
         let ([written, keys], _) = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
         let what = if self.buckets.is_empty() {

@@ -17,7 +17,7 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::store::advice::look;
+use crate::store::advice::read_only_mount_command;
 use crate::store::commit::notes::unlisted_pages;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::view::plural::subject;
@@ -45,11 +45,11 @@ pub struct RepairArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
     meta: Option<u8>,
 
-    /// Copy DB to FILE before the repair (must not exist)
+    /// Copy DB to a new FILE before the repair
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
 
-    /// Write the repaired database to FILE instead of DB (must not exist)
+    /// Write the repaired database to a new FILE instead of DB
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 
@@ -122,7 +122,7 @@ fn refused(path: &Path, report: &Report) -> Failure {
         format!(
             " The file's other state, of transaction {txid}, has no such error: look at it with \
              `{}`; roll back to it, losing later changes, with `{} --backup FILE`.",
-            look(path, Some(slot)),
+            read_only_mount_command(path, Some(slot)),
             command(path, Some(slot))
         )
     });

@@ -53,7 +53,7 @@ pub struct SalvageArgs {
     #[arg(value_name = "OUT")]
     output: PathBuf,
 
-    /// Also write the list of losses to FILE, as JSON (must not exist)
+    /// Also write the list of losses to a new FILE, as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 

@@ -56,11 +56,11 @@ pub fn force_long_help(own: &str) -> String {
 // The options of a commit.
 #[derive(Debug, Args)]
 pub struct EditArgs {
-    /// Copy the database to FILE before the commit (must not exist)
+    /// Copy the database to a new FILE before the commit
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
 
-    /// Commit to the copy FILE instead of DB (must not exist)
+    /// Commit to a new copy, FILE, instead of DB
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 

@@ -197,7 +197,7 @@ impl StatsReport<'_> {
     /// Returns the length that the file would have after compaction, in bytes.
     fn compacted(&self) -> Option<u64> {
         let len = self.stats.compacted(self.snapshot.page_size())?;
-        let trailer = match snapshot_hash::is_there(self.snapshot) {
+        let trailer = match snapshot_hash::is_snapshot(self.snapshot) {
             true => snapshot_hash::LEN as u64,
             false => 0,
         };

@@ -37,7 +37,7 @@ pub struct WipeArgs {
     #[arg(value_name = "DB")]
     database: PathBuf,
 
-    /// Copy DB to FILE first, including the deleted data (must not exist)
+    /// Copy DB to a new FILE first, including the deleted data
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     backup: Option<PathBuf>,
 
@@ -83,7 +83,7 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
     }
     remove_leftover(path, transaction.is_dry_run())?;
     let progress = &transaction.progress;
-    let trailer = match snapshot_hash::is_there(base) {
+    let trailer = match snapshot_hash::is_snapshot(base) {
         true => snapshot_hash::LEN as u64,
         false => 0,
     };

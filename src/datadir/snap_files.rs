@@ -31,7 +31,7 @@ impl DataDir {
     /// Returns the received database that etcd renames to `db` at its start: the database of the
     /// newest committed snapshot in `wal`, if `db` ends before that snapshot, at
     /// `consistent_index`.
-    pub fn waiting_database(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
+    pub fn pending_snap_db(&self, wal: &Wal<'_>, consistent_index: u64) -> Option<PathBuf> {
         let newest = wal.snapshot.min(wal.hard_state.commit);
         let mut received = self.received_databases().into_iter();
         let found = received.find(|&(index, _)| consistent_index < index && index <= newest);

@@ -96,7 +96,7 @@ impl DataDirTarget {
 
     /// Returns the reason why the edits at `moment` would lose data or not be stored, if any.
     pub(super) fn refusal(&self, vfs: &Vfs, moment: &StagedSnapshot) -> Option<Failure> {
-        let (mut is_edited, mut dropped) = (vfs.has_to_bump().is_some(), Vec::new());
+        let (mut is_edited, mut dropped) = (vfs.pending_revision_bump().is_some(), Vec::new());
         // The commit reports damage itself.
         let _ = vfs.pending_at(moment, Selection::All, &mut |change| {
             let pending = &change.pending;

@@ -42,7 +42,7 @@ pub enum Reason {
     /// The type has no such field.
     UnknownField,
     /// A key occurs twice in one map.
-    Doubled {
+    DuplicateKey {
         /// The line of the first occurrence.
         first: usize,
     },
@@ -89,7 +89,7 @@ impl fmt::Display for Reason {
                 write!(f, "the object is of kind {was}; this is {is}")
             }
             Reason::UnknownField => f.write_str("there is no such field"),
-            Reason::Doubled { first } => {
+            Reason::DuplicateKey { first } => {
                 write!(f, "duplicate key; the first is on line {first}")
             }
             Reason::Wanted { wanted, found } => write!(f, "expected {wanted}, found {found}"),

@@ -147,7 +147,7 @@ impl Respond for ControlHandler {
 
     fn status(&self, most: usize) -> Result<Value, String> {
         self.write_back_mappings();
-        self.vfs.look_back();
+        self.vfs.find_oldest_revision();
         let info = self.vfs.info().map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
         self.vfs

@@ -109,8 +109,8 @@ impl MountOptions {
             (b"allow_root", None) => self.allow = Allow::Root,
             (b"raw", None) => self.view.raw = true,
             (b"noraw", None) => self.view.raw = false,
-            (b"etcd", None) => self.view.keys_alone = true,
-            (b"noetcd", None) => self.view.keys_alone = false,
+            (b"etcd", None) => self.view.keys_only = true,
+            (b"noetcd", None) => self.view.keys_only = false,
             (b"k8s", _) => {
                 let objects = value.and_then(ObjectFormat::of_name);
                 self.view.objects =
@@ -226,7 +226,7 @@ mod tests {
         assert!(parse("noprefetch").is_ok_and(|options| options.no_prefetch));
         assert_eq!(parse("noprefetch,prefetch"), Ok(MountOptions::default()));
         assert_eq!(parse("meta=0,meta=1").unwrap().meta, Some(1));
-        assert!(parse("etcd").is_ok_and(|options| options.view.keys_alone));
+        assert!(parse("etcd").is_ok_and(|options| options.view.keys_only));
         assert_eq!(parse("etcd,noetcd"), Ok(MountOptions::default()));
         assert_eq!(parse("k8s=json").unwrap().view.objects, ObjectFormat::Json);
         assert!(matches!(parse("k8s=xml"), Err(OptionError::Value { .. })));

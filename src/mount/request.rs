@@ -112,7 +112,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     let store = Arc::new(opened.into_store(view, destination, plan.point.path())?);
     match &lost {
         Some(lost) => damage::report_losses(&store, lost),
-        None => damage::look_at_once(&store),
+        None => damage::check_before_mount(&store),
     }
     recovery::prepare(&store, request.earlier_edits)?;
     serve(&request.mode, &plan, &store)

@@ -191,7 +191,7 @@ fn print_keys_location(plan: &MountPlan, store: &Store) {
     if !io::stderr().is_terminal() {
         return;
     }
-    let Some(found) = store.vfs().keys_at_hand() else {
+    let Some(found) = store.vfs().key_tree_summary() else {
         return;
     };
     let keys = found

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::data_dir::{
-    data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
+    data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
     warn_of_v2_keys,
 };
 use super::{Access, Opened, Options, WalMode};
@@ -66,7 +66,7 @@ pub fn snapshot(
     freeze: bool,
     wal: &WalOptions,
 ) -> Result<(VerifiedCopy, Option<String>)> {
-    let waiting = waiting_database(path, wal);
+    let waiting = pending_snap_db(path, wal);
     let source = waiting.as_deref().unwrap_or(path);
     let taken = in_use::take(source, place, patience, freeze)?;
     let note = match add_wal(path, &taken.copied.new.1, !wal.ignore, wal)? {
@@ -89,7 +89,7 @@ pub fn salvage(
     progress: &Progress,
 ) -> Result<Salvaged> {
     let is_latest = state.meta.is_none() && state.root.is_none();
-    let waiting = waiting_database(path, &options.wal).filter(|_| is_latest);
+    let waiting = pending_snap_db(path, &options.wal).filter(|_| is_latest);
     let source = waiting.as_deref().unwrap_or(path);
     let mut salvaged = salvaged::salvage(source, place, state, options.wait, progress)?;
     let replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;

@@ -34,14 +34,14 @@ pub fn peek(path: &Path) -> Option<Snapshot> {
 }
 
 /// Returns the file that etcd will rename to the database at `path` when it starts, if any.
-pub(super) fn waiting_database(path: &Path, options: &WalOptions) -> Option<PathBuf> {
+pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathBuf> {
     let directory = DataDir::of_database(path)?.with_wal_dir(options.dir.as_deref());
     if options.ignore || directory.received_databases().is_empty() {
         return None;
     }
     let applied = peek(path).and_then(|db| Cluster::read(&db).consistent_index);
     let files = WalFiles::open(directory.wal()).ok()?;
-    let waiting = directory.waiting_database(&files.read().ok()?, applied.unwrap_or(0))?;
+    let waiting = directory.pending_snap_db(&files.read().ok()?, applied.unwrap_or(0))?;
     log::warn!(
         "{} is out of date: etcd replaces it by {}, which it had received from the leader. That \
          file is used here too",

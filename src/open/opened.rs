@@ -22,7 +22,7 @@ use crate::store::database;
 use crate::view::plural;
 
 use super::data_dir::{
-    data_dir, included, replay_options, unapplied, waiting_database, wal_files, warn_of_losses,
+    data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
     warn_of_unapplied, warn_of_v2_keys,
 };
 use super::options::{Access, Options, WalMode};
@@ -107,7 +107,7 @@ impl Opened {
             return Ok(self);
         };
         let is_older = options.state.meta.is_some();
-        if !is_older && let Some(waiting) = waiting_database(&path, &options.wal) {
+        if !is_older && let Some(waiting) = pending_snap_db(&path, &options.wal) {
             self.take_waiting(&waiting, (access, wal), options)?;
         }
         let wal = match wal {

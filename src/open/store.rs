@@ -58,7 +58,7 @@ impl Opened {
         )?;
         store.keep_original(self.original);
         if let Some(history) = self.history {
-            store.vfs().keep_past(history);
+            store.vfs().set_history_source(history);
         }
         Ok(store)
     }

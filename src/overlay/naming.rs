@@ -73,11 +73,11 @@ pub fn path(keys: &[impl AsRef<[u8]>], style: Style) -> String {
     }
 }
 
-/// Like [`path`], but relative to the mount's root, which with `keys_alone` is the key tree.
+/// Like [`path`], but relative to the mount's root, which with `keys_only` is the key tree.
 pub fn shown_path(keys: &[impl AsRef<[u8]>], view: &ViewOptions) -> String {
     let path = path(keys, view.names);
     match keys.first() {
-        Some(root) if view.keys_alone && programs::is_tree(root.as_ref()) => {
+        Some(root) if view.keys_only && programs::is_tree(root.as_ref()) => {
             let inside = root.as_ref().len() + 1;
             path.get(inside..).unwrap_or_default().to_owned()
         }

@@ -27,7 +27,7 @@ pub struct ViewOptions {
     /// The naming style for binary keys.
     pub names: Style,
     /// Show the key tree alone, in the root.
-    pub keys_alone: bool,
+    pub keys_only: bool,
     /// The revision bump that the first commit applies to a key tree, even without edits.
     pub bump: Option<i64>,
     /// Refuse every edit.

@@ -14,7 +14,7 @@ pub const COPY_AGAIN: &str =
 const ANOTHER: &str = "Take another copy or a backup of the database.";
 
 /// Returns the command that mounts the state of meta page `meta`, or the current state, read-only.
-pub fn look(path: &Path, meta: Option<u8>) -> String {
+pub fn read_only_mount_command(path: &Path, meta: Option<u8>) -> String {
     let meta = meta.map_or(String::new(), |slot| format!("--meta {slot} "));
     format!("boltfs {meta}-r {} MOUNTPOINT", path.maybe_quote())
 }
@@ -73,14 +73,14 @@ fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
             let other = match other.filter(|_| other_fits) {
                 Some(slot) => format!(
                     ". The other state of the file, of meta page {slot}, is complete: {}",
-                    look(path, Some(slot))
+                    read_only_mount_command(path, Some(slot))
                 ),
                 None => String::new(),
             };
             format!(
                 "{COPY_AGAIN} It cannot be edited as it is. To save the remaining data: boltfs \
                  salvage {shown} OUT. To browse it: {}{other}",
-                look(path, meta)
+                read_only_mount_command(path, meta)
             )
         }
         OpenError::Checksum => {
@@ -94,7 +94,7 @@ fn advice(path: &Path, map: &Map, meta: Option<u8>, e: OpenError) -> String {
             Some(slot) => format!(
                 "The other meta page leads to a tree. Check it with: boltfs check --meta {slot} \
                  {shown}, and browse it with: {}",
-                look(path, Some(slot))
+                read_only_mount_command(path, Some(slot))
             ),
             None => format!(
                 "Neither meta page leads to a tree. {ANOTHER} To save the remaining data: boltfs \

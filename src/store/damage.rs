@@ -21,7 +21,7 @@ use crate::bolt::check::{self, Kind, Report, Severity, check};
 use crate::bolt::repair::Plan;
 use crate::bolt::{Disk, OpenOptions, Snapshot};
 use crate::host::failure::Result;
-use crate::store::advice::{COPY_AGAIN, look};
+use crate::store::advice::{COPY_AGAIN, read_only_mount_command};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use crate::store::copy::salvaged::SalvageLosses;
@@ -68,7 +68,7 @@ impl Store {
 }
 
 /// Runs before the mount: warns of a truncated file or a lost commit, and checks a small database.
-pub fn look_at_once(store: &Store) {
+pub fn check_before_mount(store: &Store) {
     let vfs = store.vfs();
     let base = vfs.snapshot();
     if base.is_cut() {
@@ -127,7 +127,7 @@ fn listed_in(vfs: &Vfs) -> PathBuf {
 fn other_state(path: &Path, slot: u8) -> String {
     format!(
         "Its other state, that of meta page {slot}, has no such error: {}.",
-        look(path, Some(slot))
+        read_only_mount_command(path, Some(slot))
     )
 }
 

@@ -140,7 +140,7 @@ impl Store {
         if !view.read_only {
             store.prepare_for_trailer()?;
         }
-        if view.keys_alone {
+        if view.keys_only {
             store.open_keys("keys to show", "--etcd")?;
         } else if view.bump.is_some() {
             store.open_keys("revision to raise", "--bump-revision and --mark-compacted")?;
@@ -185,14 +185,14 @@ impl Store {
     pub fn writes_new_file(&self) -> bool {
         self.destination.output().is_some()
             || self.commit_target.is_some()
-            || snapshot_hash::is_there(self.vfs.snapshot())
+            || snapshot_hash::is_snapshot(self.vfs.snapshot())
     }
 
     /// Verifies before the mount that a commit will be able to replace an etcd snapshot.
     fn prepare_for_trailer(&self) -> Result<()> {
         let base = self.vfs.snapshot();
         let database = self.path();
-        if !self.destination.writes_database() || !snapshot_hash::is_there(base) {
+        if !self.destination.writes_database() || !snapshot_hash::is_snapshot(base) {
             return Ok(());
         }
         let shown = database.maybe_quote();
@@ -332,7 +332,7 @@ impl Store {
 
     /// Returns the number of staged changes, for a message; `None` if counting would be slow.
     pub fn staged(&self) -> Option<u64> {
-        self.vfs.pending_count_at_hand()
+        self.vfs.quick_pending_count()
     }
 
     /// Returns the path of the journal, if the next mount can recover the edits from it.

@@ -238,7 +238,7 @@ impl Vfs {
 
     /// Like [`pending_count`](Self::pending_count), if it can be found quickly. Returns `None` if
     /// too much would have to be read back from the journal, or if reading fails.
-    pub fn pending_count_at_hand(&self) -> Option<u64> {
+    pub fn quick_pending_count(&self) -> Option<u64> {
         /// Bytes that can be read without a noticeable wait.
         const MOST: usize = 64 << 20;
         let to_read = self.new_bytes(|content| content.in_memory().is_none());
@@ -265,7 +265,7 @@ impl Vfs {
 
     /// Returns the revision bump of the next commit. A bump needs a commit even if no change is
     /// pending.
-    pub fn has_to_bump(&self) -> Option<i64> {
+    pub fn pending_revision_bump(&self) -> Option<i64> {
         self.bump().filter(|_| self.committed_txid().is_none())
     }
 

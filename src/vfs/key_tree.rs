@@ -16,7 +16,7 @@ pub fn may_open_tree(dir: Ino, name: &[u8]) -> bool {
 }
 
 /// The facts about a key tree that are cheap to get at mount time.
-pub struct KeysAtHand {
+pub struct KeyTreeSummary {
     /// The tree's name in the root; empty if the tree is the root itself.
     pub name: &'static str,
     /// The latest revision.
@@ -32,7 +32,7 @@ impl Vfs {
     /// Maps the kernel's `ino` to a node. If the mount shows only the key tree, a root maps to the
     /// root of that tree.
     pub(super) fn root_shown(&self, ino: Ino) -> Ino {
-        if !self.options.view.keys_alone || !ino.is_root() {
+        if !self.options.view.keys_only || !ino.is_root() {
             return ino;
         }
         self.base.latest_tree_in(ino).unwrap_or(ino)
@@ -40,7 +40,7 @@ impl Vfs {
 
     /// Returns the kernel's inode number for the directory `ino`: the inverse of `root_shown`.
     pub(super) fn number_of_root(&self, ino: Ino) -> Ino {
-        let is_shown = self.options.view.keys_alone && self.root_shown(Ino::ROOT) == ino;
+        let is_shown = self.options.view.keys_only && self.root_shown(Ino::ROOT) == ino;
         if is_shown { Ino::ROOT } else { ino }
     }
 
@@ -81,7 +81,7 @@ impl Vfs {
     }
 
     /// Describes the key tree, if the database has one.
-    pub fn keys_at_hand(&self) -> Option<KeysAtHand> {
+    pub fn key_tree_summary(&self) -> Option<KeyTreeSummary> {
         let program = self.base.program()?;
         let revision = self.steady(|| program.latest_revision(self.snapshot()))?;
         /// Largest database, in bytes, whose keys are counted while the user waits: 10 ms.
@@ -91,7 +91,7 @@ impl Vfs {
             self.open_tree(Ino::ROOT, program.names().tree.as_bytes())
                 .ok()?;
         }
-        Some(KeysAtHand {
+        Some(KeyTreeSummary {
             name: self.tree_name(),
             revision,
             keys: self.base.latest_tree().map(|(_, tree)| tree.count()),
@@ -124,7 +124,7 @@ impl Vfs {
     /// Returns the name of the key tree in the root; empty if the tree is the root.
     pub(super) fn tree_name(&self) -> &'static str {
         let names = self.base.names();
-        let names = names.filter(|_| !self.options.view.keys_alone);
+        let names = names.filter(|_| !self.options.view.keys_only);
         names.map_or("", |names| names.tree)
     }
 
@@ -195,12 +195,12 @@ impl Vfs {
     }
 
     /// Sets the source of revisions that were compacted out of the database.
-    pub fn keep_past(&self, past: Arc<dyn HistorySource>) {
-        self.base.keep_past(past);
+    pub fn set_history_source(&self, past: Arc<dyn HistorySource>) {
+        self.base.set_history_source(past);
     }
 
     /// Determines the oldest visible revision, for [`info`](Self::info). Can take seconds.
-    pub fn look_back(&self) {
+    pub fn find_oldest_revision(&self) {
         self.base.past().and_then(HistorySource::oldest);
     }
 

@@ -66,7 +66,7 @@ pub use journaling::journal_file::{JournalStorage, Replaced};
 pub use journaling::lifecycle::JournalState;
 pub use journaling::partial::Selected;
 pub use journaling::replay::{Replayed, Resumed};
-pub use key_tree::{KeysAtHand, may_open_tree};
+pub use key_tree::{KeyTreeSummary, may_open_tree};
 pub use ops::attr::{Attr, SetAttr, SetTime, StatFs};
 pub use ops::dir::DirEntry;
 pub use ops::rename::RenameMode;

@@ -6,7 +6,7 @@ use serde_core::de::IgnoredAny;
 use serde_json::error::Category;
 
 /// Typographic quotes, which word processors insert and JSON does not allow.
-const PRINTED_QUOTES: [char; 8] = ['“', '”', '„', '‟', '‘', '’', '«', '»'];
+const TYPOGRAPHIC_QUOTES: [char; 8] = ['“', '”', '„', '‟', '‘', '’', '«', '»'];
 
 /// Returns the line and the cause of the first syntax error; `None` for valid JSON.
 pub fn why(text: &[u8]) -> Option<String> {
@@ -29,7 +29,7 @@ pub fn why(text: &[u8]) -> Option<String> {
         Some(close @ ('}' | ']')) if before.trim_ascii_end().ends_with(b",") => {
             format!("there is a comma before {close}")
         }
-        Some(quote) if PRINTED_QUOTES.contains(&quote) => {
+        Some(quote) if TYPOGRAPHIC_QUOTES.contains(&quote) => {
             format!("{quote} is no quote of JSON, which is \"")
         }
         _ => said.to_owned(),

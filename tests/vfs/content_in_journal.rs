@@ -336,14 +336,14 @@ fn what_is_stored_does_not_depend_on_the_disk() {
 fn changes_are_counted_only_if_that_is_quick() {
     let mut fs = fs();
     fs.save("b/short", vec![b'x'; 1 << 20]).unwrap();
-    assert_eq!(fs.vfs.pending_count_at_hand(), Some(1));
+    assert_eq!(fs.vfs.quick_pending_count(), Some(1));
     fs.save("b/long", vec![b'x'; 64 << 20]).unwrap();
-    assert_eq!(fs.vfs.pending_count_at_hand(), None);
+    assert_eq!(fs.vfs.quick_pending_count(), None);
     assert_eq!(fs.vfs.pending_count().unwrap(), 2);
     fs.commit();
-    assert_eq!(fs.vfs.pending_count_at_hand(), Some(0));
+    assert_eq!(fs.vfs.quick_pending_count(), Some(0));
     fs.vfs.discard().unwrap();
-    assert_eq!(fs.vfs.pending_count_at_hand(), Some(0));
+    assert_eq!(fs.vfs.quick_pending_count(), Some(0));
 }
 
 /// A journal that was removed is there for as long as somebody reads it.

@@ -29,14 +29,14 @@ use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
-use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
 use crate::view::plural;
 
 /// Free space after a NOSPACE alarm: compact, defragment, disarm
 ///
 /// Drops old revisions, writes the rest to a new, smaller file, and clears the NOSPACE alarm. Live
-/// keys, the revision, the members and the WAL stay as they are. Needs free room for the result
+/// keys, the revision, the members and the WAL stay as they are. Needs disk space for the result
 /// only. Exit status: 0 compacted, or nothing to do; 1 refused or failed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd compact db")]
@@ -48,11 +48,11 @@ pub struct CompactArgs {
     #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
 
-    /// Keep a copy from before (must not exist)
+    /// Copy DB to a new FILE first
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     backup: Option<PathBuf>,
 
-    /// Write the result to FILE, and leave DB as it is (must not exist)
+    /// Write the result to a new FILE, and leave DB unchanged
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     output: Option<PathBuf>,
 
@@ -68,7 +68,7 @@ impl CompactArgs {
     /// Compacts the database, and says what was done.
     ///
     /// # Errors
-    /// Why nothing was written, with what to do; or that it is not known whether it was.
+    /// The command was refused or failed; the message says whether the database has changed.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let path = database::find(&self.file.database, false)?;
@@ -120,7 +120,8 @@ impl CompactArgs {
     }
 }
 
-/// Opens the database. Returns true if it stays that of one member of several.
+/// Opens the database. Also returns true if a member of a multi-member cluster is compacted in
+/// place, and so keeps its alarm.
 ///
 /// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
 /// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
@@ -149,9 +150,9 @@ fn open_to_compact(
     let opened = open::open(path, access, wal, &options)?;
     match destination {
         Destination::DryRun => warn_of_edits(path),
-        Destination::Database { .. } => refuse_beside_journal(path)?,
+        Destination::Database { .. } => refuse_if_journal_exists(path)?,
         Destination::Output { file, .. } => {
-            refuse_beside_journal(file)?;
+            refuse_if_journal_exists(file)?;
             warn_of_edits(path);
         }
     }
@@ -173,7 +174,7 @@ fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<(
 
 /// Returns the size of the database in bytes, without the hash of a snapshot.
 fn base_len(base: &Snapshot) -> u64 {
-    match snapshot_hash::is_there(base) {
+    match snapshot_hash::is_snapshot(base) {
         true => base.file_len() - snapshot_hash::LEN as u64,
         false => base.file_len(),
     }
@@ -194,7 +195,7 @@ fn write(
         notes.push(format!("the database as it was before is kept in {backup}"));
     }
     if destination.writes_database() {
-        // A killed process may have left a partial result, which takes up room.
+        // A killed process may have left a partial result, which uses disk space.
         let _ = new_file::remove_stale(path);
         notes.extend(copy::note_other_names(file.file(), path));
     }
@@ -261,14 +262,14 @@ fn alarm_notes(base: &Snapshot, job: &Defragmentation<'_>) -> Vec<String> {
     notes
 }
 
-/// Says where the data directory of the database at `path` still has deleted values.
+/// Reports where the data directory of the database at `path` still has deleted values.
 fn in_data_dir(path: &Path, wal: &WalOptions) -> Option<String> {
     let directory = DataDir::of_database(&path.with_file_name("db"))?;
     let directory = directory.with_wal_dir(wal.dir.as_deref());
     Some(deleted_values_remain(&directory))
 }
 
-/// Says where deleted values of etcd remain after the free pages of `path` are wiped or dropped.
+/// Reports where deleted values of etcd remain after the free pages of `path` are wiped or dropped.
 pub fn remaining_values(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<String> {
     let Ok(plan) = plan(snapshot, None) else {
         return Vec::new();

@@ -20,7 +20,7 @@ use crate::view::visible::{self, line};
 /// Maximum number of rows in a table. JSON output has all of them.
 const ROWS: usize = 25;
 /// Number of keys in each top list.
-const NAMED: usize = 10;
+const TOP_KEYS: usize = 10;
 
 /// Show space usage by resource, namespace and key
 ///
@@ -54,7 +54,7 @@ impl DuArgs {
             .prefix
             .as_ref()
             .map_or(&b""[..], |prefix| prefix.as_bytes());
-        let found = usage(&snapshot, prefix, NAMED).map_err(|e| {
+        let found = usage(&snapshot, prefix, TOP_KEYS).map_err(|e| {
             let next = format!("See what is damaged: boltfs check {path}");
             Failure::new(format!("the keys cannot be read: {e}"), next)
         })?;

@@ -352,7 +352,7 @@ const NAMED: usize = 10;
 fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<u8> {
     let wanted = ManifestScope {
         namespace: get.namespace.as_deref(),
-        made_again: get.all,
+        recreated: get.all,
     };
     let manifests = Manifests::find(snapshot, index, wanted);
     if index.damaged() > 0 {
@@ -387,22 +387,22 @@ fn print_manifests(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Result<
     let is_whole = manifests
         .left_out
         .keys()
-        .all(|(why, _)| *why == OmissionReason::MadeAgain);
+        .all(|(why, _)| *why == OmissionReason::Recreated);
     Ok(u8::from(!is_whole || index.damaged() > 0))
 }
 
 /// Reports the omitted objects, by kind and reason.
 fn report_omissions(manifests: &Manifests, database: &Path) {
-    let mut made_again = Vec::new();
+    let mut recreated = Vec::new();
     for ((why, kind), keys) in &manifests.left_out {
         let reason = match why {
-            OmissionReason::MadeAgain => {
-                made_again.push(format!("{} ({})", line(kind), keys.len()));
+            OmissionReason::Recreated => {
+                recreated.push(format!("{} ({})", line(kind), keys.len()));
                 continue;
             }
             OmissionReason::Encrypted => "encrypted".to_owned(),
             OmissionReason::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
-            OmissionReason::Hindered(why) => why.to_string(),
+            OmissionReason::Inapplicable(why) => why.to_string(),
         };
         for key in keys.iter().take(NAMED) {
             say(&format!("left out: {}: {reason}", visible::key(key)));
@@ -415,8 +415,8 @@ fn report_omissions(manifests: &Manifests, database: &Path) {
             ));
         }
     }
-    if !made_again.is_empty() {
-        let kinds = made_again.join(", ");
+    if !recreated.is_empty() {
+        let kinds = recreated.join(", ");
         let database = database.maybe_quote();
         say(&format!(
             "left out, because the cluster recreates them: {kinds}. To print them too: boltfs etcd \

@@ -22,20 +22,20 @@ pub struct ManifestScope<'a> {
     /// Only this namespace and its objects; `None` for the whole cluster.
     pub namespace: Option<&'a str>,
     /// Also export the objects that the cluster recreates.
-    pub made_again: bool,
+    pub recreated: bool,
 }
 
 /// The reason why an object is omitted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OmissionReason {
     /// The cluster recreates the object.
-    MadeAgain,
+    Recreated,
     /// The object is encrypted.
     Encrypted,
     /// boltfs cannot decode the kind or the encoding of the object.
     Unreadable,
     /// The object cannot be applied unchanged.
-    Hindered(NotApplicable),
+    Inapplicable(NotApplicable),
 }
 
 /// The objects to apply, in an order that kube-apiserver accepts.
@@ -145,13 +145,13 @@ impl Manifests {
             return Err(OmissionReason::Encrypted);
         }
         let object = object::read(kv.value).ok_or(OmissionReason::Unreadable)?;
-        if !wanted.made_again && relations.is_recreated(&object) {
-            return Err(OmissionReason::MadeAgain);
+        if !wanted.recreated && relations.is_recreated(&object) {
+            return Err(OmissionReason::Recreated);
         }
         let rank = self.rank(&object);
         self.applied(object)
             .map(|_| rank)
-            .map_err(OmissionReason::Hindered)
+            .map_err(OmissionReason::Inapplicable)
     }
 
     fn applied(&self, object: Node) -> Result<Node, NotApplicable> {

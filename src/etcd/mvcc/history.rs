@@ -23,11 +23,11 @@ pub struct Deleted {
     pub is_guess: bool,
 }
 
-/// Finds the last deletions, up to `revision`, of the keys that `is_meant` selects. Returns `None`
+/// Finds the last deletions, up to `revision`, of the keys that `matches_key` selects. Returns `None`
 /// if there are none, or if one of the keys was put afterwards. Scans all of bucket `key`.
 pub fn deleted(
     snapshot: &Snapshot,
-    is_meant: impl Fn(&[u8]) -> bool,
+    matches_key: impl Fn(&[u8]) -> bool,
     revision: i64,
 ) -> Option<Deleted> {
     // The first and the last deletion since one of the keys was last put.
@@ -41,7 +41,7 @@ pub fn deleted(
         if main > revision {
             break;
         }
-        if is_meant(record.kv.key) {
+        if matches_key(record.kv.key) {
             let first = deletions.map_or(main, |(first, _)| first);
             // kube-apiserver first marks some objects, and deletes them once their finalizers have
             // run.

@@ -11,7 +11,7 @@ use os_display::Quotable;
 use rustix::fs::{AtFlags, CWD, RenameFlags, SeekFrom};
 use rustix::io::Errno;
 
-use crate::host::file::xattr::{self, ACCESS_LIST};
+use crate::host::file::xattr::{self, POSIX_ACL};
 use crate::host::process::procfs::path_of_descriptor;
 use crate::view::side_file;
 
@@ -123,10 +123,10 @@ impl NewFile {
             }
         }
         // The file may have inherited a default ACL from its directory.
-        let copied = match xattr::read(model, ACCESS_LIST) {
-            Ok(Some(list)) => xattr::write(&self.file, ACCESS_LIST, &list),
+        let copied = match xattr::read(model, POSIX_ACL) {
+            Ok(Some(list)) => xattr::write(&self.file, POSIX_ACL, &list),
             Err(e) if !xattr::is_unsupported(e) => Err(e),
-            _ => xattr::remove(&self.file, ACCESS_LIST),
+            _ => xattr::remove(&self.file, POSIX_ACL),
         };
         if copied.is_err() {
             mode &= 0o700;

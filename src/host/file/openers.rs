@@ -9,20 +9,20 @@ use crate::host::process::procfs;
 pub fn is_open_elsewhere(file: &File, path: &Path) -> bool {
     match can_lease(file) {
         Some(is_only_opener) => !is_only_opener,
-        None => !Path::new("/proc/self/fd").exists() || !visible(path).is_empty(),
+        None => !Path::new("/proc/self/fd").exists() || !pids_from_proc(path).is_empty(),
     }
 }
 
 /// Names the other processes that have `path` open, as far as `/proc` shows them.
 pub fn names(path: &Path) -> String {
     let name = |&pid: &u32| format!("{} (pid {pid})", procfs::name(pid));
-    match &visible(path)[..] {
+    match &pids_from_proc(path)[..] {
         [] => "a process that cannot be seen from here".to_owned(),
         pids => pids.iter().map(name).collect::<Vec<_>>().join(", "),
     }
 }
 
-fn visible(path: &Path) -> Vec<u32> {
+fn pids_from_proc(path: &Path) -> Vec<u32> {
     let all = procfs::all().into_iter();
     all.filter(|&pid| procfs::has_open(pid, path)).collect()
 }

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-use crate::host::file::xattr::{self, ACCESS_LIST};
+use crate::host::file::xattr::{self, POSIX_ACL};
 
 /// Returns the mode of `file`, without the permissions that its ACL denies.
 ///
@@ -15,7 +15,7 @@ use crate::host::file::xattr::{self, ACCESS_LIST};
 /// Any I/O error.
 pub fn mode(file: &File) -> io::Result<u32> {
     let mode = file.metadata()?.mode();
-    match xattr::read(file, ACCESS_LIST) {
+    match xattr::read(file, POSIX_ACL) {
         Ok(Some(list)) => Ok(narrowed(mode, &list)),
         Ok(None) => Ok(mode),
         Err(e) if xattr::is_unsupported(e) => Ok(mode),

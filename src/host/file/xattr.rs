@@ -10,7 +10,7 @@ use rustix::io::Errno;
 const LONGEST: usize = 64 << 10;
 
 /// The extended attribute that holds the POSIX ACL.
-pub const ACCESS_LIST: &str = "system.posix_acl_access";
+pub const POSIX_ACL: &str = "system.posix_acl_access";
 
 /// The errno for a missing attribute.
 #[cfg(not(target_vendor = "apple"))]
@@ -75,7 +75,7 @@ pub fn copy_others(from: &File, to: &File) -> Vec<(String, Errno)> {
     let names = names.filter_map(|name| std::str::from_utf8(name).ok());
     // Signatures (IMA, EVM) of the old content would be wrong.
     let is_wanted = |name: &&str| {
-        !name.is_empty() && ![ACCESS_LIST, "security.ima", "security.evm"].contains(name)
+        !name.is_empty() && ![POSIX_ACL, "security.ima", "security.evm"].contains(name)
     };
     let missing = names.filter(is_wanted).filter_map(|name| {
         let value = read(from, name).ok()??;

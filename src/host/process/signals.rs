@@ -10,7 +10,7 @@ use crate::host::process::limits;
 use nix::sys::signal::{SigSet, Signal};
 
 /// The signals that unmount and commit.
-const ENDING: [Signal; 4] = [
+const TERMINATING_SIGNALS: [Signal; 4] = [
     Signal::SIGINT,
     Signal::SIGQUIT,
     Signal::SIGTERM,
@@ -24,7 +24,7 @@ pub struct Blocked(SigSet);
 /// Blocks the terminating signals in this thread and in those that it starts. Must be called before
 /// any thread is started and before mounting; a signal stays pending until [`Blocked::wait_each`].
 pub fn block() -> nix::Result<Blocked> {
-    let set: SigSet = ENDING.into_iter().collect();
+    let set: SigSet = TERMINATING_SIGNALS.into_iter().collect();
     set.thread_block()?;
     Ok(Blocked(set))
 }
@@ -96,7 +96,7 @@ impl Interrupt {
     }
 
     /// Calls `takes` for a recorded signal, and for each later one.
-    pub fn hand_to(&self, takes: impl Fn(Signal) + Send + 'static) {
+    pub fn set_handler(&self, takes: impl Fn(Signal) + Send + 'static) {
         let mut listener = self.0.lock();
         if let Some(signal) = listener.noted.take() {
             takes(signal);

@@ -19,7 +19,7 @@ pub enum DecryptError {
         given: Vec<String>,
     },
     /// The key with this name has a different secret.
-    OtherSecret {
+    WrongSecret {
         /// The provider that encrypted the value.
         provider: Provider,
         /// The name of the key.
@@ -56,7 +56,7 @@ impl DecryptError {
     pub fn advice(&self) -> Option<String> {
         match self {
             DecryptError::NoKey { provider, name, .. }
-            | DecryptError::OtherSecret { provider, name } => {
+            | DecryptError::WrongSecret { provider, name } => {
                 let location = key_file_location(*provider, name);
                 Some(format!(
                     "Give the cluster's key file: --encryption-config FILE. {location}."
@@ -88,7 +88,7 @@ impl fmt::Display for DecryptError {
                     false => write!(f, ", and the key file has only {}", given.join(", ")),
                 }
             }
-            DecryptError::OtherSecret { provider, name } => write!(
+            DecryptError::WrongSecret { provider, name } => write!(
                 f,
                 "encrypted with the {} key {name:?}, which has a different secret in the key file",
                 provider.name()

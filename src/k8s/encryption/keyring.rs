@@ -123,7 +123,7 @@ impl EncryptionKeys {
             Some((_, data, _)) if data.len() < encrypted.provider.min_data_len() => {
                 DecryptError::Cut
             }
-            Some((key, _, false)) => DecryptError::OtherSecret {
+            Some((key, _, false)) => DecryptError::WrongSecret {
                 provider: key.provider,
                 name: key.name.clone(),
             },

@@ -88,7 +88,7 @@ impl<'a> Reader<'a> {
             let name = self.string(path)?;
             let below = FieldPath::Field(path, &name);
             if let Some(first) = names.insert(name.clone(), line) {
-                return Err(below.refuse(line, Reason::Doubled { first }));
+                return Err(below.refuse(line, Reason::DuplicateKey { first }));
             }
             if !self.consume(b':') {
                 return Err(self.fail(&below, "a colon is missing"));

@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
             };
             let below = FieldPath::Field(path, &name);
             if let Some(first) = names.insert(name.clone(), line) {
-                return Err(below.refuse(line, Reason::Doubled { first }));
+                return Err(below.refuse(line, Reason::DuplicateKey { first }));
             }
             let event = self.next(&below)?;
             let node = self.node(event, &below)?;

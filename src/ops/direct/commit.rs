@@ -23,7 +23,7 @@ pub fn edit_and_commit(
     stage: impl FnOnce(&Store) -> Result<()>,
 ) -> Result<Report> {
     let store = source.open_to_edit(destination)?;
-    damage::look_at_once(&store);
+    damage::check_before_mount(&store);
     let waiting = SlowNotice::new();
     let listener = waiting.listener(store.path());
     store.progress.during(listener, || stage(&store))?;

@@ -71,7 +71,7 @@ impl Source {
     ) -> Result<Store> {
         let destination = destination.resolve(&self.find()?, None)?;
         let store = self.open(destination, false, wanted)?;
-        recovery::refuse_beside_journal(store.path())?;
+        recovery::refuse_if_journal_exists(store.path())?;
         Ok(store)
     }
 

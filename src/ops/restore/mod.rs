@@ -29,7 +29,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::store::commit::errors::room_for;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
-use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
 use crate::view::plural;
 pub use members::MemberOptions;
@@ -188,7 +188,8 @@ impl Restore {
             .wal
             .and_then(|wal| notices::skipped_entries(wal.left_out));
         let mut source = Source {
-            len: snapshot_hash::is_there(base).then(|| base.file_len() - snapshot_hash::LEN as u64),
+            len: snapshot_hash::is_snapshot(base)
+                .then(|| base.file_len() - snapshot_hash::LEN as u64),
             own: opened.member.as_ref().map(|member| member.id),
             notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
             opened,
@@ -257,7 +258,7 @@ impl Restore {
         if self.force {
             return Ok(());
         }
-        refuse_beside_journal(&target.database())?;
+        refuse_if_journal_exists(&target.database())?;
         if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
             return Err(Failure::new(
                 format!(
@@ -291,7 +292,7 @@ impl Restore {
 /// Finds the WAL that `--log` names: a data directory's WAL, or a directory of segments.
 fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
     let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
-    let directory = replaced::with_or_without_database(given);
+    let directory = replaced::data_dir_at(given);
     if same(directory.member(), target.member()) && target.has_wal() || same(given, target.wal()) {
         return Ok(target.clone());
     }

@@ -73,11 +73,11 @@ pub fn locate(given: &Path, wal_dir: Option<&Path>) -> Result<DataDir> {
         let next = "Give the data directory of etcd, or a new one.";
         return Err(Failure::new(format!("{shown} is a file"), next));
     }
-    Ok(with_or_without_database(&path).with_wal_dir(wal_dir))
+    Ok(data_dir_at(&path).with_wal_dir(wal_dir))
 }
 
 /// Describes the data directory at `path`, or the one whose `member` that is.
-pub fn with_or_without_database(path: &Path) -> DataDir {
+pub fn data_dir_at(path: &Path) -> DataDir {
     let is_member = !path.join("member").exists() && path.join("snap").is_dir();
     match is_member {
         true => DataDir::of_member(path),

@@ -127,7 +127,7 @@ impl Worktree {
     /// etcd's keys cannot be read.
     pub fn shown(&self, state: Snapshot) -> Result<Vfs> {
         let before = Vfs::new(state, self.base.vfs().options().clone());
-        if self.origin.view.keys_alone {
+        if self.origin.view.keys_only {
             before.open_keys().map_err(|e| {
                 let what = format!(
                     "{}: etcd's keys cannot be read: {e}",

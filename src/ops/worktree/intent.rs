@@ -41,7 +41,7 @@ impl<'a> CommitIntent<'a> {
         if origin.base != Some(before) {
             origin = match origin.is_current(store) {
                 true => origin.at(store),
-                false => origin.at_none(),
+                false => origin.with_unknown_state(),
             };
             origin = origin.with_base(Some(before));
             origin.write(metadata_dir)?;
@@ -75,7 +75,7 @@ impl<'a> CommitIntent<'a> {
         let Some(why) = self.base_error else {
             let origin = origin.with_base(Some(base_now(self.exported)));
             let origin = if has_more {
-                origin.at_none()
+                origin.with_unknown_state()
             } else {
                 origin.at(store)
             };

@@ -47,7 +47,7 @@ pub fn complete(
                     ..exported
                 });
             }
-            Outcome::Committed => origin.with_base(None).at_none(),
+            Outcome::Committed => origin.with_base(None).with_unknown_state(),
         },
     };
     origin.write(&exported.metadata_dir)?;

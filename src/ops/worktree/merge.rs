@@ -263,15 +263,15 @@ pub fn conflict(store: &Store, directory: &Path, conflicts: &[Conflict]) -> Fail
     let moved_to = first.and_then(|first| first.moved_to.as_ref());
     let first = first.map_or("", |first| &first.path);
     let places: Vec<_> = conflicts.iter().map(|one| one.path.clone()).collect();
-    let keys_alone = store.vfs().options().view.keys_alone;
-    let shown = match tree_name(store).filter(|_| keys_alone) {
+    let keys_only = store.vfs().options().view.keys_only;
+    let shown = match tree_name(store).filter(|_| keys_only) {
         Some(tree) => format!("{tree}/{first}"),
         None => first.to_owned(),
     };
     let shown = shown.maybe_quote();
     let is_there = lookup(&store.vfs(), first.as_ref()).is_ok_and(|found| found.is_some());
     let see = match first.ends_with('/') {
-        true if keys_alone => format!("boltfs export --etcd {database} NEW"),
+        true if keys_only => format!("boltfs export --etcd {database} NEW"),
         true => format!("boltfs export {database} NEW {shown}"),
         false => format!("boltfs cat {database} {shown}"),
     };

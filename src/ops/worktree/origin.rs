@@ -99,7 +99,7 @@ impl Origin {
     }
 
     /// Returns this origin for a directory that matches no known state of the database.
-    pub fn at_none(&self) -> Origin {
+    pub fn with_unknown_state(&self) -> Origin {
         Origin {
             checksum: 0,
             is_first_format: false,
@@ -176,7 +176,7 @@ impl Origin {
             "txid": self.txid,
             "meta": format!("{:016x}", self.checksum),
             "raw": self.view.raw,
-            "etcd": self.view.keys_alone,
+            "etcd": self.view.keys_only,
             "encryption-config": Vec::from_iter(key_files),
             "buckets": self.buckets,
             "behind": self.is_behind,
@@ -192,7 +192,7 @@ impl Origin {
             checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
             view: ViewOptions {
                 raw: value["raw"].as_bool()?,
-                keys_alone: value["etcd"].as_bool()?,
+                keys_only: value["etcd"].as_bool()?,
                 key_files: paths(&value["encryption-config"]),
                 ..ViewOptions::default()
             },

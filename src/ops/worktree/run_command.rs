@@ -44,7 +44,7 @@ pub struct CommandRequest {
 pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     let path = database::find(&request.source.database, false)?;
     let view = &request.source.view;
-    if view.keys_alone && !read_keys(&view.key_files)?.is_empty() {
+    if view.keys_only && !read_keys(&view.key_files)?.is_empty() {
         return Err(Failure::new(
             "nothing can be mounted here, and encrypted objects are not written to temporary files",
             "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \
@@ -73,7 +73,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     });
     let running = running.map_err(cannot)?;
     // Ctrl-C ends the command, not boltfs.
-    interrupt.hand_to(move |signal| running.signal(signal));
+    interrupt.set_handler(move |signal| running.signal(signal));
     let status = ended.recv().map_err(|e| cannot(io::Error::other(e)))?;
     let Exit { status, hung_up } = Exit::of(status, false);
     if request.source.view.read_only {
@@ -87,7 +87,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
             say(&failure);
         }
         // In etcd's key tree the top level can hold any file, so none was ignored.
-        let is_all = request.source.view.keys_alone || !has_unknown(&export.directory);
+        let is_all = request.source.view.keys_only || !has_unknown(&export.directory);
         if has_failed || !is_all {
             export.keep();
         }

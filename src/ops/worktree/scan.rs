@@ -136,7 +136,7 @@ impl<'a> Scanner<'a> {
     /// sequences and keys whose names are shortened.
     fn take_moved(&mut self, directory: &Path) -> Result<()> {
         // A directory in etcd's key tree has no state besides its keys.
-        if self.vfs.options().view.keys_alone {
+        if self.vfs.options().view.keys_only {
             return Ok(());
         }
         let is_there = |(identity, path): &(Identity, PathBuf)| {
@@ -324,7 +324,7 @@ impl<'a> Scanner<'a> {
         bucket: Option<&PathEntry>,
     ) -> Result<Listing> {
         let mut names = names_in(directory, is_top_level, self.stamps)?;
-        let holds_buckets = is_top_level && !self.vfs.options().view.keys_alone;
+        let holds_buckets = is_top_level && !self.vfs.options().view.keys_only;
         names.all.retain(|(name, there)| {
             let is_kept = match there.is_directory {
                 true => is_vcs_dir(directory, name),

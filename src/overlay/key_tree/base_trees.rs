@@ -20,7 +20,7 @@ impl Base {
     }
 
     /// Sets the source of revisions that the snapshot lacks. Only the first call has an effect.
-    pub fn keep_past(&self, history: Arc<dyn HistorySource>) {
+    pub fn set_history_source(&self, history: Arc<dyn HistorySource>) {
         let _ = self.history.set(history);
     }
 

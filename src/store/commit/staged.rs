@@ -70,7 +70,9 @@ impl Store {
             ));
         }
         // An error means damage, which the writer reports with its location.
-        if self.vfs.settle().is_ok_and(|settled| settled) && self.vfs.has_to_bump().is_none() {
+        if self.vfs.settle().is_ok_and(|settled| settled)
+            && self.vfs.pending_revision_bump().is_none()
+        {
             return Ok(None);
         }
         // Edits that come from here on belong to the next commit.

@@ -21,7 +21,7 @@ use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::{IsRight, Proved};
-use crate::store::recovery::{refuse_beside_journal, warn_of_edits};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
 
 type CommitResult = std::result::Result<Committed, CommitError>;
@@ -97,7 +97,7 @@ impl Transaction {
         };
         let (file, base) = open(&path, writes, options)?;
         if !request.dry_run {
-            refuse_beside_journal(output.as_deref().unwrap_or(&path))?;
+            refuse_if_journal_exists(output.as_deref().unwrap_or(&path))?;
         }
         if output.is_some() {
             warn_of_edits(&path);

@@ -30,7 +30,7 @@ pub enum SnapshotHash {
 }
 
 /// Returns true if the file has the length of an etcd snapshot. The hash may be wrong.
-pub fn is_there(snapshot: &Snapshot) -> bool {
+pub fn is_snapshot(snapshot: &Snapshot) -> bool {
     split(snapshot).is_some()
 }
 

@@ -28,7 +28,7 @@ use prompt::{Decision, ask};
 use resume::{DAMAGED, LeftoverJournal, journal_file, keep, recover, recover_partial};
 use uncommitted::{Relation, Uncommitted, warn_of_hidden, warn_of_orphan, warn_of_orphan_recovery};
 
-pub use uncommitted::{refuse_beside_journal, warn_of_edits};
+pub use uncommitted::{refuse_if_journal_exists, warn_of_edits};
 
 /// Handles the journal of an earlier mount, if there is one, and gives `store` its own journal.
 /// Without a `decision`, prompts the user.

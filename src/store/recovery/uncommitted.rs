@@ -142,7 +142,7 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
 ///
 /// # Errors
 /// There is a journal.
-pub fn refuse_beside_journal(database: &Path) -> Result<()> {
+pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
     let Some(Uncommitted { journal, relation }) = find(database) else {
         return Ok(());
     };

@@ -118,7 +118,7 @@ impl Vfs {
                 ..ControlState::default()
             },
             _ => ControlState {
-                bumps: self.has_to_bump().is_some(),
+                bumps: self.pending_revision_bump().is_some(),
                 staged: snapshot.staged.version(),
                 committed: snapshot.last.staged().version(),
                 damage: 0,
@@ -137,7 +137,7 @@ impl Vfs {
                     lines.push_str(&visible(&item.pending.to_string()));
                     lines.push('\n');
                 })?;
-                lines.extend(self.has_to_bump().map(|by| self.pending_bump(by)));
+                lines.extend(self.pending_revision_bump().map(|by| self.pending_bump(by)));
                 lines.into_bytes()
             }
             _ => Vec::new(),
@@ -178,7 +178,7 @@ impl Vfs {
             let keys = keyspace::TreeInfo {
                 directory: self.tree_name(),
                 count: tree.map(|tree| tree.count()),
-                bump: self.has_to_bump(),
+                bump: self.pending_revision_bump(),
                 oldest: self.base.past().and_then(HistorySource::known_oldest),
             };
             self.base.program()?.about(snapshot, &keys)

@@ -135,7 +135,7 @@ fn what_cannot_be_read_is_told_apart() {
             }
             Err(DecryptError::Damaged) => "damaged",
             Err(DecryptError::Cut) => "cut",
-            Err(DecryptError::OtherSecret { .. }) => "wrong-secret",
+            Err(DecryptError::WrongSecret { .. }) => "wrong-secret",
             Err(DecryptError::NoKey { name, .. }) => {
                 assert_eq!(name, "gone");
                 "no-key"
@@ -176,7 +176,7 @@ fn a_missing_or_wrong_key_is_named_with_the_place_where_it_is() {
                     .decrypt(value.key.as_bytes(), &value.stored)
                     .unwrap_err();
                 assert!(
-                    matches!(closed, DecryptError::OtherSecret { .. }),
+                    matches!(closed, DecryptError::WrongSecret { .. }),
                     "{closed}"
                 );
             }
