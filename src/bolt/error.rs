@@ -266,7 +266,7 @@ impl fmt::Display for Damage {
             Damage::Gone => {
                 write!(
                     f,
-                    "cannot be read any more: the file was made shorter by another program"
+                    "cannot be read any more: the file was truncated by another program"
                 )
             }
             Damage::Unreadable => write!(f, "cannot be read from the disk (input/output error)"),

@@ -76,7 +76,7 @@ impl CheckArgs {
         warn_of_edits(file.path());
         let report = snapshot_hash::check(&snapshot, &Progress::shown(path));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
-            let what = format!("{} was made shorter by another program", path.maybe_quote());
+            let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(
                 format!("{what} while it was checked"),
                 "Stop that program, and check again.",
@@ -260,7 +260,7 @@ fn other_state(path: &Path, other: &OtherMeta, can_be_repaired: bool) -> String 
             let go_back = if can_be_repaired {
                 String::new()
             } else {
-                format!("\nGo back to it with: {}", command(path, Some(slot)))
+                format!("\nRoll back to it with: {}", command(path, Some(slot)))
             };
             format!(
                 "The file's other state (transaction {txid}, meta {slot}) has no such error. Look \

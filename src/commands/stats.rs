@@ -79,7 +79,7 @@ impl StatsArgs {
         let mut advance = progress.of(Phase::Reading);
         let stats = stats(bucket, &mut |read| advance(read, snapshot.meta().hwm));
         if snapshot.map().has_lost_since(0) && snapshot.map().cut().is_some() {
-            let what = format!("{} was made shorter by another program", path.maybe_quote());
+            let what = format!("{} was truncated by another program", path.maybe_quote());
             return Err(Failure::new(what, "Stop that program, and try again."));
         }
         let report = StatsReport {

@@ -207,7 +207,7 @@ fn the_older_state_becomes_the_current_one() {
             &format!("with `boltfs repair {shown} --meta 1 --backup FILE`."),
         );
         let check = run(Command::new(BOLTFS).arg("check").arg(&path));
-        let next = format!("Go back to it with: boltfs repair {shown} --meta 1\n");
+        let next = format!("Roll back to it with: boltfs repair {shown} --meta 1\n");
         assert!(check.text().ends_with(&next), "{check}");
 
         let done = repair(&path, &["--meta", "1"]);

@@ -137,7 +137,7 @@ fn the_other_state_can_be_checked() {
     exits(&output, 1);
     let next = format!(
         "has no such error. Look at it with: boltfs --meta 1 -r {0} MOUNTPOINT\n\
-         Go back to it with: boltfs repair {0} --meta 1\n",
+         Roll back to it with: boltfs repair {0} --meta 1\n",
         path.display()
     );
     assert!(output.text().ends_with(&next), "{output}");
