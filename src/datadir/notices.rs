@@ -118,8 +118,8 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
     }
     if !paths.is_empty() {
         notes.push(format!(
-            "the previous state is kept in {}. Its WAL holds the only long history (boltfs etcd \
-             log): remove it when etcd runs well and you no longer need that",
+            "the previous state is kept in {}. Only its WAL has the older revisions (boltfs etcd \
+             log). Remove it when etcd runs well and you no longer need them",
             paths.join(" and ")
         ));
         if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {

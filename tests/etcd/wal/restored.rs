@@ -241,7 +241,7 @@ fn a_snapshot_and_the_log_become_the_cluster_of_a_minute_before_a_mistake() {
     );
     let refused = refused.expect_failure().stderr;
     assert!(
-        refused.contains(&format!("the log ends at revision {last}")),
+        refused.contains(&format!("the WAL ends at revision {last}")),
         "{refused}"
     );
     assert!(!dir.join("x").exists());
