@@ -138,7 +138,7 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
     }
     if members > 1 {
         notes.push(
-            "the other members of the old cluster are turned away (\"cluster ID mismatch\"): stop \
+            "the other members of the old cluster are rejected (\"cluster ID mismatch\"): stop \
              each, move its data directory away, and let it join (etcdctl member add)"
                 .to_owned(),
         );

@@ -91,8 +91,8 @@ mod tests {
     #[test]
     fn statement_and_advice_are_sentences() {
         assert_eq!(
-            Failure::new("it broke", "Mend it.").to_string(),
-            "it broke. Mend it."
+            Failure::new("it broke", "Fix it.").to_string(),
+            "it broke. Fix it."
         );
         assert_eq!(Failure::new("it broke.\n", "").to_string(), "it broke.");
         assert_eq!(

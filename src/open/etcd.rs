@@ -31,7 +31,7 @@ pub fn verify_etcd(path: &Path, snapshot: &Snapshot) -> Result<()> {
         ));
     }
     Err(Failure::new(
-        format!("{} is not a database of etcd", path.maybe_quote()),
-        "etcd's lies in its data directory as member/snap/db; a snapshot is one, too.",
+        format!("{} is not an etcd database", path.maybe_quote()),
+        "Give a data directory, its member/snap/db, or a snapshot.",
     ))
 }

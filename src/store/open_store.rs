@@ -164,7 +164,7 @@ impl Store {
         let shown = self.path().maybe_quote();
         self.vfs.open_keys().map_err(|e| match e {
             OpenError::None => Failure::new(
-                format!("{shown} is not a database of etcd, so it has no {lacking}"),
+                format!("{shown} is not an etcd database, so it has no {lacking}"),
                 format!("Leave {options} out."),
             ),
             e => Failure::new(

@@ -80,7 +80,7 @@ fn only_the_revision_of_an_etcd_is_raised() {
         .err()
         .expect("it has no revision");
     assert!(
-        refused.stderr.contains("is not a database of etcd"),
+        refused.stderr.contains("is not an etcd database"),
         "{refused}"
     );
     for alone in [&BUMP[..2], &BUMP[2..]] {

@@ -297,7 +297,7 @@ fn other_databases_are_refused_with_words() {
     for command in ["status", "get"] {
         let refused = boltfs(&[command], &file).expect_failure();
         assert!(
-            refused.to_string().contains("not a database of etcd"),
+            refused.to_string().contains("not an etcd database"),
             "{refused}"
         );
     }

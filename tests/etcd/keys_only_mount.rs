@@ -108,7 +108,7 @@ fn only_a_database_of_etcd_has_it() {
         let refused = Mount::try_new(&other, options).err();
         let refused = refused.expect("it has no such keys");
         assert!(
-            refused.stderr.contains("is not a database of etcd"),
+            refused.stderr.contains("is not an etcd database"),
             "{refused}"
         );
     }

@@ -222,7 +222,7 @@ const FOREIGN: [(&str, Foreign, &str); 5] = [
             let other = File::options().write(true).open(file).unwrap();
             other.write_all_at(b"?", 40_000).unwrap();
         },
-        "it was changed",
+        "another program wrote to",
     ),
     (
         "longer",
@@ -232,7 +232,7 @@ const FOREIGN: [(&str, Foreign, &str); 5] = [
                 .write_all_at(&[0; 4096], other.metadata().unwrap().len())
                 .unwrap();
         },
-        "it was changed",
+        "another program wrote to",
     ),
     (
         "replaced",

@@ -116,7 +116,10 @@ fn a_full_disk_takes_removals_as_root() {
     ));
     let output = output.expect_success();
     assert_eq!(output.text(), "db\n", "{output}");
-    assert!(output.stderr.contains("90 keys deleted"), "{output}");
+    assert!(
+        output.stderr.contains("1 key added, 90 deleted"),
+        "{output}"
+    );
     assert_eq!(case.value("b", "key001"), None);
     assert_eq!(case.value("b", "key050"), None);
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));

@@ -266,7 +266,7 @@ mod tests {
         );
         assert!(refused("/proc").starts_with("/proc is a mount point already (type proc"));
         assert!(refused("/etc/passwd").starts_with("/etc/passwd is not a directory. Give"));
-        assert!(refused("/etc/passwd/x").starts_with("the way to /etc/passwd/x leads through"));
+        assert!(refused("/etc/passwd/x").starts_with("a component of /etc/passwd/x is not"));
         assert!(
             check(Path::new("/proc/sys"), Path::new("/proc/sys/db"))
                 .unwrap_err()

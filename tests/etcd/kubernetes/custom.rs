@@ -94,7 +94,7 @@ fn values_without_quotes_mean_what_they_mean_to_kubectl() {
     assert!(
         refusal
             .to_string()
-            .starts_with("line 7: metadata.labels.a: text"),
+            .starts_with("line 7: metadata.labels.a: expected a string"),
         "{refusal}"
     );
 }

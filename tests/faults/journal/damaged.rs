@@ -91,7 +91,7 @@ fn a_journal_whose_first_record_is_damaged_is_kept() {
         assert!(output.text().starts_with("600\n"), "{output}");
         let kept = format!("db.boltfs-journal.{kept}");
         let path = case.join(&kept);
-        let said = format!("is now {}", path.display());
+        let said = format!("kept as {}", path.display());
         assert!(output.stderr.contains(&said), "{output}");
         assert!(output.stderr.contains("recovered 0 operations"), "{output}");
         assert_is(&case, &kept, &journal);

@@ -33,7 +33,7 @@ fn fsync_fails_as_long_as_no_journal_can_be_written_as_root() {
     let lines: Vec<_> = text.lines().collect();
     assert_eq!(lines[0], "fsync Input/output error", "{text}");
     assert!(
-        lines[1].contains("they are lost if boltfs is killed"),
+        lines[1].contains("these changes are lost if boltfs is killed"),
         "{text}"
     );
     assert_eq!(lines[2..4], ["fsync ok", "db.boltfs-journal"], "{text}");
