@@ -107,6 +107,10 @@ impl Respond for ControlHandler {
     }
 
     fn refusal(&self, force: bool) -> Option<Refusal> {
+        // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
+        if self.store.staged() == Some(0) && self.store.refuse_overwriting_lost_commit().is_err() {
+            return None;
+        }
         let refusal = self.store.refusal(&self.vfs.moment(), force)?;
         Some(Refusal::Strict(refusal.to_string()))
     }
