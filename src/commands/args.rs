@@ -50,7 +50,7 @@ impl ViewArgs {
 // The keys for encrypted Kubernetes objects.
 #[derive(Debug, Args)]
 pub struct KeyFileArgs {
-    /// Keys for encrypted objects: kube-apiserver's --encryption-provider-config file
+    /// Keys for encrypted objects: kube-apiserver's EncryptionConfiguration file
     #[arg(
         long = "encryption-config",
         value_name = "FILE",

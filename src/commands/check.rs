@@ -234,8 +234,8 @@ fn readability(path: &Path, snapshot: &Snapshot, report: &Report) -> Option<Stri
     } else if has(Kind::hides_pages) {
         format!(
             "Keep this file as it is, and work on a copy. Everything not listed above can be read: \
-             {mount_command}\nSave it in a new database: boltfs salvage {0} OUT\nOr mount the readable \
-             part, for cp -a or tar: boltfs -o salvage {0} MOUNTPOINT",
+             {mount_command}\nSave it in a new database: boltfs salvage {0} OUT\nOr mount the \
+             readable part, for cp -a or tar: boltfs -o salvage {0} MOUNTPOINT",
             path.maybe_quote()
         )
     } else if report.findings.count(Severity::Error) > 0 {

@@ -169,8 +169,8 @@ fn a_stopped_process_is_named_and_giving_up_changes_nothing() {
     ] {
         let output = impatient(&case, args, 10);
         let said = format!(
-            "boltfs: waiting for boltfs (pid {server}), which serves {} and is stopped. Let it go on: \
-             kill -CONT {server}. Ctrl-C gives up; nothing has been done yet\n",
+            "boltfs: waiting for boltfs (pid {server}), which serves {} and is stopped. Let it go \
+             on: kill -CONT {server}. Ctrl-C gives up; nothing has been done yet\n",
             case.join("mnt").display()
         );
         assert_eq!(output.stderr, said, "{output}");

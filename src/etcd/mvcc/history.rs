@@ -23,8 +23,8 @@ pub struct Deleted {
     pub is_guess: bool,
 }
 
-/// Finds the last deletions, up to `revision`, of the keys that `matches_key` selects. Returns `None`
-/// if there are none, or if one of the keys was put afterwards. Scans all of bucket `key`.
+/// Finds the last deletions, up to `revision`, of the keys that `matches_key` selects. Returns
+/// `None` if there are none, or if one of the keys was put afterwards. Scans all of bucket `key`.
 pub fn deleted(
     snapshot: &Snapshot,
     matches_key: impl Fn(&[u8]) -> bool,

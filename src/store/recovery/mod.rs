@@ -109,10 +109,7 @@ fn recover_or_drop(
     let Some(file) = open(path, store)? else {
         return Ok(None);
     };
-    let bytes = Map::of(file.file()).map_err(|e| {
-        let what = format!("cannot read {}: {e}", path.maybe_quote());
-        Failure::new(what, "Nothing was changed. Check its disk.")
-    })?;
+    let bytes = map_journal(path, &file)?;
     let (state, damage) = state(&bytes, store.vfs().snapshot());
     let damage = damage.as_ref();
     if bytes.has_lost_since(0) {
@@ -169,6 +166,13 @@ fn recover_or_drop(
         JournalRelation::Outdated(origin) => return Err(refusals::outdated(path, store, origin)),
     }
     remove(store, left).map(|()| None)
+}
+
+fn map_journal(path: &Path, file: &DbFile) -> Result<Map> {
+    Map::of(file.file()).map_err(|e| {
+        let what = format!("cannot read {}: {e}", path.maybe_quote());
+        Failure::new(what, "Nothing was changed. Check its disk.")
+    })
 }
 
 /// Removes a journal that is no longer needed, unless this mount must leave it alone.

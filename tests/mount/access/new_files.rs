@@ -107,7 +107,7 @@ fn new_files_are_beside_the_database_not_its_link_as_root() {
         boltfs open/link mnt; echo new > mnt/b/k; ls open own
         # The link leads elsewhere meanwhile.
         cp orig other; rm open/link; nobody ln -s ../other open/link
-        boltfs umount mnt 2> said; grep -o "to $PWD/own/db: 0 keys" said > /dev/null
+        boltfs umount mnt 2> said; grep -o "to $PWD/own/db: 1 key" said > /dev/null
         cmp other orig; ls open own
         "#,
     );

@@ -156,7 +156,7 @@ fn the_first_of_two_unmounts_decides() {
             (false, false) if two.contains("NOT DISCARDED, because ") => {
                 assert_eq!((ended, ended_too), ("0", "1"), "{text}");
                 assert_eq!(
-                    two.split_once(" before: "),
+                    two.split_once(" first: "),
                     Some((
                         "boltfs: NOT DISCARDED, because another process had unmounted",
                         &one[8..]

@@ -166,7 +166,7 @@ fn the_man_page_has_every_mount_option() {
     let (_, options) = refusal.split_once("there are ").unwrap();
     let (options, _) = options.split_once(", and those").unwrap();
     let page = printed(&["generate", "man"]).replace("\\-", "-");
-    let (_, section) = page.split_once("MOUNT OPTIONS").unwrap();
+    let (_, section) = page.split_once(".SH \"MOUNT OPTIONS\"").unwrap();
     let (section, _) = section.split_once("\n.SH").unwrap();
     for option in options.split(", ") {
         let name = option.split_inclusive('=').next().unwrap();

@@ -323,7 +323,7 @@ fn it_is_named_if_the_newer_state_is_damaged() {
     bytes[4096..8192].copy_from_slice(&newer.to_page(1));
     fs::write(case.db(), &bytes).unwrap();
     let db = case.db().display().to_string();
-    let look = format!("look at it with: boltfs --meta 0 -r {db} MOUNTPOINT");
+    let look = format!("browse it with: boltfs --meta 0 -r {db} MOUNTPOINT");
     assert_failed(&case.boltfs(&["db", "mnt"]), 1, &look);
     assert_failed(&case.boltfs(&["--meta", "1", "db", "mnt"]), 1, &look);
     case.sh("boltfs --meta 0 db mnt; echo x > mnt/b/x; boltfs umount mnt")
