@@ -119,6 +119,7 @@ fn a_copy_warns_that_it_may_lack_the_last_commit() {
     let copiers = [
         "compact db copy",
         "redact db copy notes",
+        "snapshot db copy",
         "repair db --output copy",
         "put db notes/new /dev/null --output copy",
     ];

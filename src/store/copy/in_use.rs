@@ -14,6 +14,7 @@ use crate::host::process::freeze::Frozen;
 use crate::host::process::procfs;
 use crate::host::terminal::progress::Progress;
 use crate::store::advice::unusable;
+use crate::store::commit::lost_commit;
 use crate::store::copy::live::{self, CopyError, LiveCopy};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::{copy, database};
@@ -59,7 +60,12 @@ pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Resu
     let page_size = Metas::find(&map).map_err(|e| wrong(e.into()))?.page_size;
     let progress = Progress::shown(path);
     let trailer = match alone {
-        true => snapshot_hash::of(&open(&map).map_err(wrong)?, &progress),
+        true => {
+            let base = open(&map).map_err(wrong)?;
+            // With a writer, an invalid meta page may only be in the middle of its write.
+            lost_commit::warn_of_copy(path, &base);
+            snapshot_hash::of(&base, &progress)
+        }
         false => SnapshotHash::None,
     };
     let stopped = stop(&holders)?;
