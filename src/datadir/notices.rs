@@ -118,7 +118,7 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
     }
     if !paths.is_empty() {
         notes.push(format!(
-            "the previous state is kept in {}. Only its WAL has the older revisions (boltfs etcd \
+            "the previous state is kept in {}. It has the older revisions (boltfs etcd \
              log). Remove it when etcd runs well and you no longer need them",
             paths.join(" and ")
         ));

@@ -65,7 +65,7 @@ pub struct RestoreArgs {
     #[arg(long)]
     skip_hash_check: bool,
 
-    /// Replay the WAL of this data directory, or in this directory, on top of SNAPSHOT
+    /// Replay the WAL in OLDDIR (a data directory or a WAL directory) on top of SNAPSHOT
     #[arg(long, value_name = "OLDDIR", conflicts_with = "ignore_wal")]
     log: Option<PathBuf>,
 

@@ -113,7 +113,7 @@ fn an_edit_of_the_members_is_stored_or_refused() {
         dead.sh("boltfs discard mnt");
     }
     let said = dead.sh(&format!("rm {other}; boltfs umount mnt"));
-    assert_says(&said, "Only its WAL has the older revisions");
+    assert_says(&said, "It has the older revisions");
     let etcd = dead.start("d");
     etcd.ask(&["put", "/after", "1"]);
     let members = etcd.ask(&["member", "list"]);
