@@ -53,9 +53,12 @@ fn the_documented_command_alone_cures_a_full_etcd() {
 fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
     needs_root!();
     let dead = Dead::after(&[QUOTA], fill);
+    // Unlike a disk, tmpfs allocates a hole that is read through a mapping. etcd 3.5 leaves the end
+    // of its database sparse, so the copy is written in full.
     let output = dead.case.sh_in_namespace(
         "exec 2>&1; mkdir small; mount -t tmpfs -o size=16m tmpfs small
-         cp -a --sparse=always d small; head -c 300K /dev/zero > small/spare
+         cp -a --sparse=always d small; cp --sparse=never d/member/snap/db small/d/member/snap/db
+         head -c 300K /dev/zero > small/spare
          not dd if=/dev/zero of=small/filler bs=4K status=none
          not boltfs etcd compact small/d; cmp d/member/snap/db small/d/member/snap/db
          rm small/spare; boltfs etcd compact small/d",
