@@ -161,9 +161,9 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     assert_eq!(yaml(&values(&file)[CONFIG]), wanted);
 }
 
-/// What docs/etcd.md has people type to take the finalizers off an object, for this key.
+/// What docs/kubernetes.md has people type to take the finalizers off an object, for this key.
 fn without_finalizers(key: &str) -> String {
-    let page = include_str!("../../docs/etcd.md");
+    let page = include_str!("../../docs/kubernetes.md");
     let mut rows = page
         .lines()
         .filter(|row| row.contains("take the finalizer"));
@@ -173,7 +173,7 @@ fn without_finalizers(key: &str) -> String {
     format!("{command}.etcd{key}")
 }
 
-/// As docs/etcd.md tells people to.
+/// As docs/kubernetes.md tells people to.
 #[test]
 fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
     let dir = TempDir::new("etcd-mount-recipes");

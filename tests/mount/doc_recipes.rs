@@ -10,12 +10,13 @@ use crate::common::{Options, Oracle};
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
 
 /// The pages whose indented blocks must all be listed in [`BLOCKS`].
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 6] = [
     "README.md",
     "docs/use.md",
     "docs/damage.md",
     "docs/troubleshooting.md",
     "docs/etcd.md",
+    "docs/kubernetes.md",
 ];
 
 /// Where a block of commands is run.
@@ -354,8 +355,8 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
 #[test]
 fn each_row_about_etcd_does_what_it_says() {
     let rows = [
-        rows("docs/etcd.md", "Read without etcd"),
-        rows("docs/etcd.md", "Edit"),
+        rows("docs/kubernetes.md", "Read without etcd"),
+        rows("docs/kubernetes.md", "Edit"),
     ]
     .concat();
     assert_eq!(rows.len(), ETCD.len(), "{rows:#?}");

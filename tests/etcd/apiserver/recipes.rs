@@ -1,4 +1,4 @@
-//! What docs/etcd.md tells people to type with kubectl and etcdctl, typed as it is written.
+//! What docs/kubernetes.md tells people to type with kubectl and etcdctl, typed as it is written.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::server::{await_widgets, start_new};
 use super::{KINDS, OBJECTS, everything, known_to, resources};
 use crate::common::TempDir;
 
-const PAGE: &str = include_str!("../../../docs/etcd.md");
+const PAGE: &str = include_str!("../../../docs/kubernetes.md");
 const APP: &str = "/registry/configmaps/shop/app";
 
 /// The code on the page that starts so.
