@@ -1,110 +1,143 @@
 //! Tables of objects, as `kubectl get` prints them.
 
+mod pod;
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::k8s::apply_form;
 use crate::k8s::node::{Node, Value};
+use crate::k8s::object::{self, built_in_kind};
 use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::full_name;
 use crate::view::table::left_aligned;
 use crate::view::visible::line;
 
-/// The columns of the common kinds: their headers, and a function that returns their cells.
+/// The columns of the common built-in kinds: their headers, and a function that returns their
+/// cells.
 const COLUMNS: [(&str, &str, Fill); 19] = [
-    ("Pod", "READY  STATUS  RESTARTS  NODE", pod),
-    ("Node", "STATUS  VERSION  INTERNAL-IP", node),
-    ("Namespace", "STATUS", |o| vec![state(o)]),
-    ("Deployment", "READY  AVAILABLE", |o| {
-        vec![ready(o), cell(o, &["status", "availableReplicas"])]
+    ("Pod", "READY STATUS RESTARTS NODE", pod),
+    ("Node", "STATUS VERSION INTERNAL-IP", |o, _| node(o)),
+    ("Namespace", "STATUS", |o, _| vec![state(o)]),
+    ("Deployment", "READY AVAILABLE", |o, _| {
+        let available = number(o, &["status", "availableReplicas"]);
+        vec![ready(o), available.to_string()]
     }),
-    ("StatefulSet", "READY", |o| vec![ready(o)]),
-    ("ReplicaSet", "READY", |o| vec![ready(o)]),
-    ("DaemonSet", "READY", daemon_set),
-    ("Job", "SUCCEEDED  FAILED", |o| {
-        both(o, &["status", "succeeded"], &["status", "failed"])
+    ("StatefulSet", "READY", |o, _| vec![ready(o)]),
+    ("ReplicaSet", "READY", |o, _| vec![ready(o)]),
+    ("DaemonSet", "READY", |o, _| {
+        let desired = &["status", "desiredNumberScheduled"];
+        vec![ratio(o, &["status", "numberReady"], desired)]
     }),
-    ("CronJob", "SCHEDULE  SUSPEND", |o| {
+    ("Job", "SUCCEEDED FAILED", |o, _| {
+        let pods = |name| number(o, &["status", name]).to_string();
+        vec![pods("succeeded"), pods("failed")]
+    }),
+    ("CronJob", "SCHEDULE SUSPEND", |o, _| {
         both(o, &["spec", "schedule"], &["spec", "suspend"])
     }),
-    ("Service", "TYPE  CLUSTER-IP", |o| {
+    ("Service", "TYPE CLUSTER-IP", |o, _| {
         both(o, &["spec", "type"], &["spec", "clusterIP"])
     }),
-    ("Ingress", "CLASS  HOSTS", ingress),
-    ("PersistentVolume", "CAPACITY  STATUS  CLAIM", volume),
-    ("PersistentVolumeClaim", "STATUS  VOLUME", |o| {
+    ("Ingress", "CLASS HOSTS", |o, _| ingress(o)),
+    ("PersistentVolume", "CAPACITY STATUS CLAIM", |o, _| {
+        volume(o)
+    }),
+    ("PersistentVolumeClaim", "STATUS VOLUME", |o, _| {
         vec![state(o), cell(o, &["spec", "volumeName"])]
     }),
-    ("Secret", "TYPE  DATA", |o| {
-        vec![cell(o, &["type"]), count(o, &["data"])]
+    ("Secret", "TYPE DATA", |o, _| {
+        vec![cell(o, &["type"]), data(o)]
     }),
-    ("ConfigMap", "DATA", |o| vec![count(o, &["data"])]),
-    ("Event", "TYPE  REASON  MESSAGE", event),
-    ("Lease", "HOLDER", |o| {
+    ("ConfigMap", "DATA", |o, _| vec![data(o)]),
+    ("Event", "TYPE REASON MESSAGE", |o, _| event(o)),
+    ("Lease", "HOLDER", |o, _| {
         vec![cell(o, &["spec", "holderIdentity"])]
     }),
-    ("StorageClass", "PROVISIONER", |o| {
+    ("StorageClass", "PROVISIONER", |o, _| {
         vec![cell(o, &["provisioner"])]
     }),
-    ("CustomResourceDefinition", "GROUP  KIND", |o| {
+    ("CustomResourceDefinition", "GROUP KIND", |o, _| {
         both(o, &["spec", "group"], &["spec", "names", "kind"])
     }),
 ];
 
-type Fill = fn(&Node) -> Vec<String>;
+/// A function that returns the cells of an object at the given time.
+type Fill = fn(&Node, Timestamp) -> Vec<String>;
+
+/// The objects of one resource.
+#[derive(Default)]
+struct Table<'a> {
+    /// The kind of the objects, if it is built in and one of them can be decoded.
+    kind: String,
+    /// The key of each object, and its cells after the name; `None` if it cannot be decoded.
+    rows: Vec<(ObjectKey<'a>, Option<Vec<String>>)>,
+}
 
 /// Formats pairs of key and value as one table per resource. `is_one_namespace` omits the NAMESPACE
-/// column.
+/// column. If there are several tables, each name is prefixed with its resource. Keys outside of a
+/// resource directory have no row.
 pub fn rows<'a>(
     found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
     is_one_namespace: bool,
     now: Timestamp,
 ) -> String {
-    let mut tables: BTreeMap<&str, Vec<Vec<String>>> = BTreeMap::new();
+    let mut tables: BTreeMap<&str, Table<'_>> = BTreeMap::new();
     for (key, value) in found {
-        let Some(object_key) = ObjectKey::split(key) else {
+        let Some(key) = ObjectKey::split(key) else {
             continue;
         };
-        let object = apply_form::read(value);
-        let (headers, fill) = columns(object.as_ref());
-        let rows = tables.entry(object_key.directory).or_default();
-        let namespace = object_key.namespace.filter(|_| !is_one_namespace);
-        if rows.is_empty() {
-            let first = namespace.map(|_| "NAMESPACE").into_iter().chain(["NAME"]);
-            let headers = headers.split("  ").filter(|head| !head.is_empty());
-            rows.push(
-                first
-                    .chain(headers)
-                    .chain(["AGE"])
-                    .map(str::to_owned)
-                    .collect(),
-            );
-        }
-        let mut row: Vec<String> = namespace
-            .into_iter()
-            .chain([object_key.name])
-            .map(str::to_owned)
-            .collect();
-        match &object {
-            Some(object) => {
-                row.extend(fill(object));
-                row.push(age(&cell(object, &["metadata", "creationTimestamp"]), now));
+        let table = tables.entry(key.directory).or_default();
+        let cells = object::read(value).map(|object| {
+            if table.kind.is_empty() {
+                built_in_kind(&object).clone_into(&mut table.kind);
             }
-            None => row.push("(cannot be read)".to_owned()),
-        }
-        rows.push(row.iter().map(|text| line(text).into_owned()).collect());
+            cells(&object, now)
+        });
+        table.rows.push((key, cells));
     }
-    let tables: Vec<String> = tables
-        .into_values()
-        .map(|rows| left_aligned(&rows))
-        .collect();
-    tables.join("\n")
+    let is_qualified = tables.len() > 1;
+    let tables = tables.into_values();
+    let tables = tables.map(|table| table.format(is_one_namespace, is_qualified));
+    tables.collect::<Vec<_>>().join("\n")
 }
 
-fn columns(object: Option<&Node>) -> (&'static str, Fill) {
-    let kind = object.map(|object| object.text_at(&["kind"]));
-    let known = COLUMNS.iter().find(|(known, ..)| kind == Some(*known));
-    known.map_or(("", |_| Vec::new()), |(_, headers, fill)| (*headers, *fill))
+impl Table<'_> {
+    fn format(self, is_one_namespace: bool, is_qualified: bool) -> String {
+        let has_namespace =
+            !is_one_namespace && self.rows.iter().any(|(key, _)| key.namespace.is_some());
+        let first = has_namespace.then_some("NAMESPACE").into_iter();
+        let head = first.chain(["NAME"]).chain(headers(&self.kind));
+        let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).collect()];
+        for (key, cells) in self.rows {
+            let (plural, group) = key.plural_and_group();
+            let name = match is_qualified {
+                true => format!("{}/{}", full_name(plural, group.unwrap_or("")), key.name),
+                false => key.name.to_owned(),
+            };
+            let namespace = has_namespace.then(|| key.namespace.unwrap_or("-").to_owned());
+            let cells = cells.unwrap_or_else(|| vec!["(cannot be read)".to_owned()]);
+            let row = namespace.into_iter().chain([name]).chain(cells);
+            rows.push(row.map(|text| line(&text).into_owned()).collect());
+        }
+        left_aligned(&rows)
+    }
+}
+
+/// Returns the headers that follow NAME for a result of [`built_in_kind`]. The last one is AGE.
+pub fn headers(kind: &str) -> Vec<&'static str> {
+    let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
+    let own = known.into_iter().flat_map(|(_, own, _)| own.split(' '));
+    own.chain(["AGE"]).collect()
+}
+
+/// Returns the cells of an object, one for each of its [`headers`].
+pub fn cells(object: &Node, now: Timestamp) -> Vec<String> {
+    let kind = built_in_kind(object);
+    let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
+    let mut cells = known.map_or_else(Vec::new, |(.., fill)| fill(object, now));
+    cells.push(age(&cell(object, &["metadata", "creationTimestamp"]), now));
+    cells
 }
 
 /// Formats the scalar at `path`, or returns `-` if there is none.
@@ -122,9 +155,23 @@ fn both(object: &Node, one: &[&str], other: &[&str]) -> Vec<String> {
     vec![cell(object, one), cell(object, other)]
 }
 
-fn count(object: &Node, path: &[&str]) -> String {
-    let members = object.at(path).and_then(Node::members);
-    members.map_or(0, <[_]>::len).to_string()
+/// Returns the integer at `path`. Kubernetes omits a field that is 0.
+fn number(object: &Node, path: &[&str]) -> i64 {
+    let number: i32 = cell(object, path).parse().unwrap_or(0);
+    number.into()
+}
+
+fn is_true(object: &Node, path: &[&str]) -> bool {
+    object
+        .at(path)
+        .is_some_and(|node| node.value == Value::Bool(true))
+}
+
+/// Counts the entries of a ConfigMap or a Secret.
+fn data(object: &Node) -> String {
+    let parts = ["data", "binaryData"].into_iter();
+    let entries = parts.filter_map(|part| object.get(part)?.members());
+    entries.map(<[_]>::len).sum::<usize>().to_string()
 }
 
 /// Returns the phase of an object, or `Terminating`.
@@ -135,54 +182,29 @@ fn state(object: &Node) -> String {
     }
 }
 
-fn ratio(some: &str, all: &str) -> String {
-    let number = |text: &str| {
-        if text == "-" {
-            "0".to_owned()
-        } else {
-            text.to_owned()
-        }
-    };
-    format!("{}/{}", number(some), number(all))
+fn ratio(object: &Node, some: &[&str], all: &[&str]) -> String {
+    format!("{}/{}", number(object, some), number(object, all))
 }
 
 fn ready(object: &Node) -> String {
-    ratio(
-        &cell(object, &["status", "readyReplicas"]),
-        &cell(object, &["spec", "replicas"]),
-    )
+    ratio(object, &["status", "readyReplicas"], &["spec", "replicas"])
 }
 
-fn daemon_set(object: &Node) -> Vec<String> {
-    let (some, all) = (
-        &["status", "numberReady"],
-        &["status", "desiredNumberScheduled"],
-    );
-    vec![ratio(&cell(object, some), &cell(object, all))]
-}
-
-fn pod(object: &Node) -> Vec<String> {
-    let containers = object.items_at(&["status", "containerStatuses"]);
-    let is_ready = |container: &&Node| cell(container, &["ready"]) == "true";
-    let ready = containers.iter().filter(is_ready).count();
-    let restarts = containers
-        .iter()
-        .map(|container| cell(container, &["restartCount"]));
-    let restarts: u64 = restarts.filter_map(|count| count.parse::<u64>().ok()).sum();
-    // The reason why a container is waiting is more informative than the phase.
-    let waits = containers
-        .iter()
-        .map(|container| cell(container, &["state", "waiting", "reason"]));
-    let state = match (
-        state(object),
-        waits.into_iter().find(|reason| reason != "-"),
-    ) {
-        (state, Some(reason)) if state != "Terminating" => reason,
-        (state, _) => state,
+fn pod(object: &Node, now: Timestamp) -> Vec<String> {
+    let summary = pod::Summary::of(object);
+    let restarts = match summary.restarts {
+        pod::Restarts {
+            count: count @ 1..,
+            last: Some(last),
+        } => format!("{count} ({} ago)", since(last, now)),
+        restarts => restarts.count.to_string(),
     };
-    let all = object.items_at(&["spec", "containers"]).len();
-    let node = cell(object, &["spec", "nodeName"]);
-    vec![format!("{ready}/{all}"), state, restarts.to_string(), node]
+    vec![
+        format!("{}/{}", summary.ready, summary.containers),
+        summary.status,
+        restarts,
+        cell(object, &["spec", "nodeName"]),
+    ]
 }
 
 fn node(object: &Node) -> Vec<String> {
@@ -194,9 +216,10 @@ fn node(object: &Node) -> Vec<String> {
         of_type(&["status", "conditions"], "Ready").map(|condition| cell(condition, &["status"]));
     let mut state = match ready.as_deref() {
         Some("True") => "Ready".to_owned(),
-        _ => "NotReady".to_owned(),
+        Some(_) => "NotReady".to_owned(),
+        None => "Unknown".to_owned(),
     };
-    if cell(object, &["spec", "unschedulable"]) == "true" {
+    if is_true(object, &["spec", "unschedulable"]) {
         state.push_str(",SchedulingDisabled");
     }
     let address = of_type(&["status", "addresses"], "InternalIP");
@@ -209,12 +232,14 @@ fn node(object: &Node) -> Vec<String> {
 }
 
 fn ingress(object: &Node) -> Vec<String> {
-    let hosts = object
-        .items_at(&["spec", "rules"])
-        .iter()
-        .map(|rule| cell(rule, &["host"]));
-    let hosts: Vec<String> = hosts.collect();
-    vec![cell(object, &["spec", "ingressClassName"]), hosts.join(",")]
+    let rules = object.items_at(&["spec", "rules"]).iter();
+    let hosts = rules.map(|rule| rule.text_at(&["host"]));
+    let hosts: Vec<&str> = hosts.filter(|host| !host.is_empty()).collect();
+    let hosts = match hosts.is_empty() {
+        true => "*".to_owned(),
+        false => hosts.join(","),
+    };
+    vec![cell(object, &["spec", "ingressClassName"]), hosts]
 }
 
 fn volume(object: &Node) -> Vec<String> {
@@ -239,12 +264,15 @@ fn event(object: &Node) -> Vec<String> {
         .to_vec()
 }
 
-/// Formats the age of an object in one or two units, as kubectl does.
-fn age(created: &str, now: Timestamp) -> String {
-    let Ok(created) = created.parse::<Timestamp>() else {
-        return "-".to_owned();
-    };
-    let seconds = now.duration_since(created).as_secs().max(0);
+/// Formats the time since `created`, or returns `-` if `created` is not an RFC 3339 time.
+pub fn age(created: &str, now: Timestamp) -> String {
+    let created = created.parse();
+    created.map_or_else(|_| "-".to_owned(), |created| since(created, now))
+}
+
+/// Formats the time from `then` to `now` in one or two units, as kubectl does.
+fn since(then: Timestamp, now: Timestamp) -> String {
+    let seconds = now.duration_since(then).as_secs().max(0);
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     let two = |large: i64, unit: &str, small: i64, other: &str| match small {
         0 => format!("{large}{unit}"),

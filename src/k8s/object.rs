@@ -10,6 +10,7 @@
 use super::format::protobuf_decode::{DecodeError, Decoder};
 use super::format::protobuf_encode::Encoder;
 use super::node::{Member, Node, Value};
+use super::resources::Resource;
 use super::schema::Schema;
 use super::validation_error::{FieldPath, Reason, ValidationError};
 use super::{custom_resources, scalar};
@@ -128,6 +129,22 @@ pub fn is_known(schema: &Schema, node: &Node) -> bool {
     match (name("apiVersion"), name("kind")) {
         (Some(api_version), Some(kind)) => schema.kind(api_version, kind).is_some(),
         _ => false,
+    }
+}
+
+/// Returns true if Kubernetes itself defines `kind` in the API group of `api_version`.
+pub fn is_built_in(api_version: &str, kind: &str) -> bool {
+    Resource::of_kind(api_version, kind).is_some()
+        || Schema::get().kind(api_version, kind).is_some()
+}
+
+/// Returns the kind of a built-in object or of an owner reference to one, and an empty string for
+/// a custom resource, whose kind may also be called Node, Service or Job.
+pub fn built_in_kind(node: &Node) -> &str {
+    let kind = node.text_at(&["kind"]);
+    match is_built_in(node.text_at(&["apiVersion"]), kind) {
+        true => kind,
+        false => "",
     }
 }
 

@@ -1,0 +1,161 @@
+//! The READY, STATUS and RESTARTS columns of a Pod, as kube-apiserver 1.34 derives them from the
+//! statuses of its containers. The phase alone is misleading: a Pod whose containers crash is
+//! `Running`.
+
+use std::collections::HashSet;
+
+use jiff::Timestamp;
+
+use super::{is_true, number};
+use crate::k8s::node::Node;
+
+/// The state of a Pod.
+pub(super) struct Summary {
+    /// The number of ready containers, including sidecars.
+    pub ready: usize,
+    /// The number of containers, including sidecars.
+    pub containers: usize,
+    /// The phase, or the reason why a container is not running.
+    pub status: String,
+    /// The restarts of the init containers during initialization; afterwards, those of the
+    /// containers and sidecars.
+    pub restarts: Restarts,
+}
+
+/// The restarts of several containers.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Restarts {
+    /// Their sum.
+    pub count: i64,
+    /// The time of the latest one.
+    pub last: Option<Timestamp>,
+}
+
+impl Restarts {
+    fn of<'a>(statuses: impl Iterator<Item = &'a Node>) -> Restarts {
+        statuses.fold(Restarts::default(), |sum, status| {
+            let finished = status.text_at(&["lastState", "terminated", "finishedAt"]);
+            Restarts {
+                count: sum.count + number(status, &["restartCount"]),
+                last: sum.last.max(finished.parse().ok()),
+            }
+        })
+    }
+}
+
+impl Summary {
+    /// Summarizes a Pod.
+    pub fn of(pod: &Node) -> Summary {
+        let declared = pod.items_at(&["spec", "initContainers"]);
+        let sidecars = declared
+            .iter()
+            .filter(|container| container.text_at(&["restartPolicy"]) == "Always");
+        let sidecars: HashSet<&str> = sidecars.map(|it| it.text_at(&["name"])).collect();
+        let is_sidecar = |status: &&Node| sidecars.contains(status.text_at(&["name"]));
+        let is_started = |status: &&Node| is_sidecar(status) && is_true(status, &["started"]);
+
+        // Init containers run in order, so those after the first unfinished one do not count.
+        let init = pod.items_at(&["status", "initContainerStatuses"]);
+        let has_succeeded = |status: &Node| exit_code(status) == Some(0);
+        let blocked = init
+            .iter()
+            .position(|status| !has_succeeded(status) && !is_started(&status));
+        let reached = &init[..blocked.map_or(init.len(), |blocked| blocked + 1)];
+        let mut status = blocked.map(|at| match problem(&init[at]) {
+            Some(reason) if reason != "PodInitializing" => format!("Init:{reason}"),
+            _ => format!("Init:{at}/{}", declared.len()),
+        });
+        let running = reached.iter().filter(is_started);
+        let running = running.filter(|status| !has_succeeded(status));
+        let mut ready = running.filter(|status| is_true(status, &["ready"])).count();
+
+        let mut restarts = Restarts::of(reached.iter());
+        if blocked.is_none() || has_condition(pod, "Initialized") {
+            let main = pod.items_at(&["status", "containerStatuses"]);
+            restarts = Restarts::of(reached.iter().filter(is_sidecar).chain(main));
+            ready += main.iter().filter(|status| is_ready(status)).count();
+            status = main_status(pod, main).or(status);
+        }
+        Summary {
+            ready,
+            containers: pod.items_at(&["spec", "containers"]).len() + sidecars.len(),
+            status: deletion(pod).or(status).unwrap_or_else(|| phase(pod)),
+            restarts,
+        }
+    }
+}
+
+/// Returns the status that the regular containers give the Pod; `None` if all are running.
+fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
+    let first = statuses.iter().find_map(problem)?;
+    if first != "Completed" {
+        return Some(first);
+    }
+    let is_running = statuses.iter().any(is_ready);
+    let has_failed = |status: &&Node| exit_code(status).is_some_and(|code| code != 0);
+    Some(match statuses.iter().find(has_failed).and_then(problem) {
+        _ if is_running && has_condition(pod, "Ready") => "Running".to_owned(),
+        Some(failure) => failure,
+        None if is_running => "NotReady".to_owned(),
+        None => first,
+    })
+}
+
+/// Returns the status of a Pod that is being deleted, unless the Pod had finished before.
+fn deletion(pod: &Node) -> Option<String> {
+    pod.at(&["metadata", "deletionTimestamp"])?;
+    let status = |name| pod.text_at(&["status", name]);
+    match (status("reason"), status("phase")) {
+        ("NodeLost", _) => Some("Unknown".to_owned()),
+        (_, "Succeeded" | "Failed") => None,
+        _ => Some("Terminating".to_owned()),
+    }
+}
+
+/// Returns the phase, or the more specific reason that the Pod's status gives.
+fn phase(pod: &Node) -> String {
+    const GATED: &str = "SchedulingGated";
+    let scheduled = condition(pod, "PodScheduled");
+    if scheduled.is_some_and(|condition| condition.text_at(&["reason"]) == GATED) {
+        return GATED.to_owned();
+    }
+    match pod.text_at(&["status", "reason"]) {
+        "" => super::cell(pod, &["status", "phase"]),
+        reason => reason.to_owned(),
+    }
+}
+
+/// Returns the reason why a container is waiting or has terminated.
+fn problem(status: &Node) -> Option<String> {
+    let waiting = status.text_at(&["state", "waiting", "reason"]);
+    if !waiting.is_empty() {
+        return Some(waiting.to_owned());
+    }
+    let ended = status.at(&["state", "terminated"])?;
+    Some(
+        match (ended.text_at(&["reason"]), number(ended, &["signal"])) {
+            ("", 0) => format!("ExitCode:{}", number(ended, &["exitCode"])),
+            ("", signal) => format!("Signal:{signal}"),
+            (reason, _) => reason.to_owned(),
+        },
+    )
+}
+
+/// Returns the exit code of a terminated container.
+fn exit_code(status: &Node) -> Option<i64> {
+    let ended = status.at(&["state", "terminated"])?;
+    Some(number(ended, &["exitCode"]))
+}
+
+fn is_ready(status: &Node) -> bool {
+    is_true(status, &["ready"]) && status.at(&["state", "running"]).is_some()
+}
+
+fn condition<'a>(pod: &'a Node, name: &str) -> Option<&'a Node> {
+    let mut conditions = pod.items_at(&["status", "conditions"]).iter();
+    conditions.find(|condition| condition.text_at(&["type"]) == name)
+}
+
+fn has_condition(pod: &Node, name: &str) -> bool {
+    condition(pod, name).is_some_and(|condition| condition.text_at(&["status"]) == "True")
+}
