@@ -8,6 +8,7 @@ use os_display::Quotable;
 use super::exit::SUCCESS;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::datadir::key_files::read_keys;
+use crate::etcd::cluster::redact::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -18,14 +19,19 @@ use crate::store::commit::output_lock;
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 use crate::view::plural;
+use crate::view::visible::line;
 
-/// Create a copy without secrets, to share with others
+/// Create a copy without Secrets and passwords, to share with others
 ///
-/// The copy has the same buckets, keys, revisions and value lengths. Every byte of a secret value
-/// is replaced by `x`, in every revision, and deleted data is left out. In an etcd database, the
-/// secrets are the passwords of etcd's users, Kubernetes Secrets, and everything that
-/// kube-apiserver has encrypted. Redacted objects keep their names, and kube-apiserver can still
-/// read them.
+/// The copy has the same buckets, keys, revisions and value lengths. Every byte of a redacted value
+/// is replaced by `x`, in every revision. In an etcd database, boltfs redacts the passwords of
+/// etcd's users, Kubernetes Secrets, and everything that kube-apiserver has encrypted. Redacted
+/// objects keep their names, and kube-apiserver can still read them.
+///
+/// Everything else stays readable unless a PATH or --all selects it: env values and arguments of
+/// containers, ConfigMaps, custom resources, labels and annotations. This includes old revisions
+/// and deleted objects that etcd has not compacted; only the file's free pages are left out. The
+/// report lists the PATHs to add.
 ///
 /// With --encryption-config, encrypted objects are decrypted and redacted, so the recipient needs
 /// no key. Without it, only their names remain.
@@ -95,13 +101,40 @@ impl RedactArgs {
             ));
         }
         done.undecoded.advice.iter().for_each(say);
-        let shown = path.maybe_quote();
         say(&format!(
-            "{} is a copy of {shown} where {} replaced. Key names are unchanged: review them \
-             before you send it",
+            "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
+             you send it",
             target.maybe_quote(),
+            path.maybe_quote(),
             plural::subject(done.replaced, "value"),
         ));
+        if !self.all {
+            say(&still_readable(&done.remaining));
+        }
         Ok(SUCCESS)
     }
+}
+
+/// Describes the content that was not redacted, and how to redact it.
+fn still_readable(remaining: &Remaining) -> String {
+    if remaining.0.is_empty() {
+        return "all other values are still readable. To redact more, remove the copy, and repeat \
+                the command with more paths or with --all"
+            .to_owned();
+    }
+    let mut text = "all other values are still readable, also in old revisions and in deleted \
+                    objects that etcd has not compacted. These often contain credentials:\n"
+        .to_owned();
+    for (content, prefixes) in &remaining.0 {
+        text.push_str(match content {
+            Sensitive::Workloads => "  env values and arguments:",
+            Sensitive::ConfigMaps => "  ConfigMaps:",
+            Sensitive::CustomResources => "  custom resources:",
+        });
+        for prefix in prefixes {
+            text.push_str(&format!(" {}", line(prefix).maybe_quote()));
+        }
+        text.push('\n');
+    }
+    text + "To redact them, remove the copy, and repeat the command with these paths or with --all."
 }

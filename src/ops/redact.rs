@@ -18,7 +18,7 @@ use crate::bolt::{
 };
 use crate::etcd::buckets::KEY_BUCKET;
 use crate::etcd::cluster::discovery::Discovery;
-use crate::etcd::cluster::redact::{self, Redacted, RedactionContext};
+use crate::etcd::cluster::redact::{self, Redacted, RedactionContext, Remaining};
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, Record};
@@ -26,7 +26,6 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
-use crate::k8s::resources::ROOTS;
 use crate::store::copy::{self, snapshot_hash};
 use crate::store::proof::{Proved, any};
 use crate::view::name;
@@ -50,6 +49,8 @@ pub struct RedactionReport {
     pub replaced: u64,
     /// The values that were overwritten entirely.
     pub undecoded: Undecoded,
+    /// The sensitive Kubernetes objects that are still readable in the copy.
+    pub remaining: Remaining,
 }
 
 /// Writes a redacted copy of the database at `path` to the new file `target`. Encrypted objects are
@@ -66,16 +67,16 @@ pub fn redact(
     keys: Arc<EncryptionKeys>,
 ) -> Result<RedactionReport> {
     let shown = path.maybe_quote();
-    let index = Index::latest(base).ok();
-    let api = index.map(|index| Discovery::read(base, &index, ROOTS[0].as_bytes()));
-    let context = RedactionContext {
-        keys,
-        api: api.unwrap_or_default(),
-    };
+    let mut api = Discovery::default();
+    if let Ok(index) = Index::latest(base) {
+        index.iter(base).for_each(|kv| api.add(kv.key, kv.value));
+    }
+    let context = RedactionContext { keys, api };
     let redaction = Redaction {
         is_etcd: is_etcd(base),
         context,
         undecoded: RefCell::default(),
+        remaining: RefCell::default(),
         all: selection.all,
         paths: selection.paths,
         found: selection.paths.iter().map(|_| Cell::new(false)).collect(),
@@ -110,6 +111,7 @@ pub fn redact(
     Ok(RedactionReport {
         replaced: redaction.replaced.get(),
         undecoded: redaction.undecoded.take(),
+        remaining: redaction.remaining.take(),
     })
 }
 
@@ -174,6 +176,7 @@ struct Redaction<'p> {
     is_etcd: bool,
     context: RedactionContext,
     undecoded: RefCell<Undecoded>,
+    remaining: RefCell<Remaining>,
     all: bool,
     paths: &'p [String],
     /// For each path, true once it has matched.
@@ -220,14 +223,17 @@ impl Redaction<'_> {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
             Some(USERS) if self.is_etcd => Some(redact::user(element.value)),
             // etcd could not start without its other buckets.
-            _ if self.is_etcd && self.all => None,
+            _ if self.is_etcd && self.all => self.stray(element),
             _ => {
                 let mut is_named = self.all;
                 for index in place.below(element.key).named() {
                     self.found[index].set(true);
                     is_named = true;
                 }
-                is_named.then(|| redact::all(element.value))
+                match is_named {
+                    true => Some(redact::all(element.value)),
+                    false => self.stray(element),
+                }
             }
         };
         match value {
@@ -239,6 +245,15 @@ impl Redaction<'_> {
         }
     }
 
+    /// Redacts an MVCC record or an etcd user outside of its bucket, such as in the `lost+found` of
+    /// a salvaged database. Returns `None` for any other value.
+    fn stray(&self, element: &Element<'_>) -> Option<Vec<u8>> {
+        if Record::read(element).is_ok() {
+            return self.record(element);
+        }
+        redact::is_user(element.key, element.value).then(|| redact::user(element.value))
+    }
+
     /// Returns the redacted form of an MVCC record; `None` if it has no secret.
     fn record(&self, element: &Element<'_>) -> Option<Vec<u8>> {
         let Ok(Record { kv, .. }) = Record::read(element) else {
@@ -246,7 +261,11 @@ impl Redaction<'_> {
             return Some(redact::all(element.value));
         };
         let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
-        let value = match self.context.redact(kv.key, kv.value, wanted)? {
+        let Some(redacted) = self.context.redact(kv.key, kv.value, wanted) else {
+            self.remaining.borrow_mut().add(kv.key, kv.value);
+            return None;
+        };
+        let value = match redacted {
             Redacted::Object(value) => value,
             Redacted::Bytes(value) => {
                 if kv.value.starts_with(MAGIC) {

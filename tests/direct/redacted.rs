@@ -108,3 +108,89 @@ fn encrypted_objects_stay_readable_with_the_key_and_keep_their_names_without() {
     }
     assert_eq!(text.matches("\"kind\": \"Widget\"").count(), 2, "{text}");
 }
+
+/// Saves a snapshot of a real etcd as `db`, after `lines` have run. In them, `object KEY VERSION
+/// KIND YAML` stores an object, and `e` is etcdctl.
+fn written(lines: &str) -> Case {
+    let case = Case::with(|_| {});
+    let etcd = Etcd::start_new(&case.join("data"), "one");
+    case.sh(&format!(
+        r#"e() {{ etcdctl --endpoints {} "$@" >/dev/null; }}
+        object() {{
+            printf 'apiVersion: %s\nkind: %s\nmetadata: {{name: a, namespace: shop}}\n%s\n' \
+                "$2" "$3" "$4" | boltfs etcd encode - | e put "$1"
+        }}
+        {lines}
+        e snapshot save db"#,
+        etcd.client()
+    ))
+    .expect_success();
+    case
+}
+
+// Proves U9.
+#[test]
+fn a_secret_is_redacted_under_any_key() {
+    // "aGlkZGVu" is "hidden".
+    let case = written(
+        r#"for key in /registry/secrets /tenant/registry/secrets /a/b/c.d/secrets /secrets /x; do
+            object $key/shop/a v1 Secret 'data: {p: aGlkZGVu}'
+        done
+        e put json '{"apiVersion":"v1","kind":"Secret","stringData":{"p":"hidden"},"x":"hidden"}'
+        e put /tenant/registry/secrets/shop/cut '{"apiVersion":"v1","kind":"Secret","hidden'
+        printf 'k8s\0\n\14\n\2v1\22\6Secret\22\77hidden' | e put /cut
+        printf 'k8s:enc:aescbc:v1:key:hidden' | e put /tenant/registry/secrets/shop/encrypted
+        object /registry/configmaps/secrets/a v1 ConfigMap 'data: {p: public}'"#,
+    );
+    let output = case.sh(
+        "grep -qa hidden db; boltfs redact db out; not grep -a hidden out
+         boltfs etcd get out /tenant/registry/secrets/shop/a | grep -x '  p: eHh4eHh4'
+         boltfs etcd get out /tenant/registry/secrets/shop/encrypted | grep -x 'kind: Secret'
+         boltfs etcd get out /registry/configmaps/secrets/a | grep -x '  p: public'",
+    );
+    output.expect_success();
+}
+
+// Proves U9.
+#[test]
+fn salvaged_records_and_users_are_redacted() {
+    let case = written(
+        "object /registry/secrets/shop/a v1 Secret 'data: {p: aGlkZGVu}'; e user add root:pw",
+    );
+    let output = case.sh(r"boltfs db mnt
+         (cd mnt; mkdir lost+found; mv key authUsers lost+found); boltfs umount --force mnt
+         grep -qa hidden db; grep -qaF '$2a$' db
+         boltfs redact db out; not grep -aF -e hidden -e '$2a$' out");
+    output.expect_success();
+}
+
+// Proves U9.
+#[test]
+fn the_report_names_the_paths_that_redact_the_rest() {
+    let case = written(
+        "object /registry/secrets/shop/a v1 Secret 'data: {p: YQ==}'
+        object /registry/configmaps/shop/a v1 ConfigMap 'data: {p: hidden}'
+        e del /registry/configmaps/shop/a
+        object /t/registry/pods/shop/a v1 Pod \
+            'spec: {containers: [{name: c, args: [hidden], env: [{name: P, value: hidden}]}]}'
+        object /registry/example.com/pods/shop/a example.com/v1 Pod 'spec: {p: hidden}'",
+    );
+    let report = case
+        .boltfs(&["redact", "db", "out"])
+        .expect_success()
+        .stderr;
+    let listed = report.lines().filter_map(|line| line.strip_prefix("  "));
+    let listed: Vec<_> = listed.filter_map(|line| line.split_once(": ")).collect();
+    let expected = [
+        ("env values and arguments", "/t/registry/pods"),
+        ("ConfigMaps", "/registry/configmaps"),
+        ("custom resources", "/registry/example.com"),
+    ];
+    assert_eq!(listed, expected, "{report}");
+    let paths = expected.map(|(_, path)| path).join(" ");
+    let output = case.sh(&format!(
+        "grep -qa hidden out; rm out; boltfs redact db out {paths}; not grep -a hidden out"
+    ));
+    let report = output.expect_success().stderr;
+    assert!(!report.contains("\n  "), "{report}");
+}

@@ -1,6 +1,7 @@
 //! Redacts etcd values: replaces their content, but keeps their identity and structure so that
 //! kube-apiserver can still decode them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -12,7 +13,7 @@ use crate::k8s::convert::join;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::format::protobuf_decode::UNKNOWN;
 use crate::k8s::node::{Member, Node, Value};
-use crate::k8s::object::{self, ENCRYPTED};
+use crate::k8s::object::{self, ENCRYPTED, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
 use crate::k8s::well_known_types::{is_quantity, read_duration, read_time};
@@ -49,16 +50,13 @@ impl RedactionContext {
     /// Returns the replacement for the value of an etcd key, or `None` if the value is kept.
     /// Secrets, encrypted values and `wanted` values are redacted.
     pub fn redact(&self, key: &[u8], value: &[u8], wanted: bool) -> Option<Redacted> {
-        let object_key = ObjectKey::split(key);
-        let resource = object_key.and_then(|object_key| object_key.known);
-        let is_secret = resource.is_some_and(|known| known.kind == "Secret");
-        if !is_secret && !wanted && !value.starts_with(ENCRYPTED) {
+        if !wanted && !value.starts_with(ENCRYPTED) && !may_be_secret(key, value) {
             return None;
         }
         let plaintext = match self.keys.decrypt(key, value) {
             Ok(plaintext) => plaintext,
             Err(error) => {
-                let placeholder = object_key.and_then(|object_key| self.placeholder(&object_key));
+                let placeholder = locate(key).and_then(|(_, found)| self.placeholder(&found));
                 return Some(Redacted::Undecryptable(
                     placeholder.unwrap_or_else(|| all(value)),
                     error,
@@ -66,7 +64,7 @@ impl RedactionContext {
             }
         };
         let redacted = object::read(&plaintext).and_then(|mut node| {
-            match is_secret {
+            match object::built_in_kind(&node) == "Secret" {
                 true => replace_secret(&mut node),
                 false => replace_content(&mut node),
             }
@@ -101,16 +99,111 @@ impl RedactionContext {
     }
 }
 
+/// Returns true if the value is an object of kind Secret, or could be a damaged one. The key alone
+/// cannot rule out a Secret, because `--etcd-prefix` can be any path.
+fn may_be_secret(key: &[u8], value: &[u8]) -> bool {
+    if let Some((_, kind)) = object::kind_of(value) {
+        let is_among_secrets = || locate(key).is_some_and(|(_, key)| key.directory == "secrets");
+        return kind == "Secret" || is_among_secrets();
+    }
+    let mut directories = key.rsplit(|&byte| byte == b'/').skip(1);
+    value.starts_with(MAGIC) || directories.any(|name| name == b"secrets")
+}
+
+/// Finds the resource in a key below any `--etcd-prefix`. Returns the key up to the resource's
+/// directory, and the parts of the rest.
+fn locate(key: &[u8]) -> Option<(&[u8], ObjectKey<'_>)> {
+    // An object's key has at most five parts, counted from the last part of the prefix.
+    let slashes = (0..key.len()).rev().filter(|&at| key[at] == b'/');
+    let starts: Vec<usize> = slashes.take(5).collect();
+    starts.into_iter().rev().find_map(|start| {
+        let found = ObjectKey::of(&key[start..])?;
+        let is_resource = found.known.is_some() || found.directory.contains('/');
+        is_resource.then(|| (&key[..start + found.root.len()], found))
+    })
+}
+
+/// Content that often includes credentials, but is redacted only on request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Sensitive {
+    /// The environment variables and arguments of containers.
+    Workloads,
+    /// ConfigMaps.
+    ConfigMaps,
+    /// Custom resources.
+    CustomResources,
+}
+
+/// The kinds that contain the specification of a container.
+const WORKLOADS: [&str; 14] = [
+    "Build",
+    "BuildConfig",
+    "ControllerRevision",
+    "CronJob",
+    "DaemonSet",
+    "Deployment",
+    "DeploymentConfig",
+    "Job",
+    "Pod",
+    "PodPreset",
+    "PodTemplate",
+    "ReplicaSet",
+    "ReplicationController",
+    "StatefulSet",
+];
+
+/// The key prefixes below which sensitive content was left readable.
+#[derive(Debug, Default)]
+pub struct Remaining(pub BTreeMap<Sensitive, BTreeSet<String>>);
+
+impl Remaining {
+    /// Records a value that was not redacted.
+    pub fn add(&mut self, key: &[u8], value: &[u8]) {
+        let Some((api_version, kind)) = object::kind_of(value) else {
+            return;
+        };
+        let content = match &*kind {
+            _ if !value.starts_with(MAGIC) && !object::is_built_in(&api_version, &kind) => {
+                Sensitive::CustomResources
+            }
+            "ConfigMap" => Sensitive::ConfigMaps,
+            kind if WORKLOADS.contains(&kind) => Sensitive::Workloads,
+            _ => return,
+        };
+        let text = String::from_utf8_lossy;
+        let prefix = match locate(key) {
+            // One prefix covers all custom resources of an API group.
+            Some((root, found)) => {
+                let first = found.directory.split('/').next().unwrap_or_default();
+                format!("{}{first}", text(root))
+            }
+            None => {
+                let key = text(key);
+                let directory = key.rsplit_once('/').map(|(directory, _)| directory);
+                let directory = directory.filter(|directory| !directory.is_empty());
+                directory.unwrap_or(&key).to_owned()
+            }
+        };
+        self.0.entry(content).or_default().insert(prefix);
+    }
+}
+
 /// Redacts a Secret, but keeps its data keys and its type.
 fn replace_secret(node: &mut Node) {
     node.remove(&[UNKNOWN]);
-    for part in ["data", "stringData"] {
-        for member in members(node.get_mut(part)) {
-            let bytes = member.node.as_text().map(|text| STANDARD.decode(text));
-            member.node = match bytes {
-                Some(Ok(bytes)) => Node::text(STANDARD.encode(all(&bytes))),
-                _ => replaced(&member.node),
-            };
+    for part in members(Some(node)) {
+        match &*part.name {
+            "apiVersion" | "kind" | "metadata" | "type" => {}
+            "data" if part.node.members().is_some() => {
+                for member in members(Some(&mut part.node)) {
+                    let bytes = member.node.as_text().map(|text| STANDARD.decode(text));
+                    member.node = match bytes {
+                        Some(Ok(bytes)) => Node::text(STANDARD.encode(all(&bytes))),
+                        _ => replaced(&member.node),
+                    };
+                }
+            }
+            _ => part.node = replaced(&part.node),
         }
     }
     if let Some(metadata) = node.get_mut("metadata") {
@@ -176,6 +269,19 @@ fn replaced(node: &Node) -> Node {
         }
         value => value.clone(),
     })
+}
+
+/// Returns true if `value` is the record of the etcd user `name`, with a bcrypt password hash.
+pub fn is_user(name: &[u8], value: &[u8]) -> bool {
+    let mut fields = Fields::new(value).map_while(Result::ok);
+    let mut next = |number| {
+        fields
+            .next()
+            .filter(|field| field.number == number)?
+            .bytes()
+            .ok()
+    };
+    next(1) == Some(name) && next(2).is_some_and(|hash| hash.starts_with(b"$2"))
 }
 
 /// Redacts the password hash of an etcd user (`authpb.User`).
