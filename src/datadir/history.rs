@@ -1,5 +1,6 @@
 //! Shows compacted revisions of a data directory, rebuilt from its WAL.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use os_display::Quotable;
@@ -11,9 +12,11 @@ use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Error, Snapshot};
 use crate::etcd::meta::{Cluster, Compaction};
 use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::history::versions::records;
 use crate::etcd::mvcc::index::IndexError;
 use crate::etcd::wal::history::{Database, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
+use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::{self, OpenError};
 use crate::store::copy;
 use crate::view::visible;
@@ -224,5 +227,19 @@ impl keyspace::HistorySource for WalHistory {
         let known = self.known.try_lock()?;
         let (_, range) = known.as_ref()?.as_ref()?;
         Some(range.oldest())
+    }
+
+    fn own_ciphertexts<'k>(&self, values: &HashMap<&'k [u8], &[u8]>) -> HashSet<&'k [u8]> {
+        let mut ciphertexts = values.clone();
+        ciphertexts.retain(|_, value| value.starts_with(ENCRYPTED));
+        let known = (!ciphertexts.is_empty()).then(|| self.read().ok().flatten());
+        let Some((state, _)) = known.flatten() else {
+            return HashSet::new();
+        };
+        let own = records(&state).flatten().filter_map(|record| {
+            let (&key, &value) = ciphertexts.get_key_value(record.kv.key)?;
+            (value == record.kv.value).then_some(key)
+        });
+        own.collect()
     }
 }

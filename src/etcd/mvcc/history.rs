@@ -3,6 +3,7 @@
 pub mod authorship;
 pub mod changes;
 pub mod rebuilt;
+pub mod versions;
 
 use super::history::rebuilt::is_guess;
 use super::record::Record;

@@ -8,6 +8,7 @@ use super::new_keys::{KeyChanges, NewValue, complete};
 use crate::bolt::Result;
 use crate::keyspace::step::{self, Target};
 use crate::keyspace::tree::{Appended, Tree};
+use crate::overlay::base::Base;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::overlay::diff::pending::{Change, Each, Kind, Pending, Selection};
 use crate::overlay::form::remarks_on_key;
@@ -19,7 +20,7 @@ use crate::overlay::staged::{Entry, Staged};
 use crate::view::leftover::is_leftover;
 use crate::view::remark::Remark;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::{Bound, ControlFlow};
 
 /// The warning about a terminating object whose last finalizer was removed.
@@ -100,14 +101,10 @@ pub(in crate::overlay) fn compare_keys(
     };
     let (snapshot, view) = (new.base.snapshot(), new.base.view());
     let (was, is) = (key_changes(old, rules)?, key_changes(new, rules)?);
-    let mut new_values = is.iter().filter_map(|(key, value)| {
-        let value = value.as_ref()?.bytes()?;
-        Some((&key[..], value))
-    });
     let versions = [new.staged, rules.last_commit.staged()].map(Staged::version);
     let reviewed = rules
         .object_cache
-        .review(versions, || tree.review(snapshot, &mut new_values));
+        .review(versions, || review(new.base, tree, &is));
     let is_silent = selection == Selection::WithoutDeletions;
     let keys: BTreeSet<&Vec<u8>> = was.keys().chain(is.keys()).collect();
     for key in keys {
@@ -154,6 +151,27 @@ pub(in crate::overlay) fn compare_keys(
         }
     }
     Ok(ControlFlow::Continue(()))
+}
+
+/// Validates the new values, and returns the warnings for each key.
+fn review(base: &Base, tree: &dyn Tree, changes: &KeyChanges<'_>) -> HashMap<Vec<u8>, Vec<Remark>> {
+    let values = changes.iter().filter_map(|(key, value)| {
+        let value = value.as_ref()?.bytes()?;
+        Some((&key[..], value))
+    });
+    let mut remarks = tree.review(base.snapshot(), &mut values.clone());
+    if let Some(history) = base.past() {
+        // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's own.
+        let is_refused = |key: &[u8]| {
+            let remarks = remarks.get(key);
+            remarks.is_some_and(|remarks| remarks.iter().any(Remark::is_refusal))
+        };
+        let refused = values.filter(|(key, _)| is_refused(key)).collect();
+        for key in history.own_ciphertexts(&refused) {
+            remarks.remove(key);
+        }
+    }
+    remarks
 }
 
 /// Returns the path of the file of `key` from the root of the database.

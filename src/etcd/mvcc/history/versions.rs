@@ -1,0 +1,64 @@
+//! The MVCC records of selected keys, grouped by key.
+
+use std::collections::BTreeMap;
+
+use super::rebuilt::is_guess;
+use crate::bolt::Snapshot;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::mvcc::record::{KeyValue, Record, Revision};
+
+/// One change of a key.
+#[derive(Debug, Clone, Copy)]
+pub struct Version<'a> {
+    /// The revision of the change.
+    pub revision: Revision,
+    /// The change is a deletion.
+    pub is_tombstone: bool,
+    /// The key, and its state after the change.
+    pub kv: KeyValue<'a>,
+    /// The revision of the last put of any key before this change.
+    pub previous_put: Revision,
+}
+
+impl Version<'_> {
+    /// Returns true if the change is a request in the WAL that may have failed.
+    pub fn is_guess(&self) -> bool {
+        is_guess(self.revision)
+    }
+}
+
+/// The changes of each key, oldest first.
+pub type Versions<'a> = BTreeMap<&'a [u8], Vec<Version<'a>>>;
+
+/// Returns all MVCC records in revision order. `None` stands for a damaged page or record.
+pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> {
+    let found = bucket(snapshot, KEY_BUCKET);
+    let damage = found.is_err().then_some(None);
+    let found = found.ok().flatten().into_iter();
+    let elements = found.flat_map(|bucket| bucket.iter());
+    let records = elements.map(|element| Record::read(&element.ok()?).ok());
+    records.chain(damage)
+}
+
+/// Returns the changes of the keys that `is_selected` accepts. Scans all of bucket `key`, and skips
+/// damaged records.
+pub fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Versions<'_> {
+    let mut versions = Versions::new();
+    let mut previous_put = Revision::default();
+    // A restore with a revision bump leaves a record without a key.
+    let records = records(snapshot).flatten();
+    for Record { key, kv, .. } in records.filter(|record| !record.kv.key.is_empty()) {
+        if is_selected(kv.key) {
+            versions.entry(kv.key).or_default().push(Version {
+                revision: key.revision,
+                is_tombstone: key.is_tombstone,
+                kv,
+                previous_put,
+            });
+        }
+        if !key.is_tombstone {
+            previous_put = key.revision;
+        }
+    }
+    versions
+}
