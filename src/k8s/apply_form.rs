@@ -4,8 +4,9 @@ use std::fmt;
 
 use super::convert::{convert, join, rank, split};
 use super::format::protobuf_decode::UNKNOWN;
-use super::format::yaml_write;
+use super::format::{json, yaml_write};
 use super::node::{Member, Node, Value};
+use super::object::built_in_kind;
 pub use super::object::read;
 use super::schema::Schema;
 
@@ -67,14 +68,51 @@ impl fmt::Display for NotApplicable {
 }
 
 /// Returns the result of [`applied`] as YAML, or `None` if the value is not an object. An object
-/// that cannot be applied becomes a document that gives the reason; kubectl rejects that document
-/// and names its file.
+/// that cannot be applied, or would run again, becomes a document that gives the reason; kubectl
+/// rejects that document and names its file.
 pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
-    let object = applied(read(value)?, None).unwrap_or_else(|why| {
+    let object = read(value)?;
+    let manifest = match has_finished(&object) {
+        true => Err("it has finished, and would run again".to_owned()),
+        false => applied(object, None).map_err(|why| why.to_string()),
+    };
+    let manifest = manifest.unwrap_or_else(|why| {
         let why = format!("{why}; -o k8s=yaml shows it as it is stored");
         Node::new(Value::Map(vec![Member::new("leftOut", Node::text(why))]))
     });
-    Some(yaml_write::write(&object).into_bytes())
+    Some(yaml_write::write(&manifest).into_bytes())
+}
+
+/// Returns true for a Job or a Pod that has succeeded or failed. A manifest has no status, so such
+/// an object runs again when it is applied.
+pub fn has_finished(object: &Node) -> bool {
+    // The last two conditions come first, while the Job's Pods are still terminating.
+    const FINAL: [&str; 4] = ["Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"];
+    let is_final = |condition: &Node| {
+        FINAL.contains(&condition.text_at(&["type"])) && condition.text_at(&["status"]) == "True"
+    };
+    match built_in_kind(object) {
+        "Job" => object
+            .items_at(&["status", "conditions"])
+            .iter()
+            .any(is_final),
+        "Pod" => matches!(object.text_at(&["status", "phase"]), "Succeeded" | "Failed"),
+        _ => false,
+    }
+}
+
+/// Returns true if only `kubectl apply --server-side` accepts the manifest. Without that option,
+/// kubectl copies the whole manifest into an annotation.
+pub fn needs_server_side(manifest: &Node) -> bool {
+    // kube-apiserver's limit for all annotations of an object, less a margin for those that
+    // kubectl and controllers add.
+    const MAX_ANNOTATIONS: usize = 255 * 1024;
+    let mut text = String::new();
+    let annotations = manifest.at(&["metadata", "annotations"]);
+    for node in annotations.into_iter().chain([manifest]) {
+        json::write(&mut text, node);
+    }
+    text.len() > MAX_ANNOTATIONS
 }
 
 /// Converts the object to a served version and removes the fields that the server sets. `served`
@@ -103,7 +141,7 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplica
     if served.is_some_and(|served| served.contains(&version)) {
         versions = vec![version];
     }
-    if object.text_at(&["kind"]) == "CustomResourceDefinition" {
+    if built_in_kind(&object) == "CustomResourceDefinition" {
         versions.push("v1");
     }
     versions.sort_by_key(|version| std::cmp::Reverse(rank(version)));
@@ -118,7 +156,7 @@ pub fn applied(object: Node, served: Option<&[&str]>) -> Result<Node, NotApplica
 
 /// Removes the fields that the server sets.
 pub fn strip(mut object: Node) -> Node {
-    let kind = object.text_at(&["kind"]).to_owned();
+    let kind = built_in_kind(&object).to_owned();
     object.remove(&["status"]);
     if let Some(metadata) = object.get_mut("metadata") {
         metadata.remove(&METADATA);
@@ -127,8 +165,12 @@ pub fn strip(mut object: Node) -> Node {
         }
         drop_if_empty(metadata, "annotations");
     }
+    // The server assigns nothing in the content of a custom resource.
+    if kind.is_empty() {
+        return object;
+    }
     // The token controller issues a new token for the service account of the target cluster.
-    if object.text_at(&["type"]) == "kubernetes.io/service-account-token" {
+    if kind == "Secret" && object.text_at(&["type"]) == "kubernetes.io/service-account-token" {
         object.remove(&["data"]);
     }
     if let Some(spec) = object.get_mut("spec") {

@@ -1,19 +1,21 @@
 //! Exports the objects of a namespace or cluster as manifests that can be applied to another
 //! cluster.
 //!
-//! Only two sets of objects are omitted: those that the cluster recreates with the same content,
-//! and those that cannot be applied unchanged. All omissions are counted by kind and reason.
+//! Three sets of objects are omitted: those that the cluster recreates with the same content, Jobs
+//! and Pods that have finished, and those that cannot be applied unchanged. All omissions are
+//! recorded by kind and reason.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::discovery::Discovery;
+use super::selector::is_in_namespace;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::k8s::apply_form::{self, NotApplicable};
 use crate::k8s::convert::split;
 use crate::k8s::node::{Node, Value};
-use crate::k8s::object::{self, ENCRYPTED};
+use crate::k8s::object::{self, ENCRYPTED, built_in_kind};
 use crate::k8s::object_key::ObjectKey;
 
 /// The objects to export.
@@ -21,8 +23,10 @@ use crate::k8s::object_key::ObjectKey;
 pub struct ManifestScope<'a> {
     /// Only this namespace and its objects; `None` for the whole cluster.
     pub namespace: Option<&'a str>,
-    /// Also export the objects that the cluster recreates.
-    pub recreated: bool,
+    /// Only the keys at these positions of the index, which are sorted.
+    pub only: Option<&'a [usize]>,
+    /// Also export the objects that the cluster recreates, and those that have finished.
+    pub all: bool,
 }
 
 /// The reason why an object is omitted.
@@ -30,6 +34,8 @@ pub struct ManifestScope<'a> {
 pub enum OmissionReason {
     /// The cluster recreates the object.
     Recreated,
+    /// The object is a Job or a Pod that has finished, and would run again.
+    Finished,
     /// The object is encrypted.
     Encrypted,
     /// boltfs cannot decode the kind or the encoding of the object.
@@ -39,12 +45,21 @@ pub enum OmissionReason {
 }
 
 /// The objects to apply, in an order that kube-apiserver accepts.
+#[derive(Default)]
 pub struct Manifests {
     /// Their positions in the index.
-    positions: Vec<usize>,
+    pub positions: Vec<usize>,
     /// True if the manifests contain both CRDs and custom resources. kubectl runs API discovery
     /// only once, before it applies anything.
     pub needs_second_pass: bool,
+    /// The keys of the objects that are too large for client-side apply.
+    pub too_large: Vec<Vec<u8>>,
+    /// The keys of the Jobs and Pods that have finished, and are exported nevertheless.
+    pub running_again: Vec<Vec<u8>>,
+    /// The names of the PersistentVolumes that exported claims are bound to.
+    claimed: BTreeSet<String>,
+    /// The names of the exported PersistentVolumes.
+    volumes: BTreeSet<String>,
     /// The keys of the omitted objects, by reason and kind.
     pub left_out: BTreeMap<(OmissionReason, String), Vec<Vec<u8>>>,
     api: Discovery,
@@ -65,15 +80,14 @@ const CONTROLLERS: [(&str, &[&str]); 11] = [
     ("Node", &["Pod", "Lease", "CSINode"]),
 ];
 
-/// Kinds that servers, nodes and controllers write for themselves.
-const RUNTIME_KINDS: [&str; 10] = [
+/// Built-in kinds that servers, nodes and controllers write for themselves.
+const RUNTIME_KINDS: [&str; 9] = [
     "CSINode",
     "Event",
     "IPAddress",
     "Lease",
     "LeaseCandidate",
     "Node",
-    "PodMetrics",
     "RangeAllocation",
     "StorageVersion",
     "VolumeAttachment",
@@ -86,7 +100,7 @@ const CUSTOM: u8 = 5;
 /// The relations between the objects.
 #[derive(Default)]
 struct Relations {
-    /// The kind of each object, by UID.
+    /// The kind of each built-in object, by UID.
     kinds: HashMap<String, String>,
     /// The namespace and name of each service with a selector, whose endpoints are derived from
     /// pods.
@@ -105,14 +119,18 @@ impl Manifests {
             api.add(kv.key, kv.value);
             if is_in_scope(&kv, wanted.namespace) {
                 relations.add(kv.value);
+            }
+            let is_wanted = match wanted.only {
+                Some(only) => only.binary_search(&position).is_ok() && is_in_scope(&kv, None),
+                None => is_in_scope(&kv, wanted.namespace),
+            };
+            if is_wanted {
                 in_scope.push(position);
             }
         }
         let mut manifests = Manifests {
-            positions: Vec::new(),
-            needs_second_pass: false,
-            left_out: BTreeMap::new(),
             api,
+            ..Manifests::default()
         };
         let mut found = Vec::new();
         for position in in_scope {
@@ -134,9 +152,10 @@ impl Manifests {
         manifests
     }
 
-    /// Returns the rank of an object in the apply order, or the reason for omitting it.
+    /// Returns the rank of an object in the apply order, or the reason for omitting it. Records
+    /// anything that the user must know before applying the object.
     fn classify(
-        &self,
+        &mut self,
         kv: &KeyValue<'_>,
         relations: &Relations,
         wanted: ManifestScope<'_>,
@@ -145,13 +164,34 @@ impl Manifests {
             return Err(OmissionReason::Encrypted);
         }
         let object = object::read(kv.value).ok_or(OmissionReason::Unreadable)?;
-        if !wanted.recreated && relations.is_recreated(&object) {
+        let has_finished = apply_form::has_finished(&object);
+        if !wanted.all && has_finished {
+            return Err(OmissionReason::Finished);
+        }
+        if !wanted.all && relations.is_recreated(&object) {
             return Err(OmissionReason::Recreated);
         }
         let rank = self.rank(&object);
-        self.applied(object)
-            .map(|_| rank)
-            .map_err(OmissionReason::Inapplicable)
+        let manifest = self.applied(object).map_err(OmissionReason::Inapplicable)?;
+        if has_finished {
+            self.running_again.push(kv.key.to_vec());
+        }
+        if apply_form::needs_server_side(&manifest) {
+            self.too_large.push(kv.key.to_vec());
+        }
+        let text = |path: &[&str]| Some(manifest.at(path)?.as_text()?.to_owned());
+        match built_in_kind(&manifest) {
+            "PersistentVolume" => self.volumes.extend(text(&["metadata", "name"])),
+            "PersistentVolumeClaim" => self.claimed.extend(text(&["spec", "volumeName"])),
+            _ => {}
+        }
+        Ok(rank)
+    }
+
+    /// Returns the PersistentVolumes that exported claims are bound to, but that are not exported.
+    /// Such a volume is reserved for the UID of the old claim, so a new claim does not bind to it.
+    pub fn foreign_volumes(&self) -> impl Iterator<Item = &String> {
+        self.claimed.difference(&self.volumes)
     }
 
     fn applied(&self, object: Node) -> Result<Node, NotApplicable> {
@@ -168,14 +208,15 @@ impl Manifests {
     /// service is not running rejects everything that is applied after it.
     fn rank(&self, object: &Node) -> u8 {
         let group = split(object.text_at(&["apiVersion"])).0;
-        match object.text_at(&["kind"]) {
+        let kind = object.text_at(&["kind"]);
+        match built_in_kind(object) {
             "Namespace" => 0,
             "CustomResourceDefinition" => DEFINITION,
             "PriorityClass" | "StorageClass" | "RuntimeClass" | "IngressClass" => 2,
             "ServiceAccount" | "Secret" | "ConfigMap" | "ClusterRole" | "Role" | "LimitRange" => 3,
             "APIService" => 6,
             _ if group == "admissionregistration.k8s.io" => 6,
-            kind if self.api.definition(group, kind).is_some() => CUSTOM,
+            _ if self.api.definition(group, kind).is_some() => CUSTOM,
             _ => 4,
         }
     }
@@ -201,16 +242,10 @@ impl Manifests {
 
 /// Returns true if the key belongs to `namespace`, or without one, to Kubernetes.
 fn is_in_scope(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
-    let object_key = ObjectKey::of(kv.key);
-    match (namespace, object_key) {
+    match (namespace, ObjectKey::of(kv.key)) {
+        (Some(namespace), _) => is_in_namespace(kv.key, namespace),
         (None, Some(object_key)) => object_key.resource.len() > object_key.root.len(),
         (None, None) => object::kind_of(kv.value).is_some(),
-        (Some(namespace), Some(object_key)) => {
-            let is_namespace =
-                object_key.resource.ends_with(b"/namespaces/") && object_key.name == namespace;
-            is_namespace || object_key.namespace == Some(namespace)
-        }
-        (Some(_), None) => false,
     }
 }
 
@@ -233,7 +268,11 @@ impl Relations {
             return;
         };
         let text = |path: &[&str]| object.text_at(path).to_owned();
-        let kind = text(&["kind"]);
+        // OpenShift's DeploymentConfig is the only controller outside of Kubernetes' schema.
+        let kind = match split(object.text_at(&["apiVersion"])).0 {
+            "apps.openshift.io" => text(&["kind"]),
+            _ => built_in_kind(&object).to_owned(),
+        };
         let selects = object.get("spec").and_then(|spec| spec.get("selector"));
         if kind == "Service" && selects.is_some() {
             let name = (
@@ -248,7 +287,7 @@ impl Relations {
     /// Returns true if the cluster recreates the object, from applied objects or on its own.
     fn is_recreated(&self, object: &Node) -> bool {
         let text = |path: &[&str]| object.text_at(path).to_owned();
-        let kind = object.text_at(&["kind"]);
+        let kind = built_in_kind(object);
         let (namespace, name) = (
             text(&["metadata", "namespace"]),
             text(&["metadata", "name"]),
@@ -273,7 +312,7 @@ impl Relations {
 
     /// Returns true if the object has an existing owner whose controller recreates it.
     fn has_controller(&self, object: &Node) -> bool {
-        let kind = object.text_at(&["kind"]);
+        let kind = built_in_kind(object);
         let owners = object.items_at(&["metadata", "ownerReferences"]).iter();
         let is_true = |node: &Node| node.value == Value::Bool(true);
         let mut owners = owners.filter(|owner| owner.get("controller").is_some_and(is_true));
@@ -286,7 +325,7 @@ impl Relations {
             });
             controller.is_some_and(|(_, recreated)| recreated.contains(&kind))
                 // Nodes are cluster-scoped, so an export of one namespace does not see them.
-                || owner.text_at(&["kind"]) == "Node"
+                || built_in_kind(owner) == "Node"
         })
     }
 }

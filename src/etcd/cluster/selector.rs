@@ -92,18 +92,29 @@ impl<'a> ResourceSelector<'a> {
     }
 }
 
-/// Rewrites the arguments `pod web` to `pod/web`. Keys are left unchanged.
+/// Returns true if `key` is that of the Namespace `namespace`, or of an object in it.
+pub fn is_in_namespace(key: &[u8], namespace: &str) -> bool {
+    ObjectKey::of(key).is_some_and(|key| match key.namespace {
+        Some(of_object) => of_object == namespace,
+        None => key.directory == "namespaces" && key.name == namespace,
+    })
+}
+
+/// Rewrites the arguments `pod web` to `pod/web`. As in kubectl, all words after a kind are names,
+/// even `secrets`. Keys are left unchanged.
 pub fn joined<'w>(
     snapshot: &Snapshot,
     index: &Index,
     words: &'w [OsString],
 ) -> Vec<Cow<'w, OsStr>> {
     let is_name = |word: &OsString| !word.as_bytes().contains(&b'/');
-    let is_kind =
-        |word: &OsString| ResourceSelector::read(snapshot, index, word.as_bytes(), None).is_some();
+    let is_kind = |word: &[u8]| {
+        !is_key(snapshot, index, word)
+            && ResourceSelector::read(snapshot, index, word, None).is_some()
+    };
     match words {
         [kind, names @ ..]
-            if words.iter().all(is_name) && is_kind(kind) && !names.iter().any(is_kind) =>
+            if !names.is_empty() && words.iter().all(is_name) && is_kind(kind.as_bytes()) =>
         {
             let join = |name: &OsString| {
                 let mut joined = kind.clone();
@@ -111,13 +122,16 @@ pub fn joined<'w>(
                 joined.push(name);
                 Cow::Owned(joined)
             };
-            match names {
-                [] => vec![Cow::Borrowed(&**kind)],
-                names => names.iter().map(join).collect(),
-            }
+            names.iter().map(join).collect()
         }
         _ => words.iter().map(|word| Cow::Borrowed(&**word)).collect(),
     }
+}
+
+/// Returns true if `word` is a key or a directory of keys. Keys take precedence over kubectl's
+/// words.
+pub fn is_key(snapshot: &Snapshot, index: &Index, word: &[u8]) -> bool {
+    index.find(snapshot, word).is_ok() || !index.range(snapshot, &[word, b"/"].concat()).is_empty()
 }
 
 /// Returns the resources that the cluster's CRDs define.

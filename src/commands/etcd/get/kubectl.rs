@@ -1,0 +1,153 @@
+//! Translates a request that only kubectl can answer to a `boltfs etcd shell` command line.
+
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::args::{Format, GetArgs, Output};
+use crate::bolt::Snapshot;
+use crate::etcd::cluster::selector::{ResourceSelector, is_key, joined};
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::Failure;
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::{ROOTS, full_name};
+
+/// Returns the message with the command to run instead, if the request needs kubectl.
+pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Option<Failure> {
+    let has_root = |root: &&str| !index.range(snapshot, root.as_bytes()).is_empty();
+    let first = get.keys.first().filter(|first| {
+        !get.prefix && !is_key(snapshot, index, first.as_bytes()) && ROOTS.iter().any(has_root)
+    });
+    let first = first.and_then(|first| first.to_str()).unwrap_or_default();
+    let feature = match &get.output {
+        _ if first == "describe" => "describe".to_owned(),
+        _ if first.split(',').any(|kind| kind == "all") => "the category all".to_owned(),
+        Some(Format::Kubectl(format)) => format!("-o {}", format.split('=').next()?),
+        _ if get.selector.is_some() => "-l".to_owned(),
+        _ if get.field_selector.is_some() => "--field-selector".to_owned(),
+        _ => return None,
+    };
+    let is_describe = first == "describe";
+    let words = get.keys.get(usize::from(is_describe)..)?;
+    let mut line = shell(get);
+    line.push_str(if is_describe { " describe" } else { " get" });
+    let mut arguments = objects(get, words, snapshot, index);
+    let options = [
+        ("-l", get.selector.as_deref()),
+        ("--field-selector", get.field_selector.as_deref()),
+        ("-o", format(get).filter(|_| !is_describe)),
+    ];
+    for (option, value) in options {
+        arguments.extend(
+            value
+                .into_iter()
+                .flat_map(|value| [option, value].map(OsString::from)),
+        );
+    }
+    for argument in arguments {
+        line.push_str(&format!(" {}", argument.maybe_quote()));
+    }
+    Some(Failure::new(
+        format!("{feature} needs kubectl, which can read this database too:"),
+        format!("\n  {line}"),
+    ))
+}
+
+/// Returns the command line up to `kubectl`, with the options that decide which data is read.
+fn shell(get: &GetArgs) -> String {
+    let mut line = format!("boltfs etcd shell {} ", quoted(&get.file.database));
+    if let Some(revision) = get.revision {
+        line.push_str(&format!("--revision {revision} "));
+    }
+    for file in &get.encryption.key_files {
+        line.push_str(&format!("--encryption-config {} ", quoted(file)));
+    }
+    line.push_str(&get.file.wal.options().typed());
+    if !get.file.lock.wait.is_zero() {
+        line.push_str(&format!("--wait {} ", get.file.lock.wait.as_secs()));
+    }
+    line + "-- kubectl"
+}
+
+/// Quotes a path for a shell, so that it is not taken for an option either.
+fn quoted(path: &Path) -> String {
+    match path.as_os_str().as_bytes().starts_with(b"-") {
+        true => Path::new(".").join(path).maybe_quote().to_string(),
+        false => path.maybe_quote().to_string(),
+    }
+}
+
+/// Returns kubectl's equivalent of `-o`; `None` for its default table.
+fn format(get: &GetArgs) -> Option<&str> {
+    match get.output.as_ref()? {
+        Format::Kubectl(format) => Some(format),
+        Format::Own(Output::Yaml | Output::Raw) => Some("yaml"),
+        Format::Own(Output::Json) => Some("json"),
+        Format::Own(Output::Keys) => Some("name"),
+        Format::Own(Output::Table) => None,
+    }
+}
+
+/// Returns kubectl's arguments for the selected objects and their namespace. Without `-n`, boltfs
+/// reads all namespaces, but kubectl only `default`; and kubectl does not accept a name with `-A`.
+fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index) -> Vec<OsString> {
+    let mut namespaces = BTreeSet::new();
+    let (mut kinds, mut names) = (Vec::new(), Vec::new());
+    for word in joined(snapshot, index, words) {
+        let word = match word.as_bytes().starts_with(b"/") {
+            true => from_key(word.as_bytes(), snapshot, index, &mut namespaces),
+            false => word.into_owned(),
+        };
+        match word.as_bytes().contains(&b'/') {
+            true => names.push(word),
+            false => kinds.push(word),
+        }
+    }
+    if namespaces.is_empty() {
+        let named = names.iter().map(|name| name.as_bytes());
+        let named = named.filter_map(|name| ResourceSelector::read(snapshot, index, name, None));
+        let found = named.flat_map(|selector| selector.positions(snapshot, index));
+        let keys = found.filter_map(|position| ObjectKey::of(index.get(snapshot, position)?.key));
+        namespaces.extend(keys.filter_map(|key| Some(key.namespace?.to_owned())));
+    }
+    let namespace = get.namespace.as_ref().or(namespaces.first());
+    let scope = match namespace {
+        // The user has to choose.
+        Some(_) if get.namespace.is_none() && namespaces.len() > 1 => vec!["-n", "NAMESPACE"],
+        Some(namespace) => vec!["-n", namespace],
+        None if names.is_empty() => vec!["-A"],
+        None => Vec::new(),
+    };
+    let kinds = match words.iter().any(|word| word.as_bytes().starts_with(b"/")) {
+        true if !kinds.is_empty() => vec![kinds.join(OsStr::new(","))],
+        _ if words.is_empty() => vec!["all".into()],
+        _ => kinds,
+    };
+    let scope = scope.into_iter().map(OsString::from);
+    kinds.into_iter().chain(names).chain(scope).collect()
+}
+
+/// Translates the key of an object to `RESOURCE/NAME`, and a directory of keys to `RESOURCE`.
+/// Adds the namespace in the key to `namespaces`.
+fn from_key(
+    key: &[u8],
+    snapshot: &Snapshot,
+    index: &Index,
+    namespaces: &mut BTreeSet<String>,
+) -> OsString {
+    let directory = [key.strip_suffix(b"/").unwrap_or(key), b"/"].concat();
+    let is_directory = !index.range(snapshot, &directory).is_empty();
+    let Some(key) = ObjectKey::split(if is_directory { &directory } else { key }) else {
+        return "all".into();
+    };
+    namespaces.extend(key.namespace.map(str::to_owned));
+    let (plural, group) = key.plural_and_group();
+    let resource = full_name(plural, group.unwrap_or_default());
+    match key.name {
+        "" => resource.into(),
+        name => format!("{resource}/{name}").into(),
+    }
+}

@@ -1,0 +1,118 @@
+//! Prints manifests for `kubectl apply`, and reports what the user must know to apply them.
+
+use std::io::{self, BufWriter, Write};
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::etcd::cluster::manifests::{Manifests, OmissionReason};
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::Result;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
+use crate::k8s::display::{Form, write};
+use crate::view::plural;
+use crate::view::visible::{self, line};
+
+/// Maximum number of omitted keys that are listed for each kind and reason.
+const NAMED: usize = 10;
+
+/// Prints one stream for `kubectl apply -f -`.
+pub(super) fn print(
+    manifests: &Manifests,
+    snapshot: &Snapshot,
+    index: &Index,
+    form: Form,
+) -> Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let mut write_all = || {
+        for object in manifests.objects(snapshot, index) {
+            if form == Form::Yaml {
+                out.write_all(b"---\n")?;
+            }
+            out.write_all(&write(&object, form))?;
+        }
+        out.flush()
+    };
+    printed(write_all())
+}
+
+/// Reports the omitted objects, by kind and reason. Returns true if all of them were omitted on
+/// purpose, and none because boltfs cannot print it.
+pub(super) fn report_omissions(manifests: &Manifests) -> bool {
+    let (mut recreated, mut finished, mut is_whole) = (Vec::new(), Vec::new(), true);
+    for ((why, kind), keys) in &manifests.left_out {
+        let reason = match why {
+            OmissionReason::Recreated => {
+                recreated.push(format!("{} ({})", line(kind), keys.len()));
+                continue;
+            }
+            OmissionReason::Finished => {
+                finished.extend_from_slice(keys);
+                continue;
+            }
+            OmissionReason::Encrypted => "encrypted".to_owned(),
+            OmissionReason::Unreadable => "boltfs cannot read this kind, or this value".to_owned(),
+            OmissionReason::Inapplicable(why) => why.to_string(),
+        };
+        is_whole = false;
+        for key in keys.iter().take(NAMED) {
+            say(&format!("left out: {}: {reason}", visible::key(key)));
+        }
+        if keys.len() > NAMED {
+            let (more, kind) = (keys.len() - NAMED, line(kind));
+            say(&format!("left out: {more} more of {kind}: {reason}"));
+        }
+    }
+    if !recreated.is_empty() {
+        say(&format!(
+            "left out, because the cluster recreates them: {}. To print them too, add --all",
+            recreated.join(", ")
+        ));
+    }
+    if !finished.is_empty() {
+        say(&format!(
+            "left out, because they have finished and would run again: {}. To print them too, add \
+             --all",
+            listed(&finished)
+        ));
+    }
+    is_whole
+}
+
+/// Reports the steps that `kubectl apply` needs, and its surprising effects.
+pub(super) fn advise(manifests: &Manifests) {
+    if !manifests.running_again.is_empty() {
+        let keys = listed(&manifests.running_again);
+        log::warn!("these have finished, and will run again if they are applied: {keys}");
+    }
+    if !manifests.too_large.is_empty() {
+        say(&format!(
+            "use kubectl apply --server-side; client-side apply rejects objects of this size: {}",
+            listed(&manifests.too_large)
+        ));
+    }
+    if manifests.needs_second_pass {
+        say(&"kubectl accepts custom resources only after their definitions: apply this twice");
+    }
+    let volumes = manifests.foreign_volumes();
+    let volumes: Vec<_> = volumes
+        .map(|name| line(name).maybe_quote().to_string())
+        .collect();
+    if !volumes.is_empty() {
+        say(&format!(
+            "a claim that is created again stays Pending while its volume is Released. To bind \
+             the volumes again:\n  kubectl patch pv {} -p '{REBIND}'\nIf the cluster lacks a \
+             volume whose storage still exists, print it with: --apply pv/NAME",
+            volumes.join(" ")
+        ));
+    }
+}
+
+/// The patch that keeps a volume reserved for the name of its claim, but not for the old UID.
+const REBIND: &str = r#"{"spec":{"claimRef":{"uid":null,"resourceVersion":null}}}"#;
+
+fn listed(keys: &[Vec<u8>]) -> String {
+    let keys: Vec<String> = keys.iter().map(|key| visible::key(key)).collect();
+    plural::names(&keys)
+}

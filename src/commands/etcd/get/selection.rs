@@ -1,0 +1,72 @@
+//! Resolves the arguments of `boltfs etcd get` to keys.
+
+use std::os::unix::ffi::OsStrExt;
+
+use super::args::GetArgs;
+use crate::bolt::Snapshot;
+use crate::commands::etcd::not_found::below;
+use crate::etcd::cluster::selector::{ResourceSelector, is_in_namespace, joined};
+use crate::etcd::mvcc::index::Index;
+
+/// The keys that the arguments select.
+#[derive(Default)]
+pub(super) struct Selection {
+    /// Positions of the keys in the index.
+    pub positions: Vec<usize>,
+    /// True if the arguments name exactly one key.
+    pub is_one: bool,
+    /// True if objects were selected by kind.
+    pub has_kinds: bool,
+    /// Arguments that match no live key.
+    pub missing: Vec<Vec<u8>>,
+    /// Arguments whose keys are all outside of the selected namespace.
+    pub elsewhere: Vec<Vec<u8>>,
+}
+
+impl Selection {
+    /// Finds the keys that match both an argument and `--namespace`.
+    pub fn of(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Selection {
+        let namespace = get.namespace.as_deref();
+        let is_inside = |position: &usize| {
+            namespace.is_none_or(|namespace| {
+                let kv = index.get(snapshot, *position);
+                kv.is_some_and(|kv| is_in_namespace(kv.key, namespace))
+            })
+        };
+        let mut selection = Selection::default();
+        if get.keys.is_empty() {
+            selection.positions = (0..index.len()).filter(is_inside).collect();
+        }
+        let arguments = joined(snapshot, index, &get.keys);
+        for argument in &arguments {
+            let key = argument.as_bytes();
+            let exact = index.find(snapshot, key).ok().filter(|_| !get.prefix);
+            let range = match exact {
+                Some(position) => position..position + 1,
+                None => index.range(snapshot, &below(key, get.prefix)),
+            };
+            let of_kind = (range.is_empty() && !get.prefix)
+                .then(|| ResourceSelector::read(snapshot, index, key, namespace))
+                .flatten();
+            let found = match &of_kind {
+                Some(of_kind) => of_kind.positions(snapshot, index),
+                None => range.clone().filter(is_inside).collect(),
+            };
+            match (found.is_empty(), range.is_empty()) {
+                (true, true) => selection.missing.push(key.to_vec()),
+                (true, false) => selection.elsewhere.push(key.to_vec()),
+                (false, _) => {}
+            }
+            selection.has_kinds |= of_kind.is_some();
+            let names_objects = exact.is_some() || of_kind.is_some();
+            selection.is_one = arguments.len() == 1 && found.len() == 1 && names_objects;
+            selection.positions.extend(found);
+        }
+        selection
+    }
+
+    /// Returns true if there are keys, and each argument has matched one.
+    pub fn is_complete(&self) -> bool {
+        !self.positions.is_empty() && self.missing.is_empty() && self.elsewhere.is_empty()
+    }
+}

@@ -1,0 +1,150 @@
+//! Prints the selected keys and values in an output format.
+
+use std::io::{self, BufWriter, IsTerminal, Write};
+
+use jiff::Timestamp;
+
+use super::args::Output;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::printed;
+use crate::k8s::columns;
+use crate::k8s::display::Shown;
+use crate::k8s::format::json;
+use crate::k8s::object::{self, ENCRYPTED, MAGIC};
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::schema::Schema;
+use crate::view::plural;
+use crate::view::text::{self, is_text};
+use crate::view::visible;
+
+/// Prints one table for each resource. Returns false if none of the keys has a row.
+pub(super) fn print_table(found: &[KeyValue<'_>], is_one_namespace: bool) -> Result<bool> {
+    let pairs = found.iter().map(|kv| (kv.key, kv.value));
+    let text = columns::rows(pairs, is_one_namespace, Timestamp::now());
+    let mut out = io::stdout().lock();
+    printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
+    let others = found.iter().filter(|kv| ObjectKey::split(kv.key).is_none());
+    let others = others.count() as u64;
+    if others > 0 {
+        say(&format!(
+            "{} left out of the table: not Kubernetes objects. To list all keys: -o keys",
+            plural::subject(others, "key")
+        ));
+    }
+    Ok(!text.is_empty())
+}
+
+/// Prints values or keys. `is_one` is true if the user has named exactly one key.
+pub(super) fn print(
+    index: &Index,
+    found: &[KeyValue<'_>],
+    is_one: bool,
+    output: Output,
+) -> Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let written = match found {
+        [kv] if is_one && output != Output::Keys => {
+            if let Some(failure) = undecryptable(index, kv).filter(|_| output != Output::Raw) {
+                return Err(failure);
+            }
+            print_one(&mut out, kv, output)?
+        }
+        found if output == Output::Raw => return Err(too_many(found.len())),
+        found => print_all(&mut out, found, output),
+    };
+    printed(written.and_then(|()| out.flush()))
+}
+
+fn too_many(count: usize) -> Failure {
+    Failure::new(
+        format!("-o raw prints one value, but {count} keys match"),
+        "Name one key. To list the keys: -o keys",
+    )
+}
+
+/// Returns the failure for an encrypted value that cannot be decrypted.
+fn undecryptable(index: &Index, kv: &KeyValue<'_>) -> Option<Failure> {
+    let e = index.keys().decrypt(kv.key, kv.value).err()?;
+    let next = e.advice().unwrap_or_default();
+    Some(Failure::new(
+        format!("{} is {e}", visible::key(kv.key)),
+        format!("{next} To print the ciphertext: -o raw").trim_start(),
+    ))
+}
+
+/// Prints a value as a mount shows it.
+fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<io::Result<()>> {
+    let shown = match output {
+        Output::Raw => kv.value.to_vec(),
+        _ => match Shown::of(kv.value, output.form()) {
+            Shown::Object(text) => text,
+            Shown::AsStored => text::shown(kv.value, false).into_owned(),
+        },
+    };
+    if !is_text(&shown) && io::stdout().is_terminal() {
+        return Err(Failure::new(
+            format!("the value is binary ({})", describe(kv.value)),
+            "Write it to a file, or look at it with: | xxd | less",
+        ));
+    }
+    Ok(out.write_all(&shown))
+}
+
+/// Prints several values, each preceded by its key. JSON output omits the keys, so that `jq` can
+/// read it.
+fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io::Result<()> {
+    let mut left_out = 0;
+    for kv in found {
+        let key = visible::key(kv.key);
+        if output == Output::Keys {
+            writeln!(out, "{key}")?;
+            continue;
+        }
+        let (text, is_json) = match Shown::of(kv.value, output.form()) {
+            Shown::Object(text) => (text, true),
+            Shown::AsStored => {
+                let text = std::str::from_utf8(kv.value);
+                let is_json = text.is_ok_and(|text| json::read(text).is_ok());
+                (text::shown(kv.value, false).into_owned(), is_json)
+            }
+        };
+        if output == Output::Json && !is_json {
+            left_out += 1;
+            continue;
+        }
+        if output == Output::Yaml {
+            writeln!(out, "---\n# {key}")?;
+        }
+        if is_text(&text) {
+            out.write_all(&text)?;
+        } else {
+            write!(out, "# {}", describe(kv.value))?;
+        }
+        if !text.ends_with(b"\n") || !is_text(&text) {
+            writeln!(out)?;
+        }
+    }
+    if left_out > 0 {
+        log::warn!("{} left out: not JSON", plural::count(left_out, "value"));
+    }
+    Ok(())
+}
+
+/// Describes a binary value.
+fn describe(value: &[u8]) -> String {
+    let len = value.len();
+    if let Some(rest) = value.strip_prefix(ENCRYPTED) {
+        // k8s:enc:PROVIDER:v1:KEY-NAME:
+        let mut parts = rest.split(|&byte| byte == b':').map(visible::key);
+        let (provider, key) = (parts.next().unwrap_or_default(), parts.nth(1));
+        let key = key.unwrap_or_default();
+        return format!("{len} bytes, encrypted by kube-apiserver ({provider}, key {key})");
+    }
+    match object::decode(Schema::get(), value) {
+        Err(e) if value.starts_with(MAGIC) => format!("{len} bytes, a Kubernetes object: {e}"),
+        _ => format!("{len} bytes of binary data"),
+    }
+}
