@@ -126,7 +126,9 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
     };
     if let Some(command) = boltfs.find_subcommand(word) {
         return match before {
-            [] => joined(word, rest).unwrap_or(Meaning::Run(args.to_owned())),
+            [] => joined(word, rest)
+                .or_else(|| described(command, rest))
+                .unwrap_or(Meaning::Run(args.to_owned())),
             // With options it may be a database of that name.
             _ if exists(word) => Meaning::Run(args.to_owned()),
             _ => moved_behind(before, command, rest, boltfs),
@@ -207,6 +209,18 @@ fn joined(command: &OsStr, rest: &[OsString]) -> Option<Meaning> {
         command.maybe_quote(),
         typed(&right)
     )))
+}
+
+/// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
+/// command that runs kubectl.
+fn described(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+    let (verb, rest) = rest.split_first().filter(|(verb, _)| *verb == "describe")?;
+    let get = command.find_subcommand("get")?;
+    let database = *Line::of(rest, get).operands.first()?;
+    let mut args = rest.to_owned();
+    args.insert(database + 1, verb.clone());
+    args.splice(..0, [command.get_name(), "get"].map(OsString::from));
+    Some(Meaning::Run(args))
 }
 
 /// The indices of the operands among the arguments, up to a `--`.

@@ -15,6 +15,7 @@ mod datadir;
 mod edited;
 mod edited_in_mount;
 mod encrypted;
+mod get_objects;
 mod index;
 mod key_and_prefix;
 mod keys_only_mount;

@@ -1,0 +1,275 @@
+//! `etcd get` prints the objects that were asked for, and no others: `-n`, manifests, tables, and
+//! the requests that need kubectl.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::common::Etcd;
+use crate::common::case::Case;
+use crate::common::process::Output;
+
+const APP: &str = "/registry/configmaps/shop/app";
+
+/// Returns an object with `content`, and its key. `path` is the key below `/registry/`.
+fn object(path: &str, api_version: &str, kind: &str, mut content: Value) -> (String, Value) {
+    let (directory, name) = path.rsplit_once('/').expect("a directory and a name");
+    content["apiVersion"] = json!(api_version);
+    content["kind"] = json!(kind);
+    content["metadata"]["name"] = json!(name);
+    content["metadata"]["uid"] = json!(path);
+    if let Some((_, namespace)) = directory.rsplit_once('/') {
+        content["metadata"]["namespace"] = json!(namespace);
+    }
+    (format!("/registry/{path}"), content)
+}
+
+/// Saves a snapshot of a real etcd with these keys as `db`.
+fn cluster(objects: &[(String, Value)]) -> Case {
+    let case = Case::with(|_| {});
+    let etcd = Etcd::start_new(&case.join("data"), "one");
+    for (key, object) in objects {
+        etcd.ask(&["put", key, &object.to_string()]);
+    }
+    etcd.ask(&["snapshot", "save", case.db().to_str().expect("UTF-8")]);
+    case
+}
+
+fn shop() -> Case {
+    cluster(&[
+        object("namespaces/shop", "v1", "Namespace", json!({})),
+        object("configmaps/shop/app", "v1", "ConfigMap", json!({})),
+        object("configmaps/shop/secrets", "v1", "ConfigMap", json!({})),
+        object("configmaps/other/far", "v1", "ConfigMap", json!({})),
+        object("secrets/shop/password", "v1", "Secret", json!({})),
+        ("jobs".to_owned(), json!("a plain key")),
+        ("queue".to_owned(), json!("a plain key")),
+    ])
+}
+
+/// Runs `boltfs etcd get db` with the words of `line`.
+fn get(case: &Case, line: &str) -> Output {
+    let words: Vec<&str> = line.split(' ').collect();
+    case.boltfs(&[&["etcd", "get", "db"], &words[..]].concat())
+}
+
+/// Returns the objects of `-o json`.
+fn objects(output: &Output) -> Vec<Value> {
+    let stream = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    stream.map(|object| object.expect("JSON")).collect()
+}
+
+/// Returns the sorted names of the objects that a command has printed in `format`.
+fn names(output: &Output, format: &str) -> Vec<String> {
+    let text = output.text();
+    let names = text.lines().filter_map(|line| match format {
+        "yaml" => line.strip_prefix("  name: "),
+        "json" => line.trim().strip_prefix("\"name\": \"")?.split('"').next(),
+        _ => line.split_whitespace().next()?.rsplit('/').next(),
+    });
+    let names = names.filter(|name| *name != "NAME");
+    let mut names: Vec<String> = names.map(str::to_owned).collect();
+    names.sort();
+    names
+}
+
+// Proves K24.
+#[test]
+fn a_namespace_narrows_every_selection_in_every_format() {
+    let case = shop();
+    let selections: [(&str, &[&str], i32); 12] = [
+        ("", &["app", "password", "secrets", "shop"], 0),
+        (" --apply", &["app", "password", "secrets", "shop"], 0),
+        (" /registry/configmaps/shop/app", &["app"], 0),
+        (" /registry/configmaps", &["app", "secrets"], 0),
+        (" --prefix /registry/config", &["app", "secrets"], 0),
+        (" --apply cm/app", &["app"], 0),
+        (" cm secrets", &["secrets"], 0),
+        (" cm/app /registry/secrets", &["app", "password"], 0),
+        (" cm/app /registry/configmaps/other/far", &["app"], 1),
+        (" /registry/configmaps/other/far", &[], 1),
+        (" /registry/configmaps/shop/ap", &[], 1),
+        (" confgmap/app", &[], 1),
+    ];
+    for format in ["yaml", "json", "keys", "table"] {
+        for (selection, expected, status) in selections {
+            let output = get(&case, &format!("-n shop -o {format}{selection}"));
+            assert_eq!(names(&output, format), expected, "{output}");
+            assert_eq!(output.code(), Some(status), "{output}");
+            assert_eq!(output.stderr.is_empty(), status == 0, "{output}");
+        }
+        let output = get(&case, &format!("-n nowhere -o {format}"));
+        assert_eq!((output.code(), &*output.text()), (Some(1), ""), "{output}");
+    }
+    let raw = get(&case, &format!("-n shop -o raw {APP}")).expect_success();
+    assert_eq!(objects(&raw)[0]["metadata"]["uid"], "configmaps/shop/app");
+    for line in ["-n shop -o raw", "--apply -o raw", "-A -n shop"] {
+        let output = get(&case, line);
+        assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
+    }
+    let everywhere = get(&case, "cm -A -o keys").expect_success();
+    assert_eq!(names(&everywhere, "keys"), ["app", "far", "secrets"]);
+    // A key takes precedence over a kind.
+    let plain = get(&case, "jobs queue -o keys").expect_success();
+    assert_eq!(plain.text(), "jobs\nqueue\n");
+    let table = get(&case, "jobs -o table").expect_failure();
+    assert!(table.stderr.contains("left out of the table"), "{table}");
+}
+
+// Proves K4.
+#[test]
+fn a_custom_kind_with_a_built_in_name_is_not_treated_as_built_in() {
+    let kinds = "ConfigMap CustomResourceDefinition Deployment Event IPAddress Job Lease Node \
+                 PersistentVolume Pod Secret Service";
+    let spec = json!({
+        "clusterIP": "10.0.0.1", "nodeName": "a", "selector": {"a": "b"},
+        "claimRef": {"uid": "1"}, "template": {"metadata": {}},
+    });
+    let content = json!({
+        "spec": spec, "type": "kubernetes.io/service-account-token", "data": {"a": "b"},
+        "status": {"phase": "Failed", "conditions": [{"type": "Failed", "status": "True"}]},
+    });
+    let path = |kind: &str| format!("example.com/{}s/shop/kube-root-ca.crt", kind.to_lowercase());
+    let custom = |kind| object(&path(kind), "example.com/v1alpha1", kind, content.clone());
+    let mut stored: Vec<_> = kinds.split(' ').map(custom).collect();
+    // Neither a custom owner nor a custom Service recreates a built-in object.
+    for (owner, kind) in [("Deployment", "ReplicaSet"), ("Node", "ControllerRevision")] {
+        let owner = json!({
+            "apiVersion": "example.com/v1alpha1", "kind": owner, "uid": path(owner),
+            "name": "kube-root-ca.crt", "controller": true,
+        });
+        let owned = json!({"metadata": {"ownerReferences": [owner]}});
+        let path = format!("{}s/shop/owned", kind.to_lowercase());
+        stored.push(object(&path, "apps/v1", kind, owned));
+    }
+    let endpoints = "services/endpoints/shop/kube-root-ca.crt";
+    stored.push(object(endpoints, "v1", "Endpoints", json!({})));
+    let case = cluster(&stored);
+    for scope in ["-n shop", "--apply"] {
+        let output = get(&case, &format!("{scope} -o json")).expect_success();
+        let printed = objects(&output);
+        assert_eq!((printed.len(), &*output.stderr), (stored.len(), ""));
+        let is_custom = |object: &&Value| object["apiVersion"] == "example.com/v1alpha1";
+        let custom: Vec<_> = printed.iter().filter(is_custom).collect();
+        assert_eq!(custom.len(), kinds.split(' ').count());
+        for object in custom {
+            assert_eq!(
+                (&object["spec"], &object["data"]),
+                (&spec, &content["data"])
+            );
+        }
+    }
+    let table = get(&case, "/registry/example.com/nodes -o table").expect_success();
+    let headers: Vec<_> = table.text().split_whitespace().map(str::to_owned).collect();
+    assert_eq!(headers[..3], ["NAMESPACE", "NAME", "AGE"]);
+}
+
+// Proves K4, K13.
+#[test]
+fn finished_jobs_and_pods_do_not_run_again_unannounced() {
+    let job = |name: &str, condition: &str, status: &str| {
+        let status = json!({"status": {"conditions": [{"type": condition, "status": status}]}});
+        object(&format!("jobs/shop/{name}"), "batch/v1", "Job", status)
+    };
+    let pod = |name: &str, phase: &str| {
+        let status = json!({"status": {"phase": phase}});
+        object(&format!("pods/shop/{name}"), "v1", "Pod", status)
+    };
+    let finished = [
+        job("migrate", "Complete", "True"),
+        job("broken", "Failed", "True"),
+        pod("once", "Succeeded"),
+        pod("evicted", "Failed"),
+    ];
+    let live = [
+        job("active", "Complete", "False"),
+        job("paused", "Suspended", "True"),
+        pod("web", "Running"),
+    ];
+    let case = cluster(&[&finished[..], &live].concat());
+    let output = get(&case, "-n shop").expect_success();
+    assert_eq!(names(&output, "yaml"), ["active", "paused", "web"]);
+    let all = get(&case, "-n shop --all").expect_success();
+    assert_eq!(names(&all, "yaml").len(), finished.len() + live.len());
+    for (key, _) in &finished {
+        assert!(output.stderr.contains(key), "{output}");
+        assert!(all.stderr.contains(key), "{all}");
+    }
+    get(&case, "--apply job/migrate").expect_failure();
+    let files = case.sh("boltfs -r -o k8s=apply db mnt; cd mnt/.etcd/registry
+         grep -rl ^leftOut jobs pods | sort; cd - >/dev/null; boltfs umount mnt");
+    let expected = "jobs/shop/broken.yaml\njobs/shop/migrate.yaml\n\
+                    pods/shop/evicted.yaml\npods/shop/once.yaml\n";
+    assert_eq!(files.expect_success().text(), expected);
+}
+
+// Proves K24.
+#[test]
+fn a_table_survives_a_long_cell_and_an_unreadable_first_row() {
+    let message = "m".repeat(70_000);
+    let case = cluster(&[
+        ("/registry/events/shop/a".to_owned(), json!("no object")),
+        object("events/shop/b", "v1", "Event", json!({"message": message})),
+    ]);
+    let table = get(&case, "events -o table").expect_success().text();
+    let rows: Vec<&str> = table.lines().collect();
+    assert!(rows[1].contains("(cannot be read)"), "{}", rows[1]);
+    assert_eq!(rows[0].find("MESSAGE"), rows[2].find(&message));
+}
+
+// Proves K24.
+#[test]
+fn a_request_for_kubectl_prints_the_command_that_answers_it() {
+    let case = shop();
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/encryption.yaml");
+    fs::copy(keys, case.join("it's keys")).expect("the key file can be copied");
+    // A shell splits the printed command into its words.
+    let words = |line: &str| {
+        let output = case.sh(&format!("boltfs etcd {line}"));
+        assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
+        let command = output.stderr.lines().last().expect("a command");
+        let words = case.sh(&format!("printf '%s|' {command}")).expect_success();
+        words.text().replace("boltfs|etcd|shell|db|", "")
+    };
+    for (line, expected) in [
+        ("get db all", "get|all|-A"),
+        ("get db cm -A -o wide", "get|cm|-A|-o|wide"),
+        (
+            "get db cm,all -n shop -o keys",
+            "get|cm,all|-n|shop|-o|name",
+        ),
+        ("get db cm -l 'a in (b, c)'", "get|cm|-A|-l|a in (b, c)"),
+        ("get db -n shop -l '!a'", "get|all|-n|shop|-l|!a"),
+        (
+            "get db cm --field-selector a=b",
+            "get|cm|-A|--field-selector|a=b",
+        ),
+        (
+            "get db cm far -o jsonpath='{.data[\"$a\"]}{.b[*]}'",
+            "get|cm/far|-n|other|-o|jsonpath={.data[\"$a\"]}{.b[*]}",
+        ),
+        ("get db describe cm app", "describe|cm/app|-n|shop"),
+        ("describe -n shop db cm", "describe|cm|-n|shop"),
+        ("describe db ns/shop", "describe|ns/shop"),
+        (
+            &format!("describe db {APP}"),
+            "describe|configmaps/app|-n|shop",
+        ),
+        (
+            "describe db /registry/secrets/shop",
+            "describe|secrets|-n|shop",
+        ),
+    ] {
+        assert_eq!(words(line), format!("--|kubectl|{expected}|"), "{line}");
+    }
+    let options = "--revision 4 --encryption-config \"it's keys\" --ignore-wal --wait 3";
+    assert_eq!(
+        words(&format!("get db all {options}")),
+        "--revision|4|--encryption-config|it's keys|--ignore-wal|--wait|3|--|kubectl|get|all|-A|"
+    );
+    let unknown = get(&case, "cm -o xml");
+    assert!(
+        unknown.stderr.contains("possible values: yaml"),
+        "{unknown}"
+    );
+}
