@@ -291,13 +291,13 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "bring a whole cluster",
         // What is encrypted is left out, and the exit status says so.
         "set +o pipefail",
-        "kubectl apply -f -=grep 'kind: CustomResourceDefinition'",
+        "kubectl apply --server-side --force-conflicts -f -=grep 'kind: CustomResourceDefinition'",
         "",
     ),
     (
         "bring one namespace",
         "set +o pipefail",
-        "kubectl apply -f -=grep 'kind: ConfigMap'",
+        "kubectl apply --server-side -f -=grep 'kind: ConfigMap'",
         "",
     ),
     (

@@ -66,7 +66,7 @@ fn recipes_bring_a_lost_cluster_into_a_living_one() {
 
     // The files of a mount say the same.
     let mount = recipe("boltfs -r -o k8s=apply db mnt");
-    let apply = recipe("kubectl apply -R -f");
+    let apply = recipe("kubectl apply --server-side -R -f");
     let files = "mnt/.etcd/registry/configmaps/shop";
     typed(&format!(
         "mkdir mnt; {mount} && {apply} {files} && kubectl diff -R -f {files}"
