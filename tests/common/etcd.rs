@@ -194,12 +194,15 @@ impl Etcd {
         self.wait_for_exit();
     }
 
+    /// Returns true if the process has ended.
+    pub fn has_exited(&mut self) -> bool {
+        self.child.try_wait().expect("it is our child").is_some()
+    }
+
     /// Waits until the process has ended. Returns its log.
     #[track_caller]
     pub fn wait_for_exit(mut self) -> String {
-        wait_until("etcd exits", Duration::from_secs(60), || {
-            self.child.try_wait().expect("it is our child").is_some()
-        });
+        wait_until("etcd exits", Duration::from_secs(60), || self.has_exited());
         self.log()
     }
 

@@ -20,7 +20,7 @@ mod recovery;
 mod refused;
 pub mod replayed;
 mod restored;
-mod traffic;
+pub mod traffic;
 mod undelete;
 
 #[test]

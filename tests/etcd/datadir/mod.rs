@@ -1,6 +1,6 @@
 //! Commands on etcd's data directory lose no acknowledged write, and nothing undoes their result.
 
-mod cluster;
+pub mod cluster;
 mod commands;
 mod full;
 mod generations;
