@@ -23,6 +23,7 @@ mod kubernetes;
 mod locked_out;
 mod mounted;
 mod moved_keys;
+mod no_start;
 mod queries;
 mod salvaged;
 mod store;

@@ -4,6 +4,7 @@
 //! and runs them on each.
 
 mod recipes;
+mod repaired;
 mod server;
 
 use std::collections::BTreeMap;

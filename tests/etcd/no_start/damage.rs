@@ -1,0 +1,158 @@
+//! Simulated damage to the files of a data directory.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use crate::common::Rng;
+
+pub const PAGE: usize = 4096;
+
+/// A data directory to damage.
+pub struct Victim(pub PathBuf);
+
+impl Victim {
+    pub fn db(&self) -> PathBuf {
+        self.0.join("member/snap/db")
+    }
+
+    /// Returns the WAL segments, oldest first.
+    pub fn segments(&self) -> Vec<PathBuf> {
+        self.files("member/wal", "wal")
+    }
+
+    /// Returns the last WAL segment.
+    pub fn wal(&self) -> PathBuf {
+        self.segments().pop().expect("a WAL segment")
+    }
+
+    /// Returns the raft snapshots, oldest first.
+    pub fn snaps(&self) -> Vec<PathBuf> {
+        self.files("member/snap", "snap")
+    }
+
+    fn files(&self, directory: &str, extension: &str) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.0.join(directory)).expect("the directory exists");
+        let paths = entries.map(|entry| entry.expect("an entry").path());
+        let paths = paths.filter(|path| path.extension().is_some_and(|e| e == extension));
+        let mut paths: Vec<_> = paths.collect();
+        paths.sort();
+        paths
+    }
+
+    /// Returns the offset and the bytes of each record of the last WAL segment.
+    fn records(&self) -> Vec<(usize, Vec<u8>)> {
+        let file = File::open(self.wal()).expect("the segment opens");
+        let (mut records, mut at, mut head) = (Vec::new(), 0, [0; 8]);
+        while file.read_exact_at(&mut head, at as u64).is_ok() && head != [0; 8] {
+            let length = (u64::from_le_bytes(head) << 8 >> 8) as usize;
+            let mut record = vec![0; 8 + length.next_multiple_of(8)];
+            let read = file.read_exact_at(&mut record, at as u64);
+            read.expect("a whole record");
+            let next = at + record.len();
+            records.push((at, record));
+            at = next;
+        }
+        records
+    }
+
+    /// Returns the offsets of the WAL records of more than 300 bytes, which are writes.
+    pub fn writes(&self) -> Vec<usize> {
+        let long = self.records().into_iter().filter(|r| r.1.len() > 300);
+        long.map(|(at, _)| at).collect()
+    }
+
+    /// Returns the offset and the length of the first WAL record that contains `text`.
+    pub fn record_with(&self, text: &str) -> (usize, usize) {
+        let mut records = self.records().into_iter();
+        let found = records.find(|(_, bytes)| contains(bytes, text));
+        let (at, bytes) = found.expect("the WAL has the text");
+        (at, bytes.len())
+    }
+
+    /// Changes one byte of the first WAL record that contains `text`.
+    pub fn garble_record(&self, text: &str) {
+        let (at, length) = self.record_with(text);
+        flip(&self.wal(), at + length / 2);
+    }
+
+    /// Appends the start of a record whose other sectors never reached the disk.
+    pub fn append_torn_record(&self) {
+        let mut records = self.records();
+        let (at, last) = records.pop().expect("a record");
+        // A record of 4,096 bytes: an entry with a checksum and 4,085 bytes of data.
+        let head = [
+            0x08, 0x02, 0x10, 0x81, 0x81, 0x81, 0x81, 0x01, 0x1a, 0xf5, 0x1f,
+        ];
+        let torn = [&4096_u64.to_le_bytes()[..], &head, &[b'x'; 100]].concat();
+        poke(&self.wal(), at + last.len(), &torn);
+    }
+
+    /// Zeroes each page of the database, used or free, that contains `text`.
+    pub fn zero_pages_with(&self, text: &str) {
+        let mut bytes = fs::read(self.db()).expect("the database is readable");
+        let pages = bytes.chunks_mut(PAGE).filter(|page| contains(page, text));
+        assert_ne!(pages.map(|page| page.fill(0)).count(), 0, "no {text}");
+        fs::write(self.db(), bytes).expect("the database is writable");
+    }
+
+    pub fn zero_meta_pages(&self) {
+        poke(&self.db(), 0, &[0; 2 * PAGE]);
+    }
+
+    /// Replaces the database by an earlier copy.
+    pub fn roll_back(&self, earlier: &Path) {
+        fs::copy(earlier, self.db()).expect("the database is writable");
+    }
+
+    /// Imitates a disk that lost writes: `percent` of the pages that changed since an earlier copy
+    /// get the content of that copy, or zeros.
+    pub fn lose_pages(&self, earlier: &Path, rng: &mut Rng, percent: usize, zeroed: bool) {
+        let mut new = fs::read(self.db()).expect("the database is readable");
+        let mut old = fs::read(earlier).expect("the copy is readable");
+        old.resize(new.len(), 0);
+        let pages = (2..new.len() / PAGE).map(|page| page * PAGE..(page + 1) * PAGE);
+        let changed = pages.filter(|page| new[page.clone()] != old[page.clone()]);
+        let mut changed: Vec<_> = changed.collect();
+        for _ in 0..(changed.len() * percent).div_ceil(100) {
+            let page = changed.swap_remove(rng.below(changed.len()));
+            match zeroed {
+                true => new[page].fill(0),
+                false => new[page.clone()].copy_from_slice(&old[page]),
+            }
+        }
+        fs::write(self.db(), new).expect("the database is writable");
+    }
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).any(|w| w == text.as_bytes())
+}
+
+fn open(path: &Path) -> File {
+    let file = File::options().read(true).write(true).open(path);
+    file.expect("the file is writable")
+}
+
+/// Overwrites a part of a file.
+pub fn poke(path: &Path, at: usize, bytes: &[u8]) {
+    let written = open(path).write_all_at(bytes, at as u64);
+    written.expect("the file is writable");
+}
+
+/// Inverts one byte of a file.
+pub fn flip(path: &Path, at: usize) {
+    let mut byte = [0];
+    let read = open(path).read_exact_at(&mut byte, at as u64);
+    read.expect("the file has the byte");
+    poke(path, at, &[!byte[0]]);
+}
+
+pub fn truncate(path: &Path, length: usize) {
+    let truncated = open(path).set_len(length as u64);
+    truncated.expect("the file is writable");
+}
+
+pub fn remove(path: &Path) {
+    fs::remove_file(path).expect("the file exists");
+}

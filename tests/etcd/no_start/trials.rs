@@ -1,0 +1,275 @@
+//! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
+//!
+//! For a longer run with other loads and other damage:
+//! `BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd no_start::trials -- --nocapture`.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::damage::{PAGE, Victim, flip, poke, remove, truncate};
+use super::load::{Load, Source};
+use super::{Site, assert_exact, assert_healthy, boltfs, leaves_alone, quoted, wrong_values};
+use crate::common::Rng;
+use crate::common::rng::seeded;
+
+/// A copy of a [`Source`], in the directory `d`.
+struct Trial<'a> {
+    site: &'a Site,
+    source: &'a Source,
+    d: Victim,
+}
+
+/// The result of a repair, judged by etcd.
+struct Repaired {
+    /// `repair` exited with 0.
+    is_proved: bool,
+    wrong_keys: Vec<String>,
+    report: String,
+}
+
+impl<'a> Trial<'a> {
+    fn new(site: &'a Site, source: &'a Source) -> Trial<'a> {
+        site.copy(source.name, "d");
+        let d = Victim(site.case.join("d"));
+        Trial { site, source, d }
+    }
+
+    /// Returns the copy of the database from `steps` before the end.
+    fn earlier(&self, steps: usize) -> PathBuf {
+        let name = format!("{}.db-{steps}", self.source.name);
+        self.site.case.join(&name)
+    }
+
+    /// Makes the database need the last 40 steps of the WAL. Returns the offset of a write that is
+    /// long before them.
+    fn lag(&self) -> usize {
+        self.d.roll_back(&self.earlier(40));
+        self.d.writes()[200]
+    }
+
+    fn last_write(&self) -> usize {
+        self.d.writes().pop().expect("a write")
+    }
+
+    /// Repairs `d`, and checks what must hold after every repair.
+    #[track_caller]
+    fn repair(&self) -> Repaired {
+        let output = boltfs(&self.site.case, "repair d");
+        assert!(matches!(output.code(), Some(0 | 1)), "{output}");
+        // Shown if the test fails.
+        println!("{output}");
+        assert_healthy(&self.site.case, "d");
+        let (keys, revision) = self.site.serve("d");
+        if output.is_success() {
+            assert_exact(&self.source.keys, &keys);
+            assert!(revision >= self.source.revision, "{output}");
+        } else {
+            assert!(revision > self.source.revision, "{output}");
+        }
+        Repaired {
+            is_proved: output.is_success(),
+            wrong_keys: wrong_values(&self.source.keys, &keys),
+            report: output.to_string(),
+        }
+    }
+}
+
+/// The least that `repair` must achieve.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Cure {
+    /// All keys, and exit status 0.
+    Proved,
+    /// All keys, but exit status 1: the files cannot show that nothing is missing.
+    Unprovable,
+    /// All keys.
+    Complete,
+    /// A directory that etcd starts from.
+    Partial,
+    /// Nothing, without `--force`.
+    Refused,
+}
+
+use Cure::{Complete, Partial, Proved, Refused, Unprovable};
+
+/// A name, the damage, whether etcd has one message for it that `check` must quote, and the cures
+/// with a whole and with a recent WAL.
+type Kind = (&'static str, fn(&Trial<'_>), bool, [Cure; 2]);
+
+const WAL_KINDS: &[Kind] = &[
+    (
+        "the last WAL record is garbled",
+        |t| flip(&t.d.wal(), t.last_write() + 200),
+        true,
+        [Complete; 2],
+    ),
+    (
+        "an old WAL record is garbled",
+        |t| flip(&t.d.wal(), t.lag() + 200),
+        true,
+        [Proved; 2],
+    ),
+    (
+        "a page of the WAL is zeroed",
+        |t| poke(&t.d.wal(), t.lag() / PAGE * PAGE, &[0; PAGE]),
+        false,
+        [Proved; 2],
+    ),
+    (
+        "the WAL has zeros from the start of a record",
+        |t| poke(&t.d.wal(), t.lag(), &[0; 512]),
+        false,
+        [Proved; 2],
+    ),
+    (
+        "the WAL ends before the database",
+        |t| truncate(&t.d.wal(), t.d.writes().into_iter().nth_back(9).unwrap()),
+        false,
+        [Unprovable; 2],
+    ),
+    (
+        "the WAL segment is empty",
+        |t| truncate(&t.d.wal(), 0),
+        true,
+        [Unprovable; 2],
+    ),
+    (
+        "the WAL segment is gone",
+        |t| remove(&t.d.wal()),
+        false,
+        [Unprovable; 2],
+    ),
+    (
+        "the WAL directory is gone",
+        |t| fs::remove_dir_all(t.d.0.join("member/wal")).unwrap(),
+        false,
+        [Unprovable; 2],
+    ),
+];
+
+const DATABASE_KINDS: &[Kind] = &[
+    (
+        "the database is older than the last raft snapshot",
+        |t| t.d.roll_back(&t.earlier(900)),
+        true,
+        [Proved; 2],
+    ),
+    (
+        "the database is gone",
+        |t| remove(&t.d.db()),
+        true,
+        [Proved, Refused],
+    ),
+    (
+        "the database is empty",
+        |t| truncate(&t.d.db(), 0),
+        true,
+        [Proved, Refused],
+    ),
+    (
+        "both meta pages are zeroed",
+        |t| t.d.zero_meta_pages(),
+        true,
+        [Proved, Complete],
+    ),
+    (
+        "the database is truncated",
+        |t| truncate(&t.d.db(), 100 * PAGE),
+        false,
+        [Proved, Partial],
+    ),
+    (
+        "many pages are stale",
+        |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(1), 70, false),
+        false,
+        [Proved, Partial],
+    ),
+    (
+        "many pages are zeroed",
+        |t| t.d.lose_pages(&t.earlier(160), &mut Rng::new(2), 70, true),
+        false,
+        [Proved, Partial],
+    ),
+];
+
+/// Tries every kind on a source. `column` selects the cure.
+fn try_kinds(site: &Site, source: &Source, column: usize) {
+    assert_healthy(&site.case, source.name);
+    for (name, damage, has_message, cures) in WAL_KINDS.iter().chain(DATABASE_KINDS) {
+        println!("== {name}");
+        let (trial, cure) = (Trial::new(site, source), cures[column]);
+        damage(&trial);
+        let report = site.rejected("d");
+        assert!(!has_message || !quoted(&report).is_empty(), "{report}");
+        if cure == Refused {
+            leaves_alone(&site.case, "d", 1, "repair d");
+            continue;
+        }
+        assert!(report.contains("boltfs repair"), "{name}: {report}");
+        let result = trial.repair();
+        let is_complete = result.wrong_keys.is_empty();
+        let is_cured = match cure {
+            Proved => result.is_proved,
+            Unprovable => is_complete && !result.is_proved,
+            Complete => is_complete,
+            Partial | Refused => true,
+        };
+        let (wrong, report) = (result.wrong_keys, result.report);
+        assert!(is_cured, "{name}: not {cure:?}; wrong: {wrong:?}\n{report}");
+    }
+}
+
+#[test]
+fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
+    seeded(1, |_, rng| {
+        let site = Site::new();
+        try_kinds(&site, &Load::new(rng).with_whole_wal(&site), 0);
+    });
+}
+
+#[test]
+fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
+    seeded(1, |_, rng| {
+        let site = Site::new();
+        try_kinds(&site, &Load::new(rng).with_recent_wal(&site), 1);
+    });
+}
+
+/// Imitates a power failure on a disk that ignores `fsync`.
+fn cut_power(trial: &Trial<'_>, rng: &mut Rng) {
+    let earlier = trial.earlier(*rng.pick(&[40, 40, 160, 400]));
+    let percent = *rng.pick(&[3, 10, 30, 70]);
+    match rng.below(5) {
+        0 => poke(&trial.d.db(), 0, &fs::read(earlier).unwrap()[..2 * PAGE]),
+        mode => trial.d.lose_pages(&earlier, rng, percent, mode == 1),
+    }
+}
+
+#[test]
+fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() {
+    const CUTS: usize = 40;
+    seeded(1, |seed, rng| {
+        let site = Site::new();
+        let source = Load::new(rng).with_recent_wal(&site);
+        let (mut damaged, mut exact) = (0, 0);
+        for number in 0..CUTS {
+            println!("== power failure {number}");
+            let trial = Trial::new(&site, &source);
+            cut_power(&trial, &mut Rng::new(rng.next()));
+            let check = boltfs(&site.case, "check d");
+            if check.is_success() {
+                assert_exact(&source.keys, &site.serve("d").0);
+                continue;
+            }
+            assert_eq!(check.code(), Some(1), "{check}");
+            site.verify_quote("d", &check.text());
+            // Damage that etcd does not notice yet is repaired, too, but is not counted.
+            let is_damaged = site.keys_if_started("d").as_ref() != Some(&source.keys);
+            let is_exact = trial.repair().wrong_keys.is_empty();
+            damaged += usize::from(is_damaged);
+            exact += usize::from(is_damaged && is_exact);
+        }
+        println!("seed {seed}: {exact} of {damaged} repairs are exact");
+        assert!(damaged >= CUTS / 2, "only {damaged} were damaged");
+        assert!(exact * 100 >= damaged * 70, "{exact} of {damaged} exact");
+    });
+}
