@@ -56,7 +56,6 @@ impl Summary {
 
         // Init containers run in order, so those after the first unfinished one do not count.
         let init = pod.items_at(&["status", "initContainerStatuses"]);
-        let has_succeeded = |status: &Node| exit_code(status) == Some(0);
         let blocked = init
             .iter()
             .position(|status| !has_succeeded(status) && !is_started(&status));
@@ -88,16 +87,11 @@ impl Summary {
 /// Returns the status that the regular containers give the Pod; `None` if all are running.
 fn main_status(pod: &Node, statuses: &[Node]) -> Option<String> {
     let first = statuses.iter().find_map(problem)?;
-    if first != "Completed" {
-        return Some(first);
-    }
-    let is_running = statuses.iter().any(is_ready);
-    let has_failed = |status: &&Node| exit_code(status).is_some_and(|code| code != 0);
-    Some(match statuses.iter().find(has_failed).and_then(problem) {
-        _ if is_running && has_condition(pod, "Ready") => "Running".to_owned(),
-        Some(failure) => failure,
-        None if is_running => "NotReady".to_owned(),
-        None => first,
+    let is_partly_done = first == "Completed" && statuses.iter().any(is_ready);
+    Some(match (is_partly_done, has_condition(pod, "Ready")) {
+        (true, true) => "Running".to_owned(),
+        (true, false) => "NotReady".to_owned(),
+        (false, _) => first,
     })
 }
 
@@ -141,10 +135,9 @@ fn problem(status: &Node) -> Option<String> {
     )
 }
 
-/// Returns the exit code of a terminated container.
-fn exit_code(status: &Node) -> Option<i64> {
-    let ended = status.at(&["state", "terminated"])?;
-    Some(number(ended, &["exitCode"]))
+fn has_succeeded(status: &Node) -> bool {
+    let ended = status.at(&["state", "terminated"]);
+    ended.is_some_and(|ended| number(ended, &["exitCode"]) == 0)
 }
 
 fn is_ready(status: &Node) -> bool {
