@@ -1,6 +1,7 @@
 //! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
 
 mod json;
+mod members;
 
 use std::path::{Path, PathBuf};
 
@@ -31,6 +32,9 @@ const ERRORS: u8 = 1;
 
 /// Check a database for corruption
 ///
+/// With several etcd data directories, compares the members of one cluster: prints the member to
+/// continue with, and where the members have diverged.
+///
 /// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs check db")]
@@ -38,6 +42,10 @@ pub struct CheckArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
     database: PathBuf,
+
+    /// Data directories of other members of the same etcd cluster
+    #[arg(value_name = "DIR", conflicts_with_all = ["meta", "ignore_wal", "include_uncommitted"])]
+    members: Vec<PathBuf>,
 
     /// Check the state of this meta page, 0 or 1 (default: the newer one)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=1))]
@@ -64,6 +72,10 @@ impl CheckArgs {
     /// # Errors
     /// The file cannot be opened or locked, or was truncated during the check.
     pub fn run(self) -> Result<u8> {
+        if !self.members.is_empty() {
+            let paths = [vec![self.database], self.members].concat();
+            return members::run(&paths, &self.wal.opening(&self.lock), self.json);
+        }
         let path = &*self.database;
         let keys = read_keys(&self.keys.key_files)?;
         let mut options = self.wal.opening(&self.lock);

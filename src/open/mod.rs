@@ -7,6 +7,7 @@
 mod copies;
 mod data_dir;
 mod etcd;
+mod member;
 mod opened;
 mod options;
 mod store;
@@ -16,6 +17,7 @@ pub use copies::{in_use, salvaged};
 pub use copies::{salvage, snapshot};
 pub use data_dir::peek;
 pub use etcd::verify_etcd;
+pub use member::{MemberFiles, find_member, member_files};
 pub use opened::{Opened, open, to_check, to_replace};
 pub use options::{Access, Options, WalMode};
 pub use store::transaction;

@@ -1,5 +1,7 @@
 //! Clusters of three members, from the crash to the cluster that runs again.
 
+mod compared;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;

@@ -1,0 +1,226 @@
+//! The result of comparing data directories, and the advice that follows from it.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::etcd::membership::compare::member::MemberState;
+use crate::etcd::membership::compare::{Choice, Comparison};
+use crate::etcd::mvcc::append::last_revision;
+use crate::host::failure::Failure;
+use crate::view::plural::{count, subject};
+
+/// The result of checking one directory by itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// etcd starts from the directory with all its data.
+    Sound,
+    /// The directory is damaged. Holds the causes, as sentences.
+    Damaged(Vec<String>),
+    /// The directory is in use or unreadable.
+    Unchecked(Failure),
+}
+
+impl Verdict {
+    /// Returns the verdict in one word.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Verdict::Sound => "sound",
+            Verdict::Damaged(_) => "damaged",
+            Verdict::Unchecked(_) => "unchecked",
+        }
+    }
+
+    /// Returns the reasons for the verdict, as sentences.
+    pub fn reasons(&self) -> Vec<String> {
+        match self {
+            Verdict::Sound => Vec::new(),
+            Verdict::Damaged(causes) => causes.clone(),
+            Verdict::Unchecked(failure) => vec![failure.to_string()],
+        }
+    }
+}
+
+/// The facts about one directory. A field is `None` if the file that has it is unreadable.
+pub(super) struct Directory<'a> {
+    pub path: &'a Path,
+    pub id: Option<u64>,
+    pub name: Option<String>,
+    /// The highest raft index that the directory alone shows to be committed.
+    pub committed: u64,
+    /// The revision of the database file, without the WAL.
+    pub revision: Option<i64>,
+    pub verdict: Verdict,
+}
+
+impl<'a> Directory<'a> {
+    /// Describes `members[number]`. Its name may be known only to another member.
+    pub fn new(
+        path: &'a Path,
+        members: &[MemberState<'_>],
+        number: usize,
+        verdict: Verdict,
+    ) -> Self {
+        let state = &members[number];
+        let mut listed = members.iter().flat_map(MemberState::members);
+        let named = listed.find(|member| Some(member.id) == state.id() && !member.name.is_empty());
+        Directory {
+            path,
+            id: state.id(),
+            name: named.map(|member| member.name),
+            committed: state.committed(),
+            revision: state
+                .database
+                .and_then(|database| last_revision(database).ok()),
+            verdict,
+        }
+    }
+}
+
+/// The directories in the order of the command line, and their comparison.
+pub(super) struct MembersReport<'a> {
+    pub cluster_id: Option<u64>,
+    pub directories: Vec<Directory<'a>>,
+    pub comparison: Comparison,
+}
+
+impl MembersReport<'_> {
+    /// Returns the path of a directory as it is typed in a shell.
+    pub fn shown(&self, number: usize) -> String {
+        self.directories[number].path.maybe_quote().to_string()
+    }
+
+    /// Returns the command that creates a new cluster from the chosen member.
+    pub fn command(&self, choice: &Choice) -> String {
+        let flag = match choice.tail.is_needed() {
+            true => " --include-uncommitted",
+            false => "",
+        };
+        format!(
+            "boltfs repair {} --force-new-cluster{flag}",
+            self.shown(choice.member)
+        )
+    }
+
+    /// Returns the voting members that have no readable WAL among the directories.
+    pub fn missing_voters(&self, choice: &Choice) -> Vec<u64> {
+        let is_missing = |&id: &u64| self.directories.iter().all(|given| given.id != Some(id));
+        choice.voters.iter().copied().filter(is_missing).collect()
+    }
+
+    /// Returns true if the sound members are a quorum, and can simply be started.
+    pub fn has_quorum(&self, choice: &Choice) -> bool {
+        let sound = self
+            .directories
+            .iter()
+            .filter(|d| d.verdict == Verdict::Sound);
+        let voters = sound.filter(|given| given.id.is_some_and(|id| choice.voters.contains(&id)));
+        voters.count() > choice.voters.len() / 2
+    }
+
+    /// Returns the next steps, one per line.
+    pub fn advice(&self) -> Vec<String> {
+        let Some(choice) = &self.comparison.choice else {
+            return vec!["No directory has a readable raft index, so none can be chosen. Run boltfs check on each one alone.".to_owned()];
+        };
+        let mut lines = vec![self.reason(choice)];
+        lines.extend(self.doubts(choice));
+        lines.extend(self.tail(choice));
+        let command = self.command(choice);
+        if self.has_quorum(choice) && !self.comparison.has_diverged() {
+            let replace = match self.directories.iter().all(|d| d.verdict == Verdict::Sound) {
+                true => "",
+                false => ", and replace the others with etcdctl member remove and member add",
+            };
+            lines.push(format!(
+                "The sound members are a quorum. If they can reach each other, start them{replace}."
+            ));
+            lines.push(format!("Otherwise stop all members, and run: {command}"));
+        } else {
+            lines.push(format!("Stop all members, and run: {command}"));
+        }
+        lines
+    }
+
+    fn reason(&self, choice: &Choice) -> String {
+        let (shown, positions) = (self.shown(choice.member), &self.comparison.positions);
+        if !choice.passed_over.is_empty() {
+            let others: Vec<_> = choice.passed_over.iter().map(|&n| self.shown(n)).collect();
+            return format!(
+                "Continue with {shown}. Further ahead, but not exactly repairable or different \
+                 from the majority: {}. The latest writes may be only there.",
+                others.join(", ")
+            );
+        }
+        let is_level = |&n: &usize| n != choice.member && positions[n] == positions[choice.member];
+        let level: Vec<_> = (0..positions.len())
+            .filter(is_level)
+            .map(|n| self.shown(n))
+            .collect();
+        let level = match level.is_empty() {
+            true => String::new(),
+            false => format!(", level with {}", level.join(", ")),
+        };
+        format!("Continue with {shown}: it is furthest ahead by last term and index{level}.")
+    }
+
+    /// Lists the reasons why the choice may be wrong.
+    fn doubts(&self, choice: &Choice) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.comparison.has_diverged() {
+            let first = self.comparison.diverged_pairs().next().unwrap_or_default();
+            let [one, other] = first.map(|n| self.shown(n));
+            lines.push(format!(
+                "The members have different data, and boltfs cannot prove which is right. Keep \
+                 all directories, and compare them first: boltfs diff {one} {other}"
+            ));
+        }
+        for (number, position) in self.comparison.positions.iter().enumerate() {
+            if position.is_some_and(|position| position.term.is_none()) {
+                let shown = self.shown(number);
+                lines.push(format!(
+                    "The last term of {shown} is unknown, so it is ranked by its committed index."
+                ));
+            }
+        }
+        let missing = self.missing_voters(choice).len();
+        if missing > choice.voters.len().saturating_sub(1) / 2 {
+            lines.push(format!(
+                "No WAL was read of {missing} of the {}. Those may have acknowledged later writes.",
+                count(choice.voters.len() as u64, "voting member")
+            ));
+        }
+        lines
+    }
+
+    /// Describes the requests after the chosen member's committed index.
+    fn tail(&self, choice: &Choice) -> Option<String> {
+        let tail = choice.tail;
+        let parts = [
+            (tail.committed, "committed, as the other WALs prove"),
+            (
+                tail.undecided,
+                "possibly committed, which the given WALs cannot decide",
+            ),
+            (tail.uncommitted, "not on a quorum, and never acknowledged"),
+        ];
+        let parts = parts.iter().filter(|(requests, _)| *requests > 0);
+        let parts: Vec<_> = parts
+            .map(|(n, what)| format!("{} {what}", subject(*n, "request")))
+            .collect();
+        let effect = match (tail.is_needed(), tail.uncommitted) {
+            (false, _) => "The command below leaves them out",
+            (true, 0) => "Without --include-uncommitted, acknowledged writes can be lost",
+            (true, _) => {
+                "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
+            }
+        };
+        let shown = self.shown(choice.member);
+        (!parts.is_empty()).then(|| {
+            format!(
+                "After the committed index of {shown}, {}. {effect}.",
+                parts.join("; ")
+            )
+        })
+    }
+}

@@ -1,0 +1,111 @@
+//! The text output of `boltfs check DIR1 DIR2 DIR3`.
+
+use std::fmt::Display;
+
+use super::report::MembersReport;
+use crate::etcd::membership::compare::WalDivergence;
+use crate::etcd::membership::compare::records::RecordDivergence;
+use crate::view::plural::count;
+use crate::view::visible;
+
+const HEADINGS: [&str; 8] = [
+    "DIRECTORY",
+    "MEMBER ID",
+    "NAME",
+    "LAST TERM",
+    "LAST INDEX",
+    "COMMITTED",
+    "DB REVISION",
+    "VERDICT",
+];
+
+/// Returns a table of the members, the findings, and the advice.
+pub(super) fn text(report: &MembersReport<'_>) -> String {
+    let mut lines = table(report);
+    lines.push(String::new());
+    for (number, directory) in report.directories.iter().enumerate() {
+        let (shown, reasons) = (report.shown(number), directory.verdict.reasons());
+        lines.extend(reasons.iter().map(|reason| format!("{shown}: {reason}")));
+    }
+    let comparison = &report.comparison;
+    lines.extend(comparison.wals.iter().map(|found| wal_line(report, found)));
+    lines.extend(
+        comparison
+            .records
+            .iter()
+            .map(|found| records_line(report, found)),
+    );
+    lines.extend(report.advice());
+    lines.push(String::new());
+    lines.join("\n")
+}
+
+fn cell(value: Option<impl Display>) -> String {
+    value.map_or("-".to_owned(), |value| value.to_string())
+}
+
+fn table(report: &MembersReport<'_>) -> Vec<String> {
+    let mut rows = vec![HEADINGS.map(str::to_owned)];
+    for (number, directory) in report.directories.iter().enumerate() {
+        let position = report.comparison.positions[number];
+        rows.push([
+            report.shown(number),
+            cell(directory.id.map(|id| format!("{id:x}"))),
+            cell(directory.name.as_deref().map(visible::line)),
+            cell(position.and_then(|position| position.term)),
+            cell(position.map(|position| position.index)),
+            cell(position.map(|_| directory.committed)),
+            cell(directory.revision),
+            directory.verdict.word().to_owned(),
+        ]);
+    }
+    let widths: [usize; HEADINGS.len()] = std::array::from_fn(|column| {
+        let lengths = rows.iter().map(|row| row[column].chars().count());
+        lengths.max().unwrap_or(0)
+    });
+    let lines = rows.iter().map(|row| {
+        let cells = row
+            .iter()
+            .zip(widths)
+            .map(|(cell, width)| format!("{cell:width$}  "));
+        cells.collect::<String>().trim_end().to_owned()
+    });
+    lines.collect()
+}
+
+/// Describes a conflict between two WALs.
+pub(super) fn wal_line(report: &MembersReport<'_>, found: &WalDivergence) -> String {
+    let [ahead, behind] = found.members.map(|number| report.shown(number));
+    let (index, [newer, older]) = (found.index, found.terms);
+    match found.is_split {
+        true => format!(
+            "{ahead} and {behind} have diverged: their WALs have different entries at index \
+             {index} (terms {newer} and {older}), which raft cannot reconcile."
+        ),
+        false => format!(
+            "{behind} has uncommitted entries of term {older} from index {index} on, where {ahead} \
+             has term {newer}. No client had an answer to them, and raft discards them."
+        ),
+    }
+}
+
+/// Describes the differences between two databases.
+pub(super) fn records_line(report: &MembersReport<'_>, found: &RecordDivergence) -> String {
+    let [one, other] = found.members.map(|number| report.shown(number));
+    let keys = found
+        .keys
+        .each_ref()
+        .map(|key| key.as_deref().map(visible::key));
+    let first = match keys {
+        [Some(a), Some(b)] if a == b => format!("the records of {a} differ"),
+        keys => {
+            let [a, b] = keys.map(|key| key.unwrap_or("no record".to_owned()));
+            format!("{one} has {a}, {other} has {b}")
+        }
+    };
+    format!(
+        "{one} and {other} have diverged in {}, first at revision {}: {first}.",
+        count(found.count, "MVCC record"),
+        found.revision
+    )
+}

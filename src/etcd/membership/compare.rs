@@ -1,0 +1,168 @@
+//! Compares the members of one cluster: which one is furthest ahead, which of its last entries are
+//! committed, and where the members have diverged.
+//!
+//! Members are ranked as in a raft election: by the term of the last entry, then by its index. The
+//! length of a WAL means nothing, because a leader that is cut off keeps appending entries.
+
+pub mod member;
+pub mod quorum;
+pub mod records;
+
+use std::cmp::Reverse;
+
+use member::{Health, MemberState, Position};
+use quorum::Tail;
+use records::RecordDivergence;
+
+/// The first raft index at which two WALs have different entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WalDivergence {
+    /// The numbers of the two members. The first is further ahead.
+    pub members: [usize; 2],
+    /// The raft index.
+    pub index: u64,
+    /// The term of each member's entry.
+    pub terms: [u64; 2],
+    /// True if raft cannot resolve the conflict: the members have separate histories. Otherwise
+    /// the second member has uncommitted entries of a deposed leader, which raft overwrites.
+    pub is_split: bool,
+}
+
+/// The result of a comparison. Members are numbered in the order in which they were given.
+#[derive(Debug, Clone)]
+pub struct Comparison {
+    /// The end of each member's raft log; `None` if neither its WAL nor its database is readable.
+    pub positions: Vec<Option<Position>>,
+    /// The conflicts between WALs, at most one for each pair of members.
+    pub wals: Vec<WalDivergence>,
+    /// The differences between intact databases, at most one for each pair of members.
+    pub records: Vec<RecordDivergence>,
+    /// The member to continue with; `None` if no member has a position.
+    pub choice: Option<Choice>,
+}
+
+/// The member to continue with.
+#[derive(Debug, Clone)]
+pub struct Choice {
+    /// The number of the member.
+    pub member: usize,
+    /// The members that are further ahead, but have lost data or differ from the majority.
+    pub passed_over: Vec<usize>,
+    /// The member's requests after its own committed index.
+    pub tail: Tail,
+    /// The member IDs of the voting members; empty if the membership is lost.
+    pub voters: Vec<u64>,
+}
+
+impl Comparison {
+    /// Compares `members`, which must belong to one cluster.
+    pub fn of(members: &[MemberState<'_>]) -> Comparison {
+        let positions: Vec<_> = members.iter().map(|m| position(m, members)).collect();
+        let ranking = rank(members, &positions);
+        let mut comparison = Comparison {
+            positions,
+            wals: Vec::new(),
+            records: Vec::new(),
+            choice: None,
+        };
+        for (place, &ahead) in ranking.iter().enumerate() {
+            for &behind in &ranking[place + 1..] {
+                let pair = [ahead, behind];
+                comparison.wals.extend(wal_divergence(members, pair));
+                comparison.records.extend(records::compare(members, pair));
+            }
+        }
+        comparison.choice = comparison.choose(members, &ranking);
+        comparison
+    }
+
+    /// Returns true if two members have different committed data.
+    pub fn has_diverged(&self) -> bool {
+        self.diverged_pairs().next().is_some()
+    }
+
+    /// Iterates over the pairs of members that have different committed data.
+    pub fn diverged_pairs(&self) -> impl Iterator<Item = [usize; 2]> + '_ {
+        let splits = self.wals.iter().filter(|divergence| divergence.is_split);
+        let records = self.records.iter().map(|divergence| divergence.members);
+        splits.map(|divergence| divergence.members).chain(records)
+    }
+
+    /// Returns true if `member` differs from a majority of the members, which agree among
+    /// themselves.
+    fn is_outvoted(&self, member: usize) -> bool {
+        let differ = |a, b| self.diverged_pairs().any(|p| p == [a, b] || p == [b, a]);
+        let all = 0..self.positions.len();
+        let others: Vec<usize> = all.filter(|&other| differ(member, other)).collect();
+        let agrees = |&one: &usize| others.iter().all(|&other| !differ(one, other));
+        others.len() > self.positions.len() / 2 && others.iter().all(agrees)
+    }
+
+    fn choose(&self, members: &[MemberState<'_>], ranking: &[usize]) -> Option<Choice> {
+        let is_usable = |&n: &usize| members[n].health != Health::Lossy && !self.is_outvoted(n);
+        let place = ranking.iter().position(is_usable).unwrap_or(0);
+        let member = *ranking.get(place)?;
+        let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
+        let voters = members[member].voters();
+        Some(Choice {
+            member,
+            passed_over: ranking[..place].iter().copied().filter(is_ahead).collect(),
+            tail: Tail::of(&members[member], members, &voters),
+            voters,
+        })
+    }
+}
+
+/// Returns the position of `member`. A database of etcd 3.4 has no term, so the term of a database
+/// that is ahead of its WAL comes from a member that is known to have committed the same entry.
+fn position(member: &MemberState<'_>, members: &[MemberState<'_>]) -> Option<Position> {
+    let Position { term, index } = member.position()?;
+    let from_others = || {
+        let has_committed = |other: &&MemberState<'_>| {
+            quorum::proved_index(other, members, &other.voters()) >= index
+        };
+        let mut others = members.iter().filter(has_committed);
+        others.find_map(|other| other.term(index))
+    };
+    let term = term.or_else(from_others);
+    Some(Position { term, index })
+}
+
+/// Returns the numbers of the members that have a position, the furthest ahead first.
+fn rank(members: &[MemberState<'_>], positions: &[Option<Position>]) -> Vec<usize> {
+    let committed = members.iter().map(MemberState::committed).max();
+    let ranked = positions.iter().enumerate().filter_map(|(n, position)| {
+        let Position { term, index } = (*position)?;
+        // Without a term, only the committed index shows whether a member is ahead.
+        let term = term.unwrap_or(if Some(index) == committed {
+            u64::MAX
+        } else {
+            0
+        });
+        let member = &members[n];
+        let is_voter = member.id().is_some_and(|id| member.voters().contains(&id));
+        Some((Reverse((term, index)), member.health, !is_voter, n))
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_unstable();
+    ranked.into_iter().map(|(.., n)| n).collect()
+}
+
+fn wal_divergence(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<WalDivergence> {
+    let [ahead, behind] = pair.map(|n| &members[n]);
+    let mut entries = behind.entries_after(0).filter_map(|own| {
+        let other = ahead.entry(own.index)?;
+        (other != own).then_some((other, own))
+    });
+    let (other, own) = entries.next()?;
+    Some(WalDivergence {
+        members: pair,
+        index: own.index,
+        terms: [other.term, own.term],
+        // A term has one leader, and the winner of an election has every committed entry.
+        is_split: other.term == own.term || own.index <= behind.committed(),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,144 @@
+//! The raft state of one member, from whichever of its WAL and its database is readable.
+
+use crate::bolt::Snapshot;
+use crate::etcd::membership::members::raft;
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::wal::entry::RaftEntry;
+use crate::etcd::wal::read::Wal;
+
+/// The condition of a data directory, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    /// etcd starts from the directory with all its data.
+    Intact,
+    /// The directory is damaged, and a repair is exact.
+    Repairable,
+    /// The directory is damaged, and a repair may lose data.
+    Lossy,
+}
+
+/// The last entry of a raft log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// The term; `None` if only a database of etcd 3.4 has the entry.
+    pub term: Option<u64>,
+    /// The raft index.
+    pub index: u64,
+}
+
+/// The readable parts of one member's data directory.
+pub struct MemberState<'a> {
+    /// The WAL.
+    pub wal: Option<Wal<'a>>,
+    /// The database file, without the writes that are only in the WAL.
+    pub database: Option<&'a Snapshot>,
+    /// The metadata in the database; empty without one.
+    pub cluster: Cluster,
+    /// The condition of the directory.
+    pub health: Health,
+    /// The entries after the first index, up to the second, which a snapshot from the leader has
+    /// replaced. They may never have been committed.
+    superseded: Option<(u64, u64)>,
+}
+
+impl<'a> MemberState<'a> {
+    /// Describes a member. A WAL without a member ID counts as missing.
+    pub fn new(wal: Option<Wal<'a>>, database: Option<&'a Snapshot>, health: Health) -> Self {
+        let wal = wal.filter(|wal| wal.metadata.member != 0);
+        let superseded = wal.as_ref().and_then(|wal| {
+            let (valid, (_, last)) = (wal.superseded_after(0)?, wal.range()?);
+            let is_continued = wal.term(last) >= wal.term(wal.snapshot);
+            Some((valid, if is_continued { wal.snapshot } else { last }))
+        });
+        MemberState {
+            wal,
+            database,
+            cluster: database.map(Cluster::read).unwrap_or_default(),
+            health,
+            superseded,
+        }
+    }
+
+    /// Returns the member ID, which only the WAL has.
+    pub fn id(&self) -> Option<u64> {
+        self.wal.as_ref().map(|wal| wal.metadata.member)
+    }
+
+    /// Returns the cluster ID, which only the WAL has.
+    pub fn cluster_id(&self) -> Option<u64> {
+        self.wal.as_ref().map(|wal| wal.metadata.cluster)
+    }
+
+    /// Returns the highest index that this member alone shows to be committed.
+    pub fn committed(&self) -> u64 {
+        let recorded = self.wal.as_ref().map_or(0, |wal| wal.hard_state.commit);
+        recorded.max(self.cluster.consistent_index.unwrap_or(0))
+    }
+
+    /// Returns the last entry of the WAL, of a raft snapshot or of the database.
+    pub(super) fn position(&self) -> Option<Position> {
+        let in_wal = self.last_in_wal();
+        let applied = self.cluster.consistent_index;
+        match applied.filter(|&applied| in_wal.is_none_or(|last| last.index < applied)) {
+            Some(index) => Some(Position {
+                term: self.cluster.term.filter(|&term| term > 0),
+                index,
+            }),
+            None => in_wal,
+        }
+    }
+
+    /// Returns the last entry or raft snapshot of the WAL.
+    pub(super) fn last_in_wal(&self) -> Option<Position> {
+        let wal = self.wal.as_ref()?;
+        let last = wal.range().map(|(_, last)| last);
+        // etcd ignores a snapshot record that no HardState has committed.
+        let snapshot = Some(wal.snapshot).filter(|&index| index <= wal.hard_state.commit);
+        let ends = last.into_iter().chain(snapshot).map(|index| Position {
+            term: wal.term(index),
+            index,
+        });
+        ends.filter(|end| end.index > 0).max()
+    }
+
+    fn is_superseded(&self, index: u64) -> bool {
+        let contains = |(after, last)| after < index && index <= last;
+        self.superseded.is_some_and(contains)
+    }
+
+    /// Returns the entry with this index, unless a snapshot has replaced it.
+    pub(super) fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
+        let entry = self.wal.as_ref()?.entry(index);
+        entry.filter(|_| !self.is_superseded(index))
+    }
+
+    /// Iterates over the entries after `index` that no snapshot has replaced.
+    pub(super) fn entries_after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
+        let entries = self.wal.iter().flat_map(move |wal| wal.after(index));
+        entries.filter(|entry| !self.is_superseded(entry.index))
+    }
+
+    /// Returns the term of the entry with this index, from the WAL.
+    pub(super) fn term(&self, index: u64) -> Option<u64> {
+        let wal = self.wal.as_ref()?;
+        let is_valid = index == wal.snapshot || !self.is_superseded(index);
+        wal.term(index).filter(|_| is_valid)
+    }
+
+    /// Returns the members of the cluster at the committed index.
+    pub fn members(&self) -> Vec<Member> {
+        match &self.wal {
+            Some(wal) => {
+                let members = raft::membership(&self.cluster, wal, self.committed());
+                members.iter().cloned().collect()
+            }
+            None => self.cluster.members.clone(),
+        }
+    }
+
+    /// Returns the IDs of the voting members at the committed index.
+    pub(super) fn voters(&self) -> Vec<u64> {
+        let voters = self.members().into_iter().filter(|m| !m.is_learner);
+        voters.map(|member| member.id).collect()
+    }
+}

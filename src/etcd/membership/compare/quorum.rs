@@ -1,0 +1,110 @@
+//! Decides from several WALs whether the last entries of one member are committed.
+//!
+//! The committed index on disk lags behind the acknowledged writes. But an entry of the newest term
+//! that a quorum of the voting members stores is committed, and so is every entry before it.
+
+use super::member::{Health, MemberState};
+use crate::etcd::wal::entry::{EntryData, RaftEntry};
+
+/// The numbers of requests after a member's own committed index, which a replay skips by default.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Tail {
+    /// The requests that the other members prove to be committed.
+    pub committed: u64,
+    /// The requests that may be committed: that depends on WALs that are missing or damaged.
+    pub undecided: u64,
+    /// The requests that never reached a quorum. No client had an answer.
+    pub uncommitted: u64,
+}
+
+impl Tail {
+    /// Classifies the last requests of `member`, one of `members`.
+    pub(super) fn of(
+        member: &MemberState<'_>,
+        members: &[MemberState<'_>],
+        voters: &[u64],
+    ) -> Tail {
+        let mut tail = Tail::default();
+        if member.id().is_some_and(|id| voters == [id]) {
+            // The replay of the only voter skips nothing.
+            return tail;
+        }
+        let proved = proved_index(member, members, voters);
+        let possible = possible_index(member, members, voters);
+        for entry in member.entries_after(member.committed()).filter(is_request) {
+            match entry.index {
+                index if index <= proved => tail.committed += 1,
+                index if index <= possible => tail.undecided += 1,
+                _ => tail.uncommitted += 1,
+            }
+        }
+        tail
+    }
+
+    /// Returns true if skipping the requests could lose an acknowledged write.
+    pub fn is_needed(&self) -> bool {
+        self.committed + self.undecided > 0
+    }
+}
+
+/// Returns false for the empty entry with which a leader starts its term.
+fn is_request(entry: &RaftEntry<'_>) -> bool {
+    entry.content != EntryData::Request(&[])
+}
+
+/// Returns the index up to which the entries of `member` are provably committed.
+pub(super) fn proved_index(
+    member: &MemberState<'_>,
+    members: &[MemberState<'_>],
+    voters: &[u64],
+) -> u64 {
+    let recorded = members.iter().map(|m| m.committed().min(shared(member, m)));
+    let recorded = recorded.max().unwrap_or(0).max(member.committed());
+    let newest = members.iter().filter_map(|m| m.position()?.term).max();
+    // A voter whose WAL is unknown could have entries of a later term, and overwrite an entry that
+    // a quorum stores (figure 8 of the raft paper). That takes the vote of one of the quorum.
+    let all_known = voters.iter().all(|&id| intact(members, id).is_some());
+    let stored = voters.iter().map(|&id| {
+        let voter = members.iter().find(|voter| voter.id() == Some(id));
+        let term = voter.and_then(|voter| Some(voter.wal.as_ref()?.hard_state.term));
+        let voter = voter.filter(|_| all_known || term <= newest);
+        voter.map_or(0, |voter| shared(member, voter))
+    });
+    let on_quorum = reached_by_quorum(stored).filter(|&index| member.term(index) == newest);
+    recorded.max(on_quorum.unwrap_or(0))
+}
+
+/// Returns the index up to which a quorum may have stored the entries of `member`.
+fn possible_index(member: &MemberState<'_>, members: &[MemberState<'_>], voters: &[u64]) -> u64 {
+    let stored = voters.iter().map(|&id| {
+        let voter = intact(members, id);
+        // A raft snapshot hides which entries a member had before it.
+        let bound = |voter| shared(member, voter).max(MemberState::committed(voter));
+        voter.map_or(u64::MAX, bound)
+    });
+    reached_by_quorum(stored).unwrap_or(u64::MAX)
+}
+
+/// Returns the member with this ID, if its WAL has every entry that it ever acknowledged.
+fn intact<'m, 'a>(members: &'m [MemberState<'a>], id: u64) -> Option<&'m MemberState<'a>> {
+    let mut intact = members.iter().filter(|m| m.health == Health::Intact);
+    intact.find(|member| member.id() == Some(id))
+}
+
+/// Returns the highest index that a majority of `indexes` reaches.
+fn reached_by_quorum(indexes: impl Iterator<Item = u64>) -> Option<u64> {
+    let mut indexes: Vec<u64> = indexes.collect();
+    indexes.sort_unstable_by(|one, other| other.cmp(one));
+    indexes.get(indexes.len() / 2).copied()
+}
+
+/// Returns the last index, from the committed index of `member` on, at which `other` has the same
+/// entry; 0 if there is none. By raft's Log Matching Property all earlier entries are equal too.
+fn shared(member: &MemberState<'_>, other: &MemberState<'_>) -> u64 {
+    let own = member.entries_after(member.committed().saturating_sub(1));
+    let same = own.filter(|entry| match other.entry(entry.index) {
+        Some(others) => others == *entry,
+        None => other.term(entry.index) == Some(entry.term),
+    });
+    same.last().map_or(0, |entry| entry.index)
+}

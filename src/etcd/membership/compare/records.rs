@@ -1,0 +1,98 @@
+//! Compares the MVCC records of two members. Every member applies the same entries, so the records
+//! of a revision are equal, as far as both members have reached it and have not compacted it.
+
+use std::cmp::Ordering;
+
+use super::member::{Health, MemberState};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::record::{Record, Revision};
+
+/// The differences between the MVCC records of two members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordDivergence {
+    /// The numbers of the two members.
+    pub members: [usize; 2],
+    /// The first revision at which the records differ.
+    pub revision: Revision,
+    /// The etcd key of each member's record at that revision; `None` if it has no record.
+    pub keys: [Option<Vec<u8>>; 2],
+    /// The number of records that differ, or that one member lacks.
+    pub count: u64,
+}
+
+/// The range of revisions that a database covers.
+struct Coverage<'a> {
+    cluster: &'a Cluster,
+    revision: i64,
+}
+
+impl Coverage<'_> {
+    /// Returns true if this database must have `record`, which the database `holder` has.
+    fn requires(&self, record: &Record<'_>, holder: &Coverage<'_>) -> bool {
+        let main = record.key.revision.main;
+        let applied = (
+            self.cluster.consistent_index,
+            holder.cluster.consistent_index,
+        );
+        let is_reached = main <= self.revision || matches!(applied, (Some(a), Some(b)) if a >= b);
+        let compacted = self.cluster.compaction.lowest_shown().unwrap_or(0);
+        // A value that survives a compaction survives every earlier one. Releases differ in the
+        // tombstones that they keep.
+        let finished = holder.cluster.compaction.finished;
+        let survives = !record.key.is_tombstone && finished.is_some_and(|at| at.main >= compacted);
+        is_reached && (main > compacted || survives)
+    }
+}
+
+/// Returns the records of an intact member in revision order, and the revisions that they cover.
+fn read<'a>(
+    member: &'a MemberState<'_>,
+) -> Option<(impl Iterator<Item = Record<'a>>, Coverage<'a>)> {
+    let database = member
+        .database
+        .filter(|_| member.health == Health::Intact)?;
+    let coverage = Coverage {
+        cluster: &member.cluster,
+        revision: last_revision(database).ok()?,
+    };
+    let elements = bucket(database, KEY_BUCKET).ok()??.iter().flatten();
+    let records = elements.filter_map(|element| Record::read(&element).ok());
+    Some((records, coverage))
+}
+
+/// Compares the databases of two members in one pass. Returns `None` if they agree, or if one of
+/// the members is damaged.
+pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<RecordDivergence> {
+    let (left, left_covers) = read(&members[pair[0]])?;
+    let (right, right_covers) = read(&members[pair[1]])?;
+    let (mut left, mut right) = (left.peekable(), right.peekable());
+    let mut found: Option<RecordDivergence> = None;
+    loop {
+        let order = match (left.peek(), right.peek()) {
+            (Some(one), Some(other)) => one.key.revision.cmp(&other.key.revision),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        let records = [
+            left.next_if(|_| order.is_le()),
+            right.next_if(|_| order.is_ge()),
+        ];
+        let (record, differs) = match &records {
+            [Some(one), Some(other)] => (one, one != other),
+            [Some(one), None] => (one, right_covers.requires(one, &left_covers)),
+            [None, Some(other)] => (other, left_covers.requires(other, &right_covers)),
+            [None, None] => return found,
+        };
+        if differs {
+            let first = || RecordDivergence {
+                members: pair,
+                revision: record.key.revision,
+                keys: records.map(|record| record.map(|record| record.kv.key.to_vec())),
+                count: 0,
+            };
+            found.get_or_insert_with(first).count += 1;
+        }
+    }
+}

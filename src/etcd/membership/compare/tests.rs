@@ -1,0 +1,159 @@
+//! Raft histories that real clusters produce only by rare timing.
+
+use super::member::{Health, MemberState};
+use super::quorum::Tail;
+use super::{Choice, Comparison};
+use crate::codec::protobuf::{put_bytes, put_number};
+use crate::etcd::meta::Member;
+use crate::etcd::wal::frame::{RecordType, WalWriter};
+use crate::etcd::wal::read::{Segment, Wal};
+
+fn message(numbers: &[u64]) -> Vec<u8> {
+    let mut message = Vec::new();
+    for (field, &number) in (1..).zip(numbers) {
+        put_number(&mut message, field, number);
+    }
+    message
+}
+
+/// Starts the WAL of member `id`, with one request for each of `terms`, from index 1 on.
+fn entries(id: u64, terms: &[u64]) -> WalWriter {
+    let mut writer = WalWriter::after(0);
+    writer.record(RecordType::Metadata, &message(&[id, 99]));
+    for (index, &term) in (1..).zip(terms) {
+        let mut entry = message(&[0, term, index]);
+        put_bytes(&mut entry, 4, &message(&[index]));
+        writer.record(RecordType::Entry, &entry);
+    }
+    writer
+}
+
+/// Returns a WAL that ends in a HardState with `term` and `commit`.
+fn wal(id: u64, terms: &[u64], term: u64, commit: u64) -> Vec<u8> {
+    let mut writer = entries(id, terms);
+    writer.record(RecordType::HardState, &message(&[term, 0, commit]));
+    writer.into_bytes()
+}
+
+/// Reads the WALs as those of intact members of a cluster with the IDs 1 to `voters`.
+fn states(files: &[Vec<u8>], voters: u64) -> Vec<MemberState<'_>> {
+    let states = files.iter().map(|bytes| {
+        let wal = Wal::read(vec![Segment { name: "wal", bytes }]);
+        let mut state = MemberState::new(Some(wal), None, Health::Intact);
+        let member = |id| Member {
+            id,
+            ..Member::default()
+        };
+        state.cluster.members = (1..=voters).map(member).collect();
+        state
+    });
+    states.collect()
+}
+
+fn choice(members: &[MemberState<'_>]) -> Choice {
+    Comparison::of(members).choice.unwrap()
+}
+
+/// Returns the committed, undecided and uncommitted requests of the chosen member.
+fn tail(files: &[Vec<u8>], voters: u64) -> [u64; 3] {
+    let Tail {
+        committed,
+        undecided,
+        uncommitted,
+    } = choice(&states(files, voters)).tail;
+    [committed, undecided, uncommitted]
+}
+
+#[test]
+fn a_quorum_is_a_majority_of_the_voters_not_of_the_directories() {
+    let files = [
+        wal(1, &[2, 2, 2, 2], 2, 1),
+        wal(2, &[2, 2, 2], 2, 1),
+        wal(3, &[2], 2, 1),
+    ];
+    assert_eq!(tail(&files, 3), [2, 0, 1]);
+    assert_eq!(tail(&files[..2], 3), [2, 1, 0]);
+    assert_eq!(tail(&files, 5), [0, 3, 0]);
+    assert_eq!(tail(&files, 4), [0, 2, 1]);
+}
+
+#[test]
+fn the_committed_index_of_another_member_is_a_proof() {
+    let files = [wal(1, &[2, 2, 2, 2], 2, 1), wal(2, &[2, 2, 2], 2, 3)];
+    assert_eq!(tail(&files, 5), [2, 1, 0]);
+}
+
+/// Figure 8 of the raft paper: a missing member may have won term 3, and overwrite index 2.
+#[test]
+fn an_entry_of_an_older_term_on_a_quorum_is_no_proof() {
+    let mut files = vec![wal(1, &[1, 2], 4, 1), wal(2, &[1, 2], 4, 1)];
+    assert_eq!(tail(&files, 3), [0, 1, 0]);
+    files.push(wal(3, &[1], 4, 1));
+    assert_eq!(tail(&files, 3), [1, 0, 0]);
+    files[2] = wal(3, &[1, 3], 4, 1);
+    assert_eq!(choice(&states(&files, 3)).member, 2);
+    assert_eq!(tail(&files, 3), [0, 0, 1]);
+}
+
+#[test]
+fn a_damaged_wal_does_not_disprove_an_entry() {
+    let files = [
+        wal(1, &[2, 2], 2, 1),
+        wal(2, &[2], 2, 1),
+        wal(3, &[2], 2, 1),
+    ];
+    assert_eq!(tail(&files, 3), [0, 0, 1]);
+    let mut members = states(&files, 3);
+    members[1].health = Health::Lossy;
+    assert_eq!(choice(&members).tail.undecided, 1);
+}
+
+#[test]
+fn a_member_that_has_lost_data_is_passed_over() {
+    let files = [wal(1, &[2, 2], 2, 1), wal(2, &[2], 2, 1)];
+    let mut members = states(&files, 3);
+    members[0].health = Health::Repairable;
+    assert_eq!(choice(&members).member, 0);
+    members[0].health = Health::Lossy;
+    let chosen = choice(&members);
+    assert_eq!((chosen.member, chosen.passed_over), (1, vec![0]));
+}
+
+#[test]
+fn a_conflict_is_a_split_only_at_a_committed_entry() {
+    for (commit, is_split) in [(1, false), (2, true)] {
+        let files = [wal(1, &[2, 2, 2, 2], 2, commit), wal(2, &[2, 3], 3, 2)];
+        let comparison = Comparison::of(&states(&files, 3));
+        let found = comparison.wals[0];
+        assert_eq!(
+            (found.members, found.index, found.terms),
+            ([1, 0], 2, [3, 2])
+        );
+        assert_eq!(comparison.has_diverged(), is_split);
+    }
+}
+
+#[test]
+fn entries_that_a_snapshot_from_the_leader_has_replaced_are_ignored() {
+    let mut deposed = entries(1, &[2, 2, 2, 2, 2]);
+    deposed.record(RecordType::HardState, &message(&[2, 0, 1]));
+    deposed.record(RecordType::Snapshot, &message(&[3, 3]));
+    deposed.record(RecordType::HardState, &message(&[3, 0, 3]));
+    let files = [deposed.into_bytes(), wal(2, &[2, 3, 3, 3], 3, 4)];
+    let comparison = Comparison::of(&states(&files, 3));
+    assert_eq!(comparison.wals, []);
+    let position = comparison.positions[0].unwrap();
+    assert_eq!((position.term, position.index), (Some(3), 3));
+}
+
+#[test]
+fn a_database_without_a_term_is_ranked_by_the_committed_index() {
+    for (commit, chosen, term) in [(1, 1, None), (3, 0, Some(2))] {
+        let files = [wal(1, &[2, 2, 2, 2], 2, commit)];
+        let mut members = states(&files, 3);
+        members.push(MemberState::new(None, None, Health::Repairable));
+        members[1].cluster.consistent_index = Some(3);
+        assert_eq!(choice(&members).member, chosen);
+        assert_eq!(Comparison::of(&members).positions[1].unwrap().term, term);
+    }
+}
