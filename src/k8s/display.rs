@@ -119,7 +119,7 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
     // JSON is almost a subset of YAML, but its escapes differ, so it has its own reader.
     match is_json(text).then(|| json::read(text)) {
         // Text that starts with a brace can also be YAML in flow style.
-        Some(Err(e)) if matches!(e.reason, Reason::Syntax(_)) => {
+        Some(Err(e)) if matches!(e.reason, Reason::JsonSyntax(_)) => {
             yaml_read::read(text).map_err(|_| e)
         }
         Some(read) => read,

@@ -10,6 +10,10 @@
 //! | [`custom_resources`] | objects that are stored as JSON or CBOR |
 //! | [`encryption`] | encryption at rest |
 //! | [`resources`], [`object_key`] | the built-in resources; the etcd key of an object |
+//! | [`placement`] | checks that an object is at the key where kube-apiserver looks for it |
+//! | [`requirements`] | the conditions that an object must meet to be stored without a server |
+//! | [`service`], [`job`] | the addresses of a Service; the generated selector of a Job |
+//! | [`documents`] | the objects of a manifest file |
 //! | [`verify`] | checks that kube-apiserver can decode a stored value |
 //! | [`convert`] | conversion between API versions |
 //! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
@@ -23,15 +27,20 @@ pub mod columns;
 pub mod convert;
 pub mod custom_resources;
 pub mod display;
+pub mod documents;
 pub mod encryption;
 pub mod format;
+pub mod job;
 pub mod node;
 pub mod object;
 pub mod object_key;
+pub mod placement;
+pub mod requirements;
 pub mod resources;
 pub mod scalar;
 pub mod schema;
 pub mod server_defaults;
+pub mod service;
 pub mod text_encoding;
 pub mod validation_error;
 pub mod verify;

@@ -82,6 +82,28 @@ impl Node {
         }
     }
 
+    /// Returns the map at `path`, and creates the maps on the way that are missing or null. Returns
+    /// `None` if another value is in the way.
+    pub fn map_at(&mut self, path: &[&str]) -> Option<&mut Node> {
+        let found = path.iter().try_fold(self, |node, name| {
+            if node.get(name).is_none_or(|node| node.value == Value::Null) {
+                node.set(name, Node::new(Value::Map(Vec::new())));
+            }
+            node.get_mut(name)
+        });
+        found.filter(|node| node.members().is_some())
+    }
+
+    /// Sets the member at `path` if it is missing or null.
+    pub fn set_missing(&mut self, path: &[&str], node: &Node) {
+        if self.at(path).is_none_or(|node| node.value == Value::Null)
+            && let Some((name, above)) = path.split_last()
+            && let Some(map) = self.map_at(above)
+        {
+            map.set(name, node.clone());
+        }
+    }
+
     /// Removes members from a map.
     pub fn remove(&mut self, names: &[&str]) {
         if let Value::Map(members) = &mut self.value {

@@ -96,6 +96,17 @@ const DIRECTORIES: [(&str, &str); 8] = [
     ("services", "services/specs"),
 ];
 
+/// The built-in resources whose objects have no namespace.
+const CLUSTER_SCOPED: &str = "\
+apiservices auditsinks certificatesigningrequests clustercidrs clusterrolebindings clusterroles \
+clustertrustbundles csidrivers csinodes customresourcedefinitions deviceclasses devicetaintrules \
+flowschemas ingressclasses ipaddresses mutatingadmissionpolicies mutatingadmissionpolicybindings \
+mutatingwebhookconfigurations namespaces nodes oauthaccesstokens oauthauthorizetokens \
+persistentvolumes podsecuritypolicies priorityclasses prioritylevelconfigurations resourceclasses \
+resourceslices runtimeclasses servicecidrs storageclasses storageversionmigrations storageversions \
+validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations \
+volumeattachments volumeattributesclasses";
+
 static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| BUILT_IN.lines().map(built_in).collect());
 
 /// A resource that kube-apiserver stores in etcd.
@@ -143,6 +154,12 @@ impl Resource {
     /// Returns the built-in resources.
     pub fn built_in() -> &'static [Resource] {
         &ALL
+    }
+
+    /// Returns false for a built-in resource whose objects have no namespace.
+    pub fn is_namespaced(&self) -> bool {
+        static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| CLUSTER_SCOPED.split(' ').collect());
+        !NAMES.contains(&&*self.name)
     }
 
     /// Returns the built-in resource of a kind.

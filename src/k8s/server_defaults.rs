@@ -1,20 +1,28 @@
-//! The changes that kube-apiserver makes to a written object: it fills in metadata from the key and
-//! from the previous object, and deletes a terminating object that loses its last finalizer.
+//! The changes that kube-apiserver makes to a written object: it fills in metadata from the key,
+//! completes a new object, keeps the assigned fields of a replaced one, and deletes a terminating
+//! object that loses its last finalizer.
 //!
 //! This lets users copy a manifest from Git, or the output of `kubectl get -o yaml`, into a mount.
+//! [`requirements`] rejects the objects that cannot be completed without a server.
+
+mod created;
+mod replaced;
 
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
 use super::format::cbor;
-use super::node::{Member, Node, Value};
-use super::object::{self, MAGIC};
-use super::object_key::ObjectKey;
+use super::node::{Node, Value};
+use super::object::{self, MAGIC, built_in_kind};
+use super::placement::{Identity, KeyParts};
+use super::resources::Resource;
 use super::schema::Schema;
 use super::well_known_types::write_time;
-use super::{custom_resources, scalar};
+use super::{custom_resources, job, requirements, scalar, service};
 use crate::codec::protobuf::Fields;
 pub use crate::keyspace::tree::Finished;
 
@@ -28,27 +36,20 @@ static NOW: LazyLock<i64> = LazyLock::new(|| {
 /// Applies the server's changes to `value`, which replaces `before` at `key`. `sibling` is the
 /// value of another object of the same resource.
 pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&[u8]>) -> Finished {
-    let Some(object_key) = ObjectKey::of(key) else {
-        return Finished::AsWritten;
-    };
-    if before.is_some_and(|before| has_complete_metadata(&object_key, value, before)) {
+    if before.is_some_and(|before| is_complete(value, before)) {
         return Finished::AsWritten;
     }
-    let Some(mut node) = object::read(value) else {
+    let Some(written) = object::read(value) else {
+        return Finished::AsWritten;
+    };
+    let Some(parts) = KeyParts::of(key, &Identity::of(&written)) else {
         return Finished::AsWritten;
     };
     let was = before.and_then(object::read);
-    if was
-        .as_ref()
-        .is_some_and(|was| lost_last_finalizer(was, &node))
-    {
+    if (was.as_ref()).is_some_and(|was| lost_last_finalizer(was, &written)) {
         return Finished::Removed;
     }
-    let written = node.clone();
-    set_metadata(&mut node, &object_key, was.as_ref(), || new_uid(key, value));
-    if was.is_none() {
-        set_new(&mut node);
-    }
+    let node = completed(&written, was.as_ref(), &parts, || new_uid(key, value));
     // Use the encoding of the other objects, JSON or CBOR: every server version reads those.
     let is_other = |like: &&[u8]| is_cbor(like).is_some_and(|like| is_cbor(value) == Some(!like));
     let like = before.or(sibling).filter(is_other);
@@ -73,6 +74,77 @@ pub fn finish(key: &[u8], value: &[u8], before: Option<&[u8]>, sibling: Option<&
     finished.map_or(Finished::AsWritten, Finished::Value)
 }
 
+/// Returns true for an object that [`finish`] has created from a manifest, and false for one that a
+/// server has stored before.
+pub fn is_from_manifest(object: &Node) -> bool {
+    let created = object.text_at(&["metadata", "creationTimestamp"]);
+    created.is_empty() || write_time(*NOW, 0, false).as_deref() == Some(created)
+}
+
+fn uid(object: &Node) -> &str {
+    object.text_at(&["metadata", "uid"])
+}
+
+/// Returns the object that the server would store for `written`, which replaces `was`.
+fn completed(
+    written: &Node,
+    was: Option<&Node>,
+    key: &KeyParts<'_>,
+    new_uid: impl Fn() -> String,
+) -> Node {
+    let mut node = written.clone();
+    let kind = built_in_kind(written);
+    // No server has stored an object without a UID.
+    let is_manifest = uid(written).is_empty();
+    // An earlier object of the same name, or one from another cluster.
+    let is_copy = !is_manifest && was.is_some_and(|was| uid(was) != uid(written));
+    let was = was.filter(|was| !(is_copy && must_be_recreated(written, was)));
+    set_metadata(&mut node, key, was, new_uid);
+    match was {
+        None => created::complete(&mut node, is_manifest),
+        Some(was) if is_manifest => replaced::inherit(&mut node, was),
+        Some(_) => {}
+    }
+    match (kind, was) {
+        ("Job", _) => job::set_selector(&mut node, was),
+        ("Secret", _) => merge_string_data(&mut node),
+        ("Service", Some(was)) => {
+            if is_copy && !service::cluster_ip(was).is_empty() {
+                service::remove_addresses(&mut node);
+            }
+            service::keep_allocations(&mut node, was);
+        }
+        _ => {}
+    }
+    if let Some(was) = was.filter(|_| is_manifest) {
+        replaced::advance_generation(&mut node, was);
+    }
+    node
+}
+
+/// Returns true if `copy` cannot become an update of `was`, and so keeps its own UID, as if `was`
+/// had been deleted first.
+fn must_be_recreated(copy: &Node, was: &Node) -> bool {
+    let is_headless = |object| service::cluster_ip(object) == "None";
+    match built_in_kind(copy) {
+        "Service" => is_headless(copy) != is_headless(was),
+        "Job" if !job::has_manual_selector(copy) => job::has_manual_selector(was),
+        // A claim with another UID would release the volume that is bound now.
+        "PersistentVolumeClaim" => false,
+        _ => requirements::changed_immutable(copy, was).is_some(),
+    }
+}
+
+/// Moves the `stringData` of a Secret, which the server never stores, to its `data`.
+fn merge_string_data(secret: &mut Node) {
+    let plaintexts = secret.take("stringData");
+    for member in plaintexts.iter().filter_map(Node::members).flatten() {
+        if let (Some(text), Some(data)) = (member.node.as_text(), secret.map_at(&["data"])) {
+            data.set(&member.name, Node::text(BASE64.encode(text)));
+        }
+    }
+}
+
 /// Returns true for CBOR, false for JSON, and `None` for any other value.
 fn is_cbor(value: &[u8]) -> Option<bool> {
     let is_cbor = value.starts_with(cbor::MAGIC);
@@ -81,7 +153,7 @@ fn is_cbor(value: &[u8]) -> Option<bool> {
 
 /// Returns true if the metadata is unchanged and has every field that the server sets. This holds
 /// after most edits, and saves decoding the object.
-fn has_complete_metadata(object_key: &ObjectKey<'_>, value: &[u8], before: &[u8]) -> bool {
+fn is_complete(value: &[u8], before: &[u8]) -> bool {
     let (Some((kind, metadata)), Some(had)) = (object::metadata(value), object::metadata(before))
     else {
         return false;
@@ -90,27 +162,27 @@ fn has_complete_metadata(object_key: &ObjectKey<'_>, value: &[u8], before: &[u8]
         let mut fields = Fields::new(metadata).flatten();
         fields.any(|field| field.number == number && field.bytes().is_ok_and(|b| !b.is_empty()))
     };
+    let is_namespaced = || {
+        let mut built_in = Resource::built_in().iter();
+        let resource = built_in.find(|resource| resource.kind == kind);
+        resource.is_none_or(Resource::is_namespaced)
+    };
     let (name, namespace, link, uid, version, created) = (1, 3, 4, 5, 6, 8);
-    // A namespace also has finalizers in its spec.
+    // These kinds also have fields outside of their metadata that the server changes.
     (kind, metadata) == had
-        && kind != "Namespace"
+        && !matches!(kind, "Job" | "Namespace" | "Secret" | "Service")
         && is_set(name)
         && is_set(uid)
         && is_set(created)
-        && (object_key.namespace.is_none() || is_set(namespace))
+        && (is_set(namespace) || !is_namespaced())
         && !is_set(link)
         && !is_set(version)
 }
 
 /// Sets the metadata that the server controls, regardless of what the client wrote.
-fn set_metadata(
-    node: &mut Node,
-    object_key: &ObjectKey<'_>,
-    was: Option<&Node>,
-    uid: impl Fn() -> String,
-) {
-    set_missing(node, "metadata", Some(&Node::new(Value::Map(Vec::new()))));
-    let Some(metadata) = node.get_mut("metadata") else {
+fn set_metadata(node: &mut Node, key: &KeyParts<'_>, was: Option<&Node>, uid: impl Fn() -> String) {
+    let resource = Identity::of(node).resource();
+    let Some(metadata) = node.map_at(&["metadata"]) else {
         return;
     };
     let had = |name| {
@@ -118,13 +190,12 @@ fn set_metadata(
             .get(name)
             .filter(|node| !scalar::is_null(node))
     };
-    let name = Node::text(object_key.name);
-    set_missing(metadata, "name", Some(&name));
-    set_missing(
-        metadata,
-        "namespace",
-        object_key.namespace.map(Node::text).as_ref(),
-    );
+    set_missing(metadata, "name", Some(&Node::text(key.name)));
+    if resource.is_some_and(|resource| !resource.is_namespaced()) {
+        metadata.remove(&["namespace"]);
+    } else if !key.namespace.is_empty() {
+        set_missing(metadata, "namespace", Some(&Node::text(key.namespace)));
+    }
     for (name, new) in [
         ("uid", uid()),
         (
@@ -141,57 +212,9 @@ fn set_metadata(
     metadata.remove(&["resourceVersion", "selfLink"]);
 }
 
-/// Sets the fields that the server adds to new objects of some kinds and needs later.
-fn set_new(node: &mut Node) {
-    let list = |items| Node::new(Value::List(items));
-    let map = |name: &str, node| Node::new(Value::Map(vec![Member::new(name, node)]));
-    match node.text_at(&["kind"]) {
-        // Without this finalizer, the namespace would be deleted before its objects.
-        "Namespace" => {
-            set_missing(node, "spec", Some(&Node::new(Value::Map(Vec::new()))));
-            if let Some(spec) = node.get_mut("spec") {
-                set_missing(
-                    spec,
-                    "finalizers",
-                    Some(&list(vec![Node::text("kubernetes")])),
-                );
-            }
-        }
-        "CustomResourceDefinition" => {
-            let stored = stored_versions(node);
-            set_missing(
-                node,
-                "status",
-                Some(&map("storedVersions", list(Vec::new()))),
-            );
-            if let Some(status) = node.get_mut("status") {
-                let is_empty = |node: &Node| node.value == Value::List(Vec::new());
-                if status.get("storedVersions").is_none_or(is_empty) {
-                    status.set("storedVersions", list(stored));
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
-/// Returns the storage versions of a CustomResourceDefinition.
-fn stored_versions(definition: &Node) -> Vec<Node> {
-    let versions = definition.items_at(&["spec", "versions"]);
-    if versions.is_empty() {
-        return vec![Node::text(definition.text_at(&["spec", "version"]))];
-    }
-    let is_true = |node: &Node| node.value == Value::Bool(true);
-    let stored = versions
-        .iter()
-        .filter(|version| version.get("storage").is_some_and(is_true));
-    stored
-        .filter_map(|version| version.get("name").cloned())
-        .collect()
-}
-
 /// Returns true if a terminating object has lost its last finalizer. An object with a grace period,
-/// such as a pod, still waits for its containers.
+/// such as a pod, still waits for its containers. Only an edit of the object itself, with its
+/// UID, removes finalizers.
 fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
     let metadata = |name| {
         was.get("metadata")?
@@ -201,6 +224,7 @@ fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
     let grace = metadata("deletionGracePeriodSeconds");
     let has_grace = grace.is_some_and(|grace| grace.value != Value::Number("0".to_owned()));
     metadata("deletionTimestamp").is_some()
+        && uid(is) == uid(was)
         && !has_grace
         && finalizer_count(was) > 0
         && finalizer_count(is) == 0
@@ -209,7 +233,7 @@ fn lost_last_finalizer(was: &Node, is: &Node) -> bool {
 /// Counts the finalizers, including those in the spec of a namespace.
 fn finalizer_count(node: &Node) -> usize {
     let count = |part| node.items_at(&[part, "finalizers"]).len();
-    let is_namespace = node.text_at(&["kind"]) == "Namespace";
+    let is_namespace = built_in_kind(node) == "Namespace";
     count("metadata") + if is_namespace { count("spec") } else { 0 }
 }
 

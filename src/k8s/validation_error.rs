@@ -18,6 +18,8 @@ pub struct ValidationError {
 pub enum Reason {
     /// The text is not valid YAML.
     Syntax(String),
+    /// The text starts like JSON, but is not valid JSON.
+    JsonSyntax(String),
     /// The content is neither UTF-8 nor UTF-16.
     NotText,
     /// A second document starts.
@@ -70,15 +72,17 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Reason::Syntax(what) => write!(f, "this is not YAML: {what}"),
+            Reason::JsonSyntax(what) => write!(f, "this is not JSON: {what}"),
             Reason::NotText => f.write_str("this is not text in UTF-8 or UTF-16"),
-            Reason::SecondDocument => {
-                f.write_str("a second document starts here; a key holds one object")
-            }
+            Reason::SecondDocument => f.write_str(
+                "a second document starts here, but a key holds one object: use \
+                 `boltfs etcd put`",
+            ),
             Reason::Form(what) => f.write_str(what),
             Reason::TooDeep => f.write_str("this is nested too deeply"),
-            Reason::List => f.write_str(
-                "this is a list of objects, but a key holds one: save each under its own key",
-            ),
+            Reason::List => {
+                f.write_str("this is a list of objects, but a key holds one: use `boltfs etcd put`")
+            }
             Reason::CurlyQuotes(text) => write!(
                 f,
                 "the quotes around {text} are typographic quotes from a word processor: \

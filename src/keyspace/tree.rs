@@ -103,11 +103,11 @@ pub trait Tree: Send + Sync {
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String>;
 
     /// Validates the new `values` in the context of the whole database, and returns the warnings
-    /// for each key.
+    /// for each key. A key with `None` is deleted.
     fn review(
         &self,
         snapshot: &Snapshot,
-        values: &mut dyn Iterator<Item = (&[u8], &[u8])>,
+        values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
     ) -> HashMap<Vec<u8>, Vec<Remark>>;
 
     /// Finds the records that new keys were copied from. `texts` has the saved content of each new

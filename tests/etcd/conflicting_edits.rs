@@ -8,6 +8,7 @@ use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, save};
 use boltfs::k8s::object::{ENCRYPTED, MAGIC};
+use boltfs::k8s::placement::Misplaced;
 
 use super::store::{commit_to, open, unpack, writable};
 use crate::common::TempDir;
@@ -46,14 +47,20 @@ fn an_object_under_another_name_or_without_a_uid_is_remarked_on() {
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let app = value(&snapshot, "/registry/configmaps/default/cm-1");
     let found = concerns(&snapshot, "/registry/configmaps/default/copy", &app);
-    let says = "cm-1".to_owned();
-    let name = Concern::OtherName {
-        field: "metadata.name",
-        says,
+    let misplaced = |field, found: &str| {
+        let (found, key) = (
+            found.to_owned(),
+            "/registry/configmaps/default/cm-1".to_owned(),
+        );
+        [Concern::Misplaced(Misplaced::OtherName {
+            field,
+            found,
+            key,
+        })]
     };
-    assert_eq!(found, [name]);
+    assert_eq!(found, misplaced("metadata.name", "cm-1"));
     let found = concerns(&snapshot, "/registry/configmaps/shop/cm-1", &app);
-    assert!(matches!(&found[..], [Concern::OtherName { field, .. }] if field.ends_with("space")));
+    assert_eq!(found, misplaced("metadata.namespace", "default"));
     let new = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: new, namespace: default}\n";
     let Ok(Saved::Changed(new)) = save(new, None) else {
         panic!("it is an object");
@@ -72,8 +79,15 @@ fn a_changed_object_that_is_none_or_has_lost_its_name_is_remarked_on() {
     let cut = edited(&value(&snapshot, key), |text| {
         text.split("metadata:").next().unwrap().to_owned()
     });
-    let lost = ["metadata.name", "metadata.uid"].map(Concern::Lost);
-    assert_eq!(concerns(&snapshot, key, &cut), lost);
+    let lost = Concern::Misplaced(Misplaced::Missing("metadata.name"));
+    assert_eq!(concerns(&snapshot, key, &cut), [lost]);
+    let no_uid = edited(&value(&snapshot, key), |text| {
+        text.replace("\n  uid:", "\n  #")
+    });
+    assert_eq!(
+        concerns(&snapshot, key, &no_uid),
+        [Concern::Lost("metadata.uid")]
+    );
     let widget = "/registry/example.com/widgets/default/w1";
     let broken = concerns(&snapshot, widget, b"{\"a\"");
     let [Concern::Unreadable(why)] = &broken[..] else {

@@ -58,6 +58,7 @@ fn objects_are_edited_with_the_tools_that_people_use() {
          shop/cm-1",
     );
     mount.sh("mv .etcd/registry/configmaps/default/immutable .etcd/registry/configmaps/shop/");
+    mount.sh("sed -i 's/namespace: default/namespace: shop/' .etcd/registry/configmaps/shop/*");
     let pending = mount.sh("cat .boltfs/pending");
     assert_eq!(pending.lines().count(), 5, "{pending}");
     let said = mount.umount();
@@ -130,7 +131,7 @@ fn objects_are_edited_without_a_mount_too() {
     ))
     .expect_failure();
     assert!(
-        refused.stderr.contains("could not read these edits"),
+        refused.stderr.contains("could not use these edits"),
         "{refused}"
     );
     assert!(
@@ -259,7 +260,7 @@ fn what_a_server_could_not_read_is_refused_before_the_unmount() {
             &head.replace("apiVersion", "apiversion"),
             "with apiVersion, kind and metadata",
         ),
-        (&secret, "its kind is \"Secret\""),
+        (&secret, "belongs at /registry/secrets/default/new"),
     ] {
         fs::write(mount.join(".etcd/registry/configmaps/default/new"), value).unwrap();
         let refused = mount.umount_with(&[]).expect_failure();

@@ -3,6 +3,7 @@
 mod by_hand;
 mod cbor;
 mod custom;
+mod manifests;
 mod redacted;
 mod saved_by_people;
 mod stored;

@@ -170,7 +170,9 @@ fn a_directory_of_keys_is_moved_without_a_mount() {
     let file = unpack("k136.snap.db", &dir);
     let before = values(&file);
     let [from, to] = ["default", "other"].map(|name| format!(".etcd/registry/configmaps/{name}"));
-    let moved = boltfs().arg("mv").arg(&file).args(&[&from, &to]).run();
+    // The objects still name their old namespace.
+    let arguments = [&from, &to, "--force"];
+    let moved = boltfs().arg("mv").arg(&file).args(&arguments).run();
     moved.expect_success();
     let after = values(&file);
     assert_eq!(after.len(), before.len());

@@ -48,6 +48,8 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("etcd status", "boltfs etcd status $db; boltfs etcd status --json $db | jq ."),
     ("etcd get", "boltfs etcd get $db cm/app -n shop"),
     ("etcd log", "boltfs etcd log $db"),
+    ("etcd put", "boltfs etcd get $db cm/app -n shop | sed s/0.99/0.11/ >$new
+                  boltfs etcd put $db $new"),
     ("etcd compact", "boltfs etcd compact $db --output $new; boltfs check $new"),
     ("etcd restore", "for run in 1 2; do boltfs etcd restore $db $new --name control-plane-1; done
                       printf 1 | boltfs put $new cluster/note; edited $new"),

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 
 use os_display::Quotable;
 
 use crate::bolt::Snapshot;
 use crate::bolt::check::Severity as Format;
 use crate::etcd::check::{Finding, Severity, check};
+use crate::etcd::cluster::layout::find_misplaced;
 use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::RecordKey;
@@ -52,18 +54,27 @@ pub struct EtcdReport {
     of_members: u64,
     /// Errors that affect kube-apiserver but not etcd.
     of_kubernetes: u64,
+    /// Errors about objects at the wrong key, with which kube-apiserver still starts.
+    misplaced: u64,
 }
 
 impl EtcdReport {
     /// Checks etcd's records, and the encrypted values that `keys` can decrypt. Returns `None` if
     /// the database is not an etcd database.
-    pub fn of(snapshot: &Snapshot, keys: &EncryptionKeys) -> Option<EtcdReport> {
+    pub fn of(snapshot: &Snapshot, keys: &Arc<EncryptionKeys>) -> Option<EtcdReport> {
         if !is_etcd(snapshot) {
             return None;
         }
         let mut report = EtcdReport::default();
         check(snapshot, &mut |finding| report.add(&finding));
-        report.add_encrypted(snapshot, keys);
+        if let Ok(index) = Index::latest(snapshot) {
+            let index = index.with_keys(snapshot, keys);
+            report.add_encrypted(snapshot, &index);
+            find_misplaced(snapshot, &index, &mut |key, misplaced| {
+                report.misplaced += 1;
+                report.add_error(key, &misplaced);
+            });
+        }
         Some(report)
     }
 
@@ -102,12 +113,22 @@ impl EtcdReport {
         }
     }
 
+    /// Adds an error about the value of a live key.
+    fn add_error(&mut self, key: &[u8], error: &dyn fmt::Display) {
+        self.errors += 1;
+        if self.errors + self.warnings <= SHOWN {
+            self.findings.push(EtcdFinding {
+                severity: Format::Error,
+                place: Some(visible::key(key)),
+                text: visible::line(&error.to_string()).into_owned(),
+            });
+        }
+    }
+
     /// Adds the values that kube-apiserver cannot decrypt. One such Secret keeps it from becoming
     /// ready.
-    fn add_encrypted(&mut self, snapshot: &Snapshot, keys: &EncryptionKeys) {
-        let Ok(index) = Index::latest(snapshot) else {
-            return;
-        };
+    fn add_encrypted(&mut self, snapshot: &Snapshot, index: &Index) {
+        let keys = index.keys();
         let mut unknown = 0;
         for kv in index.iter(snapshot) {
             let error = match keys.decrypt(kv.key, kv.value) {
@@ -122,15 +143,8 @@ impl EtcdReport {
                 }
                 Err(error) => error,
             };
-            self.errors += 1;
             self.of_kubernetes += 1;
-            if self.errors + self.warnings <= SHOWN {
-                self.findings.push(EtcdFinding {
-                    severity: Format::Error,
-                    place: Some(visible::key(kv.key)),
-                    text: error.to_string(),
-                });
-            }
+            self.add_error(kv.key, &error);
         }
         if unknown > 0 {
             let values = plural::subject(unknown, "value");
@@ -149,7 +163,12 @@ impl EtcdReport {
     /// Returns the next step for the user, if there are findings.
     pub fn advice(&self, path: &Path) -> Option<String> {
         let shown = path.maybe_quote();
-        match (self.errors, self.warnings) {
+        match (self.errors - self.misplaced, self.warnings) {
+            (0, _) if self.misplaced > 0 => Some(format!(
+                "etcd starts from {shown}, but kube-apiserver cannot serve the objects listed \
+                 above: move each with `boltfs mv {shown} KEY NEW_KEY`, or remove it with `boltfs \
+                 rm {shown} KEY`."
+            )),
             (0, 0) => None,
             (0, _) => Some(format!(
                 "etcd starts from {shown}, and serves the records listed above as they are."

@@ -11,19 +11,24 @@ use crate::commands::args::KeyFileArgs;
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
-use crate::k8s::display::{self, Saved};
 use crate::k8s::format::json;
 use crate::k8s::node::Node;
-use crate::k8s::object_key::ObjectKey;
-use crate::k8s::resources::directory_of;
+use crate::k8s::placement::{self, Identity, KeyParts, Location};
+use crate::k8s::resources::{ROOTS, directory_of};
+use crate::k8s::server_defaults::{Finished, finish};
 use crate::k8s::validation_error::{FieldPath, ValidationError};
-use crate::k8s::{apply_form, scalar};
+use crate::k8s::{
+    display::{self, Saved},
+    object, requirements, scalar,
+};
+use crate::view::visible::line;
 
 /// Encode YAML in etcd's storage format, for `etcdctl put`
 ///
 /// Typical use: boltfs etcd encode FILE | etcdctl put KEY. FILE holds one Kubernetes object as YAML
-/// or JSON, as `boltfs etcd decode` prints it. An object that kube-apiserver could not read is
-/// refused. Exit status: 0 done; 1 nothing was printed.
+/// or JSON, as `boltfs etcd decode` prints it. A manifest without a UID is completed as a new
+/// object; to replace an object, edit the output of `decode`. An object that kube-apiserver could not
+/// read, that does not belong at its key, or that needs a running server is refused. Exit status: 0 done; 1 nothing was printed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd encode f")]
 pub struct EncodeArgs {
@@ -37,6 +42,10 @@ pub struct EncodeArgs {
 
     #[command(flatten)]
     encryption: KeyFileArgs,
+
+    /// Encode an object that is at the wrong key or needs a running kube-apiserver
+    #[arg(long)]
+    force: bool,
 }
 
 impl EncodeArgs {
@@ -52,8 +61,7 @@ impl EncodeArgs {
             return Err(Failure::new(what, next));
         }
         let keys = read_keys(&self.encryption.key_files)?;
-        let content = read(&self.file)
-            .map_err(|e| Failure::new(format!("cannot read {shown}: {e}"), "Check the path."))?;
+        let content = read_manifest(&self.file, "Check the path.")?;
         let refused = |why: &dyn std::fmt::Display| {
             let next = "Nothing was printed. Correct it; `boltfs etcd decode` shows the format.";
             Failure::new(
@@ -62,13 +70,20 @@ impl EncodeArgs {
             )
         };
         let value = stored(&content).map_err(|e| refused(&e))?;
-        let object = apply_form::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
+        let object = object::read(&value).ok_or_else(|| refused(&"it is not an object"))?;
+        let is_given = self.key.is_some();
         let key = match self.key {
             Some(key) => key,
             None => key_of(&object)
                 .ok_or_else(|| refused(&"it needs apiVersion, kind and metadata.name"))?,
         };
-        verify_name(&object, &key)?;
+        let value = completed(&key, value, &object);
+        if let Some(why) = problem(&key, &value, is_given).filter(|_| !self.force) {
+            return Err(Failure::new(
+                format!("{shown}: {}", line(&why)),
+                "Nothing was printed. --force encodes the object anyway.",
+            ));
+        }
         let encrypted = keys.encrypt(key.as_bytes(), &value, None).map_err(|e| {
             let next = e.advice().unwrap_or_default();
             Failure::new(format!("{shown} cannot be encrypted: {e}"), next)
@@ -79,12 +94,14 @@ impl EncodeArgs {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    if path != Path::new("-") {
-        return fs::read(path);
-    }
+/// Reads a manifest file; `-` is standard input. `next` is the advice if that fails.
+pub(super) fn read_manifest(path: &Path, next: &str) -> Result<Vec<u8>> {
     let mut content = Vec::new();
-    io::stdin().lock().read_to_end(&mut content)?;
+    let read = match path == Path::new("-") {
+        true => io::stdin().lock().read_to_end(&mut content).map(drop),
+        false => fs::read(path).map(|read| content = read),
+    };
+    read.map_err(|e| Failure::new(format!("cannot read {}: {e}", path.maybe_quote()), next))?;
     Ok(content)
 }
 
@@ -101,37 +118,39 @@ fn stored(content: &[u8]) -> std::result::Result<Vec<u8>, ValidationError> {
     Ok(text.into_bytes())
 }
 
-fn text<'n>(node: &'n Node, name: &str) -> Option<&'n str> {
-    let text = node.get(name).and_then(Node::as_text);
-    text.filter(|text| !text.is_empty())
-}
-
 /// Returns the etcd key under which kube-apiserver stores the object.
 fn key_of(object: &Node) -> Option<String> {
-    let (api_version, kind) = (text(object, "apiVersion")?, text(object, "kind")?);
-    let directory = directory_of(api_version, kind);
-    let metadata = object.get("metadata")?;
-    let name = text(metadata, "name")?;
-    Some(match text(metadata, "namespace") {
-        Some(namespace) => format!("/registry/{directory}/{namespace}/{name}"),
-        None => format!("/registry/{directory}/{name}"),
-    })
+    let identity = Identity::of(object);
+    let location = Location::built_in(&identity).unwrap_or_else(|| Location {
+        directory: directory_of(identity.api_version, identity.kind),
+        is_namespaced: !identity.namespace.is_empty(),
+    });
+    let [root, ..] = ROOTS;
+    (!identity.name.is_empty()).then(|| location.key(root, identity.namespace, identity.name))
 }
 
-/// Checks that the object's name matches its key. Otherwise kube-apiserver could read the object,
-/// but never update it.
-fn verify_name(object: &Node, key: &str) -> Result<()> {
-    let metadata = object.get("metadata");
-    let says = |name| metadata.and_then(|metadata| text(metadata, name));
-    let place = ObjectKey::split(key.as_bytes());
-    let Some(place) = place.filter(ObjectKey::is_kubernetes) else {
-        return Ok(());
-    };
-    if (says("namespace"), says("name")) == (place.namespace, Some(place.name)) {
-        return Ok(());
+/// Completes an object as a commit would. An object with a UID is an edit of a stored one.
+fn completed(key: &str, value: Vec<u8>, object: &Node) -> Vec<u8> {
+    let is_edit = !object.text_at(&["metadata", "uid"]).is_empty();
+    match finish(key.as_bytes(), &value, is_edit.then_some(&value), None) {
+        Finished::Value(finished) => finished,
+        Finished::AsWritten | Finished::Removed => value,
     }
-    Err(Failure::new(
-        format!("metadata.name and metadata.namespace do not match the key {key}"),
-        "Nothing was printed. Correct one of them.",
-    ))
+}
+
+/// Returns the reason for which a commit would refuse `value` at `key`, as far as that is known
+/// without the database. `is_given` is true if the user has named the key.
+fn problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
+    let object = object::read(value)?;
+    let identity = Identity::of(&object);
+    let parts = KeyParts::of(key.as_bytes(), &identity);
+    let [usual, ..] = ROOTS;
+    let known = ROOTS.into_iter().find(|root| key.starts_with(root));
+    let root = parts.map(|parts| parts.root).or(known).unwrap_or(usual);
+    let location = Location::built_in(&identity);
+    match placement::check(key, root, &identity, location.as_ref()) {
+        Err(misplaced) if is_given => Some(misplaced.to_string()),
+        Err(misplaced) => Some(format!("{misplaced}, or give the key with --key")),
+        Ok(()) => requirements::check(&object, None).map(|unmet| unmet.to_string()),
+    }
 }

@@ -9,6 +9,7 @@ pub mod encode;
 pub mod get;
 pub mod log;
 mod not_found;
+pub mod put;
 pub mod restore;
 pub mod status;
 
@@ -18,6 +19,7 @@ super::table::commands!(EtcdCommand {
     Status(status::StatusArgs) or_trouble,
     Get(get::GetArgs) or_trouble,
     Log(log::LogArgs) or_trouble,
+    Put(put::PutArgs),
     Compact(compact::CompactArgs),
     Restore(restore::RestoreArgs),
     Du(du::DuArgs) or_trouble,

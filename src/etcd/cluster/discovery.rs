@@ -28,6 +28,8 @@ pub struct Discovery {
 pub struct Definition {
     /// The plural name, which etcd keys use.
     pub plural: String,
+    /// True if the objects have a namespace.
+    pub is_namespaced: bool,
     /// Each version, and whether it is served.
     pub versions: Vec<(String, bool)>,
 }
@@ -39,7 +41,7 @@ impl Discovery {
         for directory in [SERVICES, DEFINITIONS] {
             let prefix = [root, directory.as_bytes()].concat();
             for position in index.range(snapshot, &prefix) {
-                if let Some(kv) = index.get(snapshot, position) {
+                if let Some(kv) = index.read(snapshot, position) {
                     api.add(kv.key, kv.value);
                 }
             }
@@ -68,6 +70,7 @@ impl Discovery {
         let names = spec.get("names")?;
         let mut definition = Definition {
             plural: text(names, "plural")?,
+            is_namespaced: spec.text_at(&["scope"]) != "Cluster",
             versions: Vec::new(),
         };
         match spec.get("versions").map(|versions| &versions.value) {

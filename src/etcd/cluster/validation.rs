@@ -1,27 +1,30 @@
 //! Validates changed objects in the context of the cluster. Finds changes that would keep
-//! kube-apiserver from becoming ready, and changes that the user probably did not intend.
+//! kube-apiserver from becoming ready or break a controller, and changes that the user probably did
+//! not intend.
 //!
-//! [`save`](crate::k8s::display::save) has already validated each object on its own.
+//! [`save`](crate::k8s::display::save) has already checked that each object can be decoded.
 
 use std::collections::{BTreeMap, HashMap};
-use std::fmt;
 use std::ops::Range;
 
-use super::discovery::Discovery;
+use super::allocations::Allocations;
+pub use super::concern::Concern;
+use super::layout::{Layout, with_identity};
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::KeyChange;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::Record;
 use crate::k8s::convert::{join, split};
-use crate::k8s::encryption::{DecryptError, ENCRYPTED};
+use crate::k8s::encryption::ENCRYPTED;
 use crate::k8s::format::cbor;
 use crate::k8s::node::Node;
 use crate::k8s::object::{self, MAGIC};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::schema::Schema;
+use crate::k8s::server_defaults::is_from_manifest;
 use crate::k8s::verify::verify;
-use crate::k8s::{custom_resources, display, text_encoding};
+use crate::k8s::{custom_resources, display, requirements, text_encoding};
 
 /// A warning about one changed key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,117 +35,6 @@ pub struct ObjectWarning {
     pub concern: Concern,
 }
 
-/// A problem with a changed object.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Concern {
-    /// The value is ciphertext that was never stored at this key, so its object may have another
-    /// name.
-    EncryptedElsewhere,
-    /// The value is not encrypted, but all other objects of its resource are.
-    NotEncrypted,
-    /// The value cannot be encrypted, or cannot be decrypted again.
-    Undecryptable(DecryptError),
-    /// The key must hold an object, but kube-apiserver could not decode the value for this reason.
-    Unreadable(String),
-    /// The other objects in the directory have a different kind.
-    OtherKind {
-        /// The kind of the object.
-        says: String,
-        /// The kind of the other objects.
-        others: String,
-    },
-    /// The object is of a version that the cluster does not know.
-    OtherVersion {
-        /// The apiVersion of the object.
-        says: String,
-        /// The versions of its group, or of its kind, that are served.
-        served: Vec<String>,
-    },
-    /// The name or namespace of the object does not match its key.
-    OtherName {
-        /// `metadata.name` or `metadata.namespace`.
-        field: &'static str,
-        /// The value of the field.
-        says: String,
-    },
-    /// The object has lost its name or UID.
-    Lost(&'static str),
-    /// A new object without a UID.
-    NoUid,
-    /// A new object that is marked for deletion.
-    Terminating,
-    /// A new service without a cluster IP.
-    NoAddress,
-    /// A pod that is being deleted loses a finalizer: its containers may still run.
-    Finalizer,
-}
-
-impl Concern {
-    /// Returns true if kube-apiserver would fail on the object. Other concerns are only warnings.
-    pub fn is_fatal(&self) -> bool {
-        matches!(
-            self,
-            Concern::EncryptedElsewhere
-                | Concern::NotEncrypted
-                | Concern::Undecryptable(_)
-                | Concern::Unreadable(_)
-                | Concern::OtherKind { .. }
-                | Concern::OtherVersion { .. }
-        )
-    }
-}
-
-impl fmt::Display for Concern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Concern::EncryptedElsewhere => f.write_str(
-                "the value is encrypted and was never at this key, so kube-apiserver may not be \
-                 able to read it here; give the cluster's key file, and copy it again: \
-                 \
-                 --encryption-config FILE",
-            ),
-            Concern::NotEncrypted => f.write_str(
-                "the value is not encrypted, but all others next to it are, so kube-apiserver may \
-                 not read it; give the cluster's key file: --encryption-config FILE",
-            ),
-            Concern::Undecryptable(error) => error.fmt(f),
-            Concern::Unreadable(why) => f.write_str(why),
-            Concern::OtherKind { says, others } => {
-                write!(
-                    f,
-                    "its kind is {says:?}, but the objects next to it are {others:?}: correct the \
-                     kind, or move it to the directory of its kind"
-                )
-            }
-            Concern::OtherVersion { says, served } => {
-                write!(f, "the cluster does not know the apiVersion {says}; ")?;
-                match &served[..] {
-                    [] => f.write_str("it knows no version of that group"),
-                    served => write!(f, "it knows {}", served.join(", ")),
-                }
-            }
-            Concern::OtherName { field, says } => {
-                write!(f, "{field} is {says:?}, which does not match the key")
-            }
-            Concern::Lost(field) => write!(f, "{field} was removed: copy it from .boltfs/base"),
-            Concern::NoUid => f.write_str(
-                "the new object has no metadata.uid: controllers need one to identify it",
-            ),
-            Concern::Terminating => f.write_str(
-                "it has a metadata.deletionTimestamp: the cluster will continue to delete it and \
-                 its contents. Remove that line, or copy the object from an earlier revision",
-            ),
-            Concern::NoAddress => f.write_str(
-                "only a running kube-apiserver can assign the spec.clusterIP of a new service: \
-                 create it with kubectl",
-            ),
-            Concern::Finalizer => f.write_str(
-                "the pod is being deleted and loses a finalizer: its containers may still run",
-            ),
-        }
-    }
-}
-
 /// Validates `changes` against `index`, the latest revision of the base. Returns the warnings in
 /// key order.
 pub fn review(
@@ -150,6 +42,10 @@ pub fn review(
     index: &Index,
     changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
 ) -> Vec<ObjectWarning> {
+    let written = changes.iter().filter_map(|(key, change)| match change {
+        KeyChange::Put(value) => Some((&key[..], *value)),
+        _ => None,
+    });
     let mut validator = Validator {
         siblings: Siblings {
             snapshot,
@@ -158,7 +54,8 @@ pub fn review(
         },
         reverted: reverted_values(snapshot, changes),
         changes,
-        api: None,
+        layout: Layout::new(snapshot, index, written.collect()),
+        allocations: HashMap::new(),
     };
     let mut warnings = Vec::new();
     for (key, change) in changes {
@@ -197,8 +94,9 @@ struct Validator<'a> {
     siblings: Siblings<'a>,
     reverted: HashMap<&'a [u8], &'a [u8]>,
     changes: &'a BTreeMap<Vec<u8>, KeyChange<'a>>,
-    /// The APIs that the cluster serves, loaded on first use.
-    api: Option<Discovery>,
+    layout: Layout<'a>,
+    /// The cluster IPs and node ports of each cluster, by its key prefix; loaded on first use.
+    allocations: HashMap<String, Allocations>,
 }
 
 impl Validator<'_> {
@@ -244,25 +142,80 @@ impl Validator<'_> {
             (None, SiblingValues::Objects(others)) => Some(others.clone()),
             _ => None,
         };
-        if let Some(why) = unreadable(value, before, others.is_some()) {
+        let text = String::from_utf8_lossy(key);
+        let root = self.layout.cluster_of(&text);
+        // The first object of a resource has no siblings.
+        let is_object_key = root.is_some_and(|root| text.rfind('/') > Some(root.len()));
+        let must_be_object = others.is_some() || (is_object_key && before.is_none());
+        if let Some(why) = unreadable(value, before, must_be_object) {
             return vec![Concern::Unreadable(why)];
         }
         let Some((api_version, says)) = object::kind_of(value) else {
             return Vec::new();
         };
+        let metadata = object::metadata(value);
+        let is_same = metadata.is_some() && before.and_then(object::metadata) == metadata;
+        if !is_same && let Some(misplaced) = self.misplaced(&text, value, before) {
+            return vec![misplaced];
+        }
         if let Some(others) = others.filter(|others| *others != says) {
             return vec![Concern::OtherKind { says, others }];
         }
         let mut concerns = Vec::new();
-        concerns.extend(self.other_version(key, &api_version, &says, before));
-        let metadata = object::metadata(value);
-        // Skip the remaining checks if the metadata of an existing object is unchanged.
-        let is_same = metadata.is_some() && before.and_then(object::metadata) == metadata;
-        if !is_same && let Some(node) = object::read(value) {
+        concerns.extend(self.other_version(key, root, value, (&api_version, &says), before));
+        // Most edits of most kinds need no decoding.
+        if (!is_same || requirements::has_requirements(&says))
+            && let Some(node) = object::read(value)
+        {
             let before = before.and_then(object::read);
-            concerns.extend(object_concerns(key, &node, before.as_ref()));
+            let before = before.as_ref();
+            concerns.extend(requirements::check(&node, before).map(Concern::Unmet));
+            concerns.extend(object_concerns(&node, before));
+            if let Some(root) = root {
+                concerns.extend(self.allocated(root, key, &node, before));
+                concerns.extend(self.no_namespace(root, &node).filter(|_| before.is_none()));
+            }
         }
         concerns
+    }
+
+    /// Reports an object that kube-apiserver would not find at `key`, unless `before` has the same
+    /// fault.
+    fn misplaced(&mut self, key: &str, value: &[u8], before: Option<&[u8]>) -> Option<Concern> {
+        let mut check = |value| with_identity(value, |id| self.layout.check_written(key, id).err());
+        let misplaced = check(value)??;
+        let was = before.and_then(check).flatten();
+        (was.as_ref() != Some(&misplaced)).then_some(Concern::Misplaced(misplaced))
+    }
+
+    /// Reports a cluster IP or node port that another Service has.
+    fn allocated(
+        &mut self,
+        root: &str,
+        key: &[u8],
+        node: &Node,
+        before: Option<&Node>,
+    ) -> Option<Concern> {
+        if object::built_in_kind(node) != "Service" {
+            return None;
+        }
+        let Siblings {
+            snapshot, index, ..
+        } = self.siblings;
+        let read = || Allocations::read(snapshot, index, self.changes, root);
+        let allocations = self.allocations.entry(root.to_owned()).or_insert_with(read);
+        let (what, other) = allocations.conflict(key, node, before)?;
+        Some(Concern::Allocated {
+            what,
+            other: String::from_utf8_lossy(other).into_owned(),
+            is_restored: before.is_none() && !is_from_manifest(node),
+        })
+    }
+
+    fn no_namespace(&self, root: &str, node: &Node) -> Option<Concern> {
+        let name = node.text_at(&["metadata", "namespace"]);
+        let is_missing = !name.is_empty() && !self.layout.has(&format!("{root}namespaces/{name}"));
+        is_missing.then(|| Concern::NoNamespace(name.to_owned()))
     }
 
     /// Reports an apiVersion that the cluster does not know. A version that is already stored
@@ -270,11 +223,13 @@ impl Validator<'_> {
     fn other_version(
         &mut self,
         key: &[u8],
-        api_version: &str,
-        kind: &str,
+        root: Option<&str>,
+        value: &[u8],
+        (api_version, kind): (&str, &str),
         before: Option<&[u8]>,
     ) -> Option<Concern> {
-        let object_key = ObjectKey::of(key)?;
+        let object_key = ObjectKey::of(key);
+        let root = root.or(object_key.map(|object_key| object_key.root))?;
         if before
             .and_then(object::kind_of)
             .is_some_and(|(before, _)| before == api_version)
@@ -284,23 +239,18 @@ impl Validator<'_> {
         let Siblings {
             snapshot, index, ..
         } = self.siblings;
-        let mut stored = index.range(snapshot, object_key.resource);
-        let first = index.get(snapshot, stored.next()?).map(|kv| kv.value);
-        if first
-            .and_then(object::kind_of)
-            .is_some_and(|(first, _)| first == api_version)
-        {
+        let stored = object_key.map_or(0..0, |key| index.range(snapshot, key.resource));
+        let is_first = stored.is_empty();
+        let first = stored.into_iter().find_map(|at| index.read(snapshot, at));
+        let first = first.and_then(|kv| object::kind_of(kv.value));
+        let is_stored = first.is_some_and(|(first, _)| first == api_version);
+        // A server may store a version that it does not serve, and does so with every CRD.
+        let may_be_stored = is_first || api_version == "apiextensions.k8s.io/v1beta1";
+        let is_restored = || object::read(value).is_none_or(|node| !is_from_manifest(&node));
+        if is_stored || (may_be_stored && (!self.layout.is_cluster(root) || is_restored())) {
             return None;
         }
-        let api = self.api.get_or_insert_with(|| {
-            let mut api = Discovery::read(snapshot, index, object_key.root.as_bytes());
-            for (key, change) in self.changes {
-                if let KeyChange::Put(value) = *change {
-                    api.add(key, value);
-                }
-            }
-            api
-        });
+        let api = self.layout.api(root);
         let (group, version) = split(api_version);
         let served = match api.definition(group, kind) {
             // A CRD version is valid for storage even if it is not served.
@@ -436,20 +386,9 @@ fn summarize(snapshot: &Snapshot, index: &Index, range: Range<usize>) -> Sibling
 }
 
 /// Checks the metadata of a changed object. `before` is the previous object.
-fn object_concerns(key: &[u8], node: &Node, before: Option<&Node>) -> Vec<Concern> {
+fn object_concerns(node: &Node, before: Option<&Node>) -> Vec<Concern> {
     let text = |name| node.text_at(&["metadata", name]);
     let mut concerns = Vec::new();
-    let mut segments = key.rsplit(|&byte| byte == b'/');
-    for (field, says) in [
-        ("metadata.name", text("name")),
-        ("metadata.namespace", text("namespace")),
-    ] {
-        // Some objects have no name, and some no namespace.
-        if !says.is_empty() && segments.next() != Some(says.as_bytes()) {
-            let says = says.to_owned();
-            concerns.push(Concern::OtherName { field, says });
-        }
-    }
     let had = |name| before.is_some_and(|before| !before.text_at(&["metadata", name]).is_empty());
     for (field, name) in [("metadata.name", "name"), ("metadata.uid", "uid")] {
         concerns.extend((had(name) && text(name).is_empty()).then_some(Concern::Lost(field)));
@@ -457,19 +396,15 @@ fn object_concerns(key: &[u8], node: &Node, before: Option<&Node>) -> Vec<Concer
     let finalizers = |node: &Node| node.items_at(&["metadata", "finalizers"]).len();
     match before {
         Some(before) => {
-            let is_ending = node.text_at(&["kind"]) == "Pod" && had("deletionTimestamp");
+            let is_ending = object::built_in_kind(node) == "Pod" && had("deletionTimestamp");
             let is_less = finalizers(node) < finalizers(before);
             concerns.extend((is_ending && is_less).then_some(Concern::Finalizer));
         }
         None if text("name").is_empty() => {}
         None => {
             let is_deleted = !text("deletionTimestamp").is_empty();
-            let has_no_address = node.text_at(&["kind"]) == "Service"
-                && node.text_at(&["spec", "type"]) != "ExternalName"
-                && node.text_at(&["spec", "clusterIP"]).is_empty();
             concerns.extend(text("uid").is_empty().then_some(Concern::NoUid));
             concerns.extend(is_deleted.then_some(Concern::Terminating));
-            concerns.extend(has_no_address.then_some(Concern::NoAddress));
         }
     }
     concerns

@@ -267,9 +267,12 @@ impl Tree for EtcdTree {
     fn review(
         &self,
         snapshot: &Snapshot,
-        values: &mut dyn Iterator<Item = (&[u8], &[u8])>,
+        values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
     ) -> HashMap<Vec<u8>, Vec<Remark>> {
-        let changes = values.map(|(key, value)| (key.to_vec(), append::KeyChange::Put(value)));
+        let changes = values.map(|(key, value)| {
+            let change = value.map_or(append::KeyChange::Delete, append::KeyChange::Put);
+            (key.to_vec(), change)
+        });
         let mut remarks: HashMap<_, Vec<_>> = HashMap::new();
         for found in validation::review(snapshot, &self.index, &changes.collect()) {
             let why = found.concern.to_string();

@@ -13,16 +13,27 @@ pub const MAX_DEPTH: usize = 100;
 /// # Errors
 /// The text is not valid JSON, is nested too deeply, or has a duplicate key.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
-    let mut reader = Reader {
-        text,
-        at: 0,
-        line: 1,
-    };
+    let mut reader = Reader::new(text);
     let node = reader.value(&FieldPath::Object)?;
     reader.skip_space();
     match reader.peek() {
         None => Ok(node),
         Some(_) => Err(reader.fail(&FieldPath::Object, "unexpected text after the value")),
+    }
+}
+
+/// Parses a sequence of JSON values, as `jq` prints them.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
+    let (mut reader, mut values) = (Reader::new(text), Vec::new());
+    loop {
+        values.push(reader.value(&FieldPath::Object)?);
+        reader.skip_space();
+        if reader.peek().is_none() {
+            return Ok(values);
+        }
     }
 }
 
@@ -33,8 +44,16 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    fn new(text: &'a str) -> Reader<'a> {
+        Reader {
+            text,
+            at: 0,
+            line: 1,
+        }
+    }
+
     fn fail(&self, path: &FieldPath<'_>, what: &str) -> ValidationError {
-        path.refuse(self.line, Reason::Syntax(what.to_owned()))
+        path.refuse(self.line, Reason::JsonSyntax(what.to_owned()))
     }
 
     fn peek(&self) -> Option<u8> {

@@ -11,17 +11,15 @@ use super::json::MAX_DEPTH;
 use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 
+/// The key whose value is merged into the enclosing map.
+const MERGE_KEY: &str = "<<";
+
 /// Parses a single YAML document.
 ///
 /// # Errors
 /// The text is not valid YAML, has several documents, or uses an unsupported feature.
 pub fn read(text: &str) -> Result<Node, ValidationError> {
-    let mut options = Options::default();
-    options.emit_comments = false;
-    let mut reader = Reader {
-        parser: Parser::new_from_str_with_options(text, options),
-        line: 1,
-    };
+    let mut reader = Reader::new(text);
     loop {
         match reader.next(&FieldPath::Object)? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
@@ -41,6 +39,28 @@ pub fn read(text: &str) -> Result<Node, ValidationError> {
     }
 }
 
+/// Parses a stream of YAML documents, and omits the empty ones.
+///
+/// # Errors
+/// The text is not valid YAML, or uses an unsupported feature.
+pub fn read_all(text: &str) -> Result<Vec<Node>, ValidationError> {
+    let (mut reader, mut documents) = (Reader::new(text), Vec::new());
+    loop {
+        match reader.next(&FieldPath::Object)? {
+            Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
+            }
+            Event::StreamEnd { .. } => return Ok(documents),
+            event => match reader.node(event, &FieldPath::Object)? {
+                Node {
+                    value: Value::Plain(text),
+                    ..
+                } if Plain::of(&text) == Plain::Null => {}
+                document => documents.push(document),
+            },
+        }
+    }
+}
+
 struct Reader<'a> {
     parser: Parser<'a, granit_parser::StrInput<'a>>,
     /// The line of the last event.
@@ -48,6 +68,15 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    fn new(text: &'a str) -> Reader<'a> {
+        let mut options = Options::default();
+        options.emit_comments = false;
+        Reader {
+            parser: Parser::new_from_str_with_options(text, options),
+            line: 1,
+        }
+    }
+
     fn next(&mut self, path: &FieldPath<'_>) -> Result<Event<'a>, ValidationError> {
         match self.parser.next() {
             Some(Ok((event, span))) => {
@@ -138,11 +167,28 @@ impl<'a> Reader<'a> {
 
     fn map(&mut self, path: &FieldPath<'_>) -> Result<Value, ValidationError> {
         let (mut members, mut names) = (Vec::new(), HashMap::new());
+        let mut merged: Vec<Member> = Vec::new();
         loop {
             let event = self.next(path)?;
             let line = self.line;
             let name = match event {
-                Event::MappingEnd { .. } => return Ok(Value::Map(members)),
+                Event::MappingEnd { .. } => {
+                    // The map's own keys win, and then the first map that is merged.
+                    merged.retain(|new| names.insert(new.name.clone(), new.line).is_none());
+                    members.append(&mut merged);
+                    return Ok(Value::Map(members));
+                }
+                Event::Scalar {
+                    value,
+                    style: ScalarStyle::Plain { .. },
+                    anchor_id: 0,
+                    tag: None,
+                    ..
+                } if value == MERGE_KEY => {
+                    let new = self.merged(path, &names, &merged)?;
+                    merged.extend(new);
+                    continue;
+                }
                 Event::Scalar {
                     value,
                     style,
@@ -163,6 +209,44 @@ impl<'a> Reader<'a> {
             let node = self.node(event, &below)?;
             members.push(Member { name, line, node });
         }
+    }
+
+    /// Reads the value of a merge key: a map or a list of maps. `names` and `earlier` are the keys
+    /// that precede the merge key. Repeating one is an error, because kubectl and the YAML
+    /// specification disagree on which value wins.
+    fn merged(
+        &mut self,
+        path: &FieldPath<'_>,
+        names: &HashMap<String, usize>,
+        earlier: &[Member],
+    ) -> Result<Vec<Member>, ValidationError> {
+        let below = FieldPath::Field(path, MERGE_KEY);
+        if let Some(first) = earlier.first().map(|member| member.line) {
+            return Err(below.refuse(self.line, Reason::DuplicateKey { first }));
+        }
+        let event = self.next(&below)?;
+        let maps = match self.node(event, &below)? {
+            Node {
+                value: Value::List(maps),
+                ..
+            } => maps,
+            map => vec![map],
+        };
+        let mut merged = Vec::new();
+        for map in maps {
+            let Value::Map(members) = map.value else {
+                let what = "a merge key needs a map or a list of maps";
+                return Err(below.refuse(map.line, Reason::Form(what)));
+            };
+            merged.extend(members);
+        }
+        for member in &merged {
+            if let Some(&first) = names.get(&member.name) {
+                let repeated = FieldPath::Field(path, &member.name);
+                return Err(repeated.refuse(member.line, Reason::DuplicateKey { first }));
+            }
+        }
+        Ok(merged)
     }
 }
 

@@ -1,5 +1,5 @@
-//! Reads and edits a database without a mount, for `boltfs ls`, `cat`, `put`, `mv`, `rm` and
-//! `sequence`. [`crate::ops::worktree`] builds on this.
+//! Reads and edits a database without a mount, for `boltfs ls`, `cat`, `put`, `mv`, `rm`,
+//! `sequence` and `etcd put`. [`crate::ops::worktree`] builds on this.
 //!
 //! The operations call the VFS directly, so paths, values, warnings and reports are the same as in
 //! a mount. There is no journal: a command that fails or is killed has changed nothing.
@@ -7,6 +7,7 @@
 pub mod commit;
 pub mod compare;
 pub mod edit;
+pub mod objects;
 pub mod path;
 pub mod sequence;
 pub mod steps;

@@ -155,10 +155,8 @@ pub(in crate::overlay) fn compare_keys(
 
 /// Validates the new values, and returns the warnings for each key.
 fn review(base: &Base, tree: &dyn Tree, changes: &KeyChanges<'_>) -> HashMap<Vec<u8>, Vec<Remark>> {
-    let values = changes.iter().filter_map(|(key, value)| {
-        let value = value.as_ref()?.bytes()?;
-        Some((&key[..], value))
-    });
+    let values = changes.iter();
+    let values = values.map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     let mut remarks = tree.review(base.snapshot(), &mut values.clone());
     if let Some(history) = base.past() {
         // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's own.
@@ -166,6 +164,7 @@ fn review(base: &Base, tree: &dyn Tree, changes: &KeyChanges<'_>) -> HashMap<Vec
             let remarks = remarks.get(key);
             remarks.is_some_and(|remarks| remarks.iter().any(Remark::is_refusal))
         };
+        let values = values.filter_map(|(key, value)| Some((key, value?)));
         let refused = values.filter(|(key, _)| is_refused(key)).collect();
         for key in history.own_ciphertexts(&refused) {
             remarks.remove(key);

@@ -136,7 +136,7 @@ fn raise_sequence(about: &MountInfo, bucket: &[Vec<u8>], id: u64) -> String {
     note
 }
 
-/// Returns the reason to refuse the edits staged at `moment`: the application could not read one,
+/// Returns the reason to refuse the edits staged at `moment`: the application could not use one,
 /// or one has a warning and the mount is strict.
 pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failure> {
     if !strict && programs::of(vfs.snapshot()).is_none() {
@@ -161,11 +161,11 @@ pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failu
         )),
         Ok(()) if !refused.warnings.is_empty() => Some(Failure::new(
             format!(
-                "the application could not read these edits:\n  {}",
+                "the application could not use these edits:\n  {}",
                 refused.notes(&vfs.options().about).join("\n  ")
             ),
-            "\nFix them.\nOr store them anyway: boltfs umount, put, mv, rm and apply have the \
-             option --force.",
+            "\nFix them.\nOr store them anyway: boltfs umount, put, mv, rm, apply and etcd put \
+             have the option --force.",
         )),
         Ok(()) if strict && !all.warnings.is_empty() => Some(Failure::new(
             format!(

@@ -114,6 +114,12 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("etcd get", "boltfs etcd get d -o keys", Prints("/new/3")),
     ("etcd log", "boltfs etcd log d", Prints("/new/3")),
     ("etcd du", "boltfs etcd du d", Prints("/new")),
+    (
+        "etcd put",
+        "echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put d -
+         boltfs rm d .etcd/registry/minions/a",
+        Serves("d"),
+    ),
     ("etcd compact", "boltfs etcd compact d", Serves("d")),
     (
         "etcd compact",

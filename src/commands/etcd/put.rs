@@ -1,0 +1,87 @@
+//! `boltfs etcd put DB FILE…`: stores Kubernetes objects at their keys, in one transaction.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::database_args::DatabaseArgs;
+use super::encode::read_manifest;
+use crate::commands::args::{KeyFileArgs, ViewArgs};
+use crate::commands::source_args::{EditArgs, SourceArgs};
+use crate::datadir::key_files::read_keys;
+use crate::host::failure::Result;
+use crate::ops::direct::objects::{Manifest, Target, put_objects};
+use crate::store::commit::destination::Destination;
+
+/// Store Kubernetes objects from manifest files
+///
+/// Derives the key of each object from its kind, namespace and name, and stores all objects in one
+/// transaction. A FILE is YAML or JSON, and may hold several documents or a List. An object that
+/// replaces another keeps the fields that the cluster has assigned, such as its UID and cluster IP.
+/// boltfs runs no validation, admission or allocation: a Pod, or a new Service without a cluster
+/// IP, is refused and must be applied with kubectl. Exit status: 0 done; 1 nothing was changed.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd put db f")]
+pub struct PutArgs {
+    #[command(flatten)]
+    file: DatabaseArgs,
+
+    /// Manifest files; - is standard input
+    #[arg(value_name = "FILE", required = true)]
+    manifests: Vec<PathBuf>,
+
+    /// The namespace of objects that name none
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+
+    /// kube-apiserver's key prefix, if the database holds several clusters
+    #[arg(long, value_name = "PREFIX", hide_short_help = true)]
+    etcd_prefix: Option<String>,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+
+    #[command(flatten)]
+    edit: EditArgs,
+}
+
+impl PutArgs {
+    /// Stores the objects and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// A file cannot be read, or an object cannot be stored. Nothing was changed.
+    pub fn run(self) -> Result<u8> {
+        // Read before locking: the objects may come from a command that holds the database's lock.
+        let mut manifests = Vec::new();
+        for path in &self.manifests {
+            // kubectl's `-n shop` is a dry run with a file `shop` here.
+            let next = match self.edit.destination() {
+                Destination::DryRun => {
+                    "Check the path. -n means --dry-run; give a namespace with --namespace."
+                }
+                _ => "Check the path.",
+            };
+            let content = read_manifest(path, next)?;
+            let shown = path.maybe_quote().to_string();
+            manifests.extend(Manifest::parse_all(&shown, &content)?);
+        }
+        let keys = read_keys(&self.encryption.key_files)?;
+        let target = Target {
+            namespace: self.namespace.as_deref(),
+            prefix: self.etcd_prefix.as_deref(),
+        };
+        let source = SourceArgs {
+            database: self.file.database,
+            view: ViewArgs {
+                raw: false,
+                keys: self.encryption,
+                wal: self.file.wal,
+            },
+            lock: self.file.lock,
+        };
+        self.edit.run(&source, |store| {
+            put_objects(store, manifests, &target, &keys)
+        })
+    }
+}

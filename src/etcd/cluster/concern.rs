@@ -1,0 +1,134 @@
+//! The problems that validation finds in a changed object, and their messages.
+
+use std::fmt;
+
+use crate::k8s::encryption::DecryptError;
+use crate::k8s::placement::Misplaced;
+use crate::k8s::requirements::Unmet;
+
+/// A problem with a changed object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Concern {
+    /// The value is ciphertext that was never stored at this key, so its object may have another
+    /// name.
+    EncryptedElsewhere,
+    /// The value is not encrypted, but all other objects of its resource are.
+    NotEncrypted,
+    /// The value cannot be encrypted, or cannot be decrypted again.
+    Undecryptable(DecryptError),
+    /// The key must hold an object, but kube-apiserver could not decode the value for this reason.
+    Unreadable(String),
+    /// The other objects in the directory have a different kind.
+    OtherKind {
+        /// The kind of the object.
+        says: String,
+        /// The kind of the other objects.
+        others: String,
+    },
+    /// The object is of a version that the cluster does not know.
+    OtherVersion {
+        /// The apiVersion of the object.
+        says: String,
+        /// The versions of its group, or of its kind, that are served.
+        served: Vec<String>,
+    },
+    /// kube-apiserver does not find the object at its key.
+    Misplaced(Misplaced),
+    /// The object needs a running kube-apiserver, or would break a controller.
+    Unmet(Unmet),
+    /// Another Service has the same cluster IP or node port.
+    Allocated {
+        /// The cluster IP or node port.
+        what: String,
+        /// The key of the other Service.
+        other: String,
+        /// True if a server has stored the written Service, which is then being restored.
+        is_restored: bool,
+    },
+    /// A new object in a namespace that does not exist.
+    NoNamespace(String),
+    /// The object has lost its name or UID.
+    Lost(&'static str),
+    /// A new object without a UID.
+    NoUid,
+    /// A new object that is marked for deletion.
+    Terminating,
+    /// A pod that is being deleted loses a finalizer: its containers may still run.
+    Finalizer,
+}
+
+impl Concern {
+    /// Returns true if the cluster would fail on the object. Other concerns are only warnings.
+    pub fn is_fatal(&self) -> bool {
+        matches!(
+            self,
+            Concern::EncryptedElsewhere
+                | Concern::NotEncrypted
+                | Concern::Undecryptable(_)
+                | Concern::Unreadable(_)
+                | Concern::OtherKind { .. }
+                | Concern::OtherVersion { .. }
+                | Concern::Misplaced(_)
+                | Concern::Unmet(_)
+                | Concern::Allocated {
+                    is_restored: false,
+                    ..
+                }
+        )
+    }
+}
+
+impl fmt::Display for Concern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Concern::EncryptedElsewhere => f.write_str(
+                "the value is encrypted and was never at this key, so kube-apiserver may not be \
+                 able to read it here; give the cluster's key file, and copy it again: \
+                 \
+                 --encryption-config FILE",
+            ),
+            Concern::NotEncrypted => f.write_str(
+                "the value is not encrypted, but all others next to it are, so kube-apiserver may \
+                 not read it; give the cluster's key file: --encryption-config FILE",
+            ),
+            Concern::Undecryptable(error) => error.fmt(f),
+            Concern::Unreadable(why) => f.write_str(why),
+            Concern::OtherKind { says, others } => {
+                write!(
+                    f,
+                    "its kind is {says:?}, but the objects next to it are {others:?}: correct the \
+                     kind, or move it to the directory of its kind"
+                )
+            }
+            Concern::OtherVersion { says, served } => {
+                write!(f, "the cluster does not know the apiVersion {says}; ")?;
+                match &served[..] {
+                    [] => f.write_str("it knows no version of that group"),
+                    served => write!(f, "it knows {}", served.join(", ")),
+                }
+            }
+            Concern::Misplaced(misplaced) => misplaced.fmt(f),
+            Concern::Unmet(unmet) => unmet.fmt(f),
+            Concern::Allocated { what, other, .. } => write!(
+                f,
+                "the Service {other} has the same {what}: choose another one, or remove that Service"
+            ),
+            Concern::NoNamespace(name) => write!(
+                f,
+                "the namespace {name:?} does not exist, so controllers cannot create objects in \
+                 it: add the Namespace"
+            ),
+            Concern::Lost(field) => write!(f, "{field} was removed: copy it from .boltfs/base"),
+            Concern::NoUid => f.write_str(
+                "the new object has no metadata.uid: controllers need one to identify it",
+            ),
+            Concern::Terminating => f.write_str(
+                "it has a metadata.deletionTimestamp: the cluster will continue to delete it and \
+                 its contents. Remove that line, or copy the object from an earlier revision",
+            ),
+            Concern::Finalizer => f.write_str(
+                "the pod is being deleted and loses a finalizer: its containers may still run",
+            ),
+        }
+    }
+}

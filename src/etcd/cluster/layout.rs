@@ -1,0 +1,201 @@
+//! The key layout of the clusters in a database: their key prefixes (kube-apiserver's
+//! `--etcd-prefix`), and the directories of their built-in and custom resources.
+
+use std::collections::HashMap;
+
+use super::discovery::Discovery;
+use crate::bolt::Snapshot;
+use crate::codec::protobuf::Fields;
+use crate::etcd::mvcc::index::Index;
+use crate::k8s::object;
+use crate::k8s::placement::{self, Identity, Location, Misplaced};
+use crate::k8s::resources::{ROOTS, group_of};
+
+/// The key of an object that every cluster has, without the cluster's prefix.
+const MARKER: &str = "namespaces/kube-system";
+/// The prefix of the resources that OpenShift's own API servers store.
+const OPENSHIFT: &str = "/openshift.io/";
+
+/// The layout of a database after a set of writes. Each part is read on first use.
+pub struct Layout<'a> {
+    snapshot: &'a Snapshot,
+    index: &'a Index,
+    /// The keys and values that are being written, in key order.
+    written: Vec<(&'a [u8], &'a [u8])>,
+    /// The prefixes of the clusters.
+    roots: Option<Vec<String>>,
+    /// The APIs of each cluster, by its prefix.
+    apis: HashMap<String, Discovery>,
+}
+
+impl<'a> Layout<'a> {
+    /// Creates the layout of the keys in `index` and in `written`, which must be sorted.
+    pub fn new(
+        snapshot: &'a Snapshot,
+        index: &'a Index,
+        written: Vec<(&'a [u8], &'a [u8])>,
+    ) -> Layout<'a> {
+        Layout {
+            snapshot,
+            index,
+            written,
+            roots: None,
+            apis: HashMap::new(),
+        }
+    }
+
+    /// Returns true if `key` is stored or being written.
+    pub fn has(&self, key: &str) -> bool {
+        let key = key.as_bytes();
+        self.index.find(self.snapshot, key).is_ok()
+            || (self.written.binary_search_by_key(&key, |(key, _)| key)).is_ok()
+    }
+
+    /// Returns the key prefixes of the clusters in the database, usually just `/registry/`. Reads
+    /// all keys.
+    pub fn roots(&mut self) -> &[String] {
+        self.roots.get_or_insert_with(|| {
+            let stored = self.index.iter(self.snapshot).map(|kv| kv.key);
+            let keys = stored.chain(self.written.iter().map(|(key, _)| *key));
+            let roots = keys.filter_map(|key| key.strip_suffix(MARKER.as_bytes()));
+            let roots = roots.filter_map(|root| std::str::from_utf8(root).ok());
+            let mut roots: Vec<_> = roots
+                .filter(|root| may_be_root(root))
+                .map(str::to_owned)
+                .collect();
+            roots.sort_unstable();
+            roots.dedup();
+            roots
+        })
+    }
+
+    /// Returns the prefix of the cluster that `key` is in.
+    pub fn cluster_of<'k>(&self, key: &'k str) -> Option<&'k str> {
+        let prefixes = key.rmatch_indices('/').filter_map(|(at, _)| key.get(..=at));
+        let mut prefixes = prefixes.filter(|prefix| may_be_root(prefix));
+        prefixes.find(|prefix| self.is_cluster(prefix))
+    }
+
+    /// Returns true if `root` is the key prefix of a cluster.
+    pub fn is_cluster(&self, root: &str) -> bool {
+        self.has(&format!("{root}{MARKER}"))
+    }
+
+    /// Returns the APIs of the cluster with the prefix `root`.
+    pub fn api(&mut self, root: &str) -> &mut Discovery {
+        self.apis.entry(root.to_owned()).or_insert_with(|| {
+            let mut api = Discovery::read(self.snapshot, self.index, root.as_bytes());
+            for (key, value) in &self.written {
+                if key.starts_with(root.as_bytes()) {
+                    api.add(key, value);
+                }
+            }
+            api
+        })
+    }
+
+    /// Returns the prefix and the location at which the cluster with the prefix `root` stores a
+    /// kind, or `None` if the kind is neither built in nor defined by a CRD.
+    pub fn locate<'r>(
+        &mut self,
+        root: &'r str,
+        identity: &Identity<'_>,
+    ) -> Option<(&'r str, Location)> {
+        let group = group_of(identity.api_version);
+        let is_openshift = group.ends_with(".openshift.io");
+        let built_in = Location::built_in(identity);
+        // MicroShift defines some of OpenShift's resources with CRDs.
+        if (built_in.is_none() || is_openshift)
+            && let Some(definition) = self.api(root).definition(group, identity.kind)
+        {
+            let location = Location {
+                directory: format!("{group}/{}", definition.plural),
+                is_namespaced: definition.is_namespaced,
+            };
+            return Some((root, location));
+        }
+        Some((if is_openshift { OPENSHIFT } else { root }, built_in?))
+    }
+
+    /// Checks that kube-apiserver finds an object at `key`. Keys outside of every cluster pass:
+    /// other applications store objects with a kind and an apiVersion, too.
+    ///
+    /// # Errors
+    /// The key is in a cluster, but is not the key of the object.
+    pub fn check(&mut self, key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
+        let usual = || ROOTS.into_iter().find(|root| key.starts_with(root));
+        let Some(root) = self.cluster_of(key).or_else(usual) else {
+            return Ok(());
+        };
+        match self.locate(root, identity) {
+            Some((root, location)) => placement::check(key, root, identity, Some(&location)),
+            None => placement::check(key, root, identity, None),
+        }
+    }
+
+    /// Checks like [`check`](Self::check), and also rejects a built-in object outside of the only
+    /// cluster of the database.
+    ///
+    /// # Errors
+    /// No kube-apiserver would find the object.
+    pub fn check_written(&mut self, key: &str, identity: &Identity<'_>) -> Result<(), Misplaced> {
+        if identity.resource().is_none() || self.cluster_of(key).is_some() {
+            return self.check(key, identity);
+        }
+        let root = match self.roots() {
+            [root] => root.clone(),
+            _ => return self.check(key, identity),
+        };
+        match self.locate(&root, identity) {
+            Some((root, location)) => placement::check(key, root, identity, Some(&location)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns false for the directory of an API group, which may have its own resource `namespaces`.
+fn may_be_root(prefix: &str) -> bool {
+    let below = ROOTS.iter().find_map(|root| prefix.strip_prefix(root));
+    prefix.ends_with('/') && !below.is_some_and(|below| below.contains('.'))
+}
+
+/// Calls `with` on the identity of a stored object. Returns `None` for any other value. Only the
+/// metadata of a protobuf object is decoded.
+pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> Option<T> {
+    let Ok(envelope) = object::open(value) else {
+        return Some(with(&Identity::of(&object::read(value)?)));
+    };
+    let (_, metadata) = object::metadata(value)?;
+    let text = |number| {
+        let fields = Fields::new(metadata).flatten();
+        let field = fields.filter(|field| field.number == number).last();
+        let text = field.and_then(|field| std::str::from_utf8(field.bytes().ok()?).ok());
+        text.unwrap_or_default()
+    };
+    Some(with(&Identity {
+        api_version: envelope.api_version,
+        kind: envelope.kind,
+        name: text(1),
+        namespace: text(3),
+    }))
+}
+
+/// Reports each object in `index` that kube-apiserver does not find at its key, in key order.
+pub fn find_misplaced(
+    snapshot: &Snapshot,
+    index: &Index,
+    report: &mut dyn FnMut(&[u8], Misplaced),
+) {
+    let mut layout = Layout::new(snapshot, index, Vec::new());
+    let mut roots = layout.roots().to_vec();
+    roots.extend(ROOTS.map(str::to_owned));
+    for kv in index.iter(snapshot) {
+        let key = String::from_utf8_lossy(kv.key);
+        if roots.iter().any(|root| key.starts_with(root))
+            && let Ok(value) = index.keys().decrypt(kv.key, kv.value)
+            && let Some(Err(misplaced)) = with_identity(&value, |id| layout.check(&key, id))
+        {
+            report(kv.key, misplaced);
+        }
+    }
+}

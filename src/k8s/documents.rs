@@ -1,0 +1,55 @@
+//! Splits a manifest file into its objects, as `kubectl apply -f` does.
+
+use super::format::{json, yaml_read};
+use super::node::{Node, Value};
+use super::text_encoding;
+use super::validation_error::{Reason, ValidationError};
+
+/// Returns the objects of YAML documents or of a sequence of JSON values. A list is replaced by its
+/// items.
+///
+/// # Errors
+/// The content is not text, or not valid YAML or JSON.
+pub fn read(content: &[u8]) -> Result<Vec<Node>, ValidationError> {
+    let text = text_encoding::of(content)?;
+    let is_json = text.trim_start().starts_with('{');
+    let documents = match is_json.then(|| json::read_all(&text)) {
+        // Text that starts with a brace can also be YAML in flow style.
+        Some(Err(e)) if matches!(e.reason, Reason::JsonSyntax(_)) => {
+            yaml_read::read_all(&text).map_err(|_| e)
+        }
+        Some(read) => read,
+        None => yaml_read::read_all(&text),
+    };
+    let mut objects = Vec::new();
+    for document in documents? {
+        flatten(document, &mut objects);
+    }
+    Ok(objects)
+}
+
+/// Adds `node`, or the items of a list, to `objects`. The parsers limit the depth of the recursion.
+fn flatten(mut node: Node, objects: &mut Vec<Node>) {
+    let kind = node.text_at(&["kind"]).strip_suffix("List");
+    // A custom resource whose kind ends in `List` has a name; a list has none.
+    let is_list = node.get("items").is_some() && node.text_at(&["metadata", "name"]).is_empty();
+    let Some(kind) = kind.filter(|_| is_list).map(Node::text) else {
+        return objects.push(node);
+    };
+    let api_version = Node::text(node.text_at(&["apiVersion"]));
+    let items = match node.take("items") {
+        Some(Node {
+            value: Value::List(items),
+            ..
+        }) => items,
+        other => Vec::from_iter(other.filter(|other| !super::scalar::is_null(other))),
+    };
+    for mut item in items {
+        // The server omits both fields from the items of a list such as `PodList`.
+        if kind.as_text() != Some("") {
+            item.set_missing(&["apiVersion"], &api_version);
+            item.set_missing(&["kind"], &kind);
+        }
+        flatten(item, objects);
+    }
+}

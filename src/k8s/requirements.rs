@@ -1,0 +1,339 @@
+//! The conditions that a written object must meet, because no server completes or rejects it.
+//!
+//! This is not kube-apiserver's validation. The conditions cover the fields that only a running
+//! server can assign, and those without which a controller panics or never works. Every object that
+//! a server has stored meets them.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use super::custom_resources::is_same;
+use super::node::{Node, Value};
+use super::object::built_in_kind;
+use super::{job, scalar, service};
+
+/// A condition that an object does not meet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unmet {
+    /// Only a running server can assign this field.
+    Unassigned(String),
+    /// A Pod has not passed admission.
+    Admission,
+    /// This required field is missing.
+    Required(String),
+    /// The field has a value that the server rejects.
+    Invalid {
+        /// The path of the field.
+        field: String,
+        /// The rule that the value breaks.
+        rule: &'static str,
+    },
+    /// This immutable field was changed.
+    Immutable(&'static str),
+}
+
+impl fmt::Display for Unmet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const APPLY: &str = "apply the manifest with kubectl once the cluster is up";
+        match self {
+            Unmet::Unassigned(field) => {
+                write!(
+                    f,
+                    "only a running kube-apiserver can assign {field}: {APPLY}"
+                )
+            }
+            Unmet::Admission => write!(
+                f,
+                "a Pod gets its service account token, priority and status from a running \
+                 kube-apiserver: {APPLY}"
+            ),
+            Unmet::Required(field) => write!(
+                f,
+                "{field} is required, and controllers fail without it: add that field"
+            ),
+            Unmet::Invalid { field, rule } => write!(f, "{field} {rule}: correct that field"),
+            Unmet::Immutable(field) => write!(
+                f,
+                "{field} is immutable: restore its value, or replace the object with kubectl once \
+                 the cluster is up"
+            ),
+        }
+    }
+}
+
+/// Returns the paths of the required fields of a built-in kind, separated by spaces. `[]` stands for
+/// each item of a list.
+fn required_fields(kind: &str) -> &'static str {
+    match kind {
+        "APIService" => "spec.version",
+        "CertificateSigningRequest" => "spec.request",
+        "ClusterRoleBinding" | "RoleBinding" => "roleRef.kind roleRef.name",
+        "CronJob" => "spec.schedule",
+        "CustomResourceDefinition" => "spec.group spec.names.plural spec.names.kind spec.scope",
+        "DaemonSet" | "Deployment" | "ReplicaSet" | "StatefulSet" => "spec.selector",
+        "EndpointSlice" => "addressType endpoints[].addresses",
+        "FlowSchema" => "spec.priorityLevelConfiguration.name",
+        "HorizontalPodAutoscaler" => {
+            "spec.scaleTargetRef.kind spec.scaleTargetRef.name spec.maxReplicas"
+        }
+        "IPAddress" => "spec.parentRef",
+        "MutatingAdmissionPolicy" | "ValidatingAdmissionPolicy" => "spec.matchConstraints",
+        "MutatingAdmissionPolicyBinding" | "ValidatingAdmissionPolicyBinding" => "spec.policyName",
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => {
+            "webhooks[].name webhooks[].clientConfig"
+        }
+        "PersistentVolume" => "spec.capacity.storage spec.accessModes",
+        "PersistentVolumeClaim" => "spec.resources.requests.storage spec.accessModes",
+        "PriorityLevelConfiguration" => "spec.type",
+        "Service" => "spec.ports[].port",
+        "ServiceCIDR" => "spec.cidrs",
+        "StorageClass" => "provisioner",
+        "VolumeAttachment" => "spec.attacher spec.nodeName spec.source",
+        _ => "",
+    }
+}
+
+/// Returns the path of the pod spec in a built-in kind.
+fn pod_spec(kind: &str) -> Option<&'static str> {
+    match kind {
+        "Pod" => Some("spec"),
+        "CronJob" => Some("spec.jobTemplate.spec.template.spec"),
+        "DaemonSet"
+        | "Deployment"
+        | "Job"
+        | "ReplicaSet"
+        | "ReplicationController"
+        | "StatefulSet" => Some("spec.template.spec"),
+        _ => None,
+    }
+}
+
+/// Returns true if there are conditions for this kind, so that its objects must be decoded.
+pub fn has_requirements(kind: &str) -> bool {
+    kind == "Route" || !required_fields(kind).is_empty() || pod_spec(kind).is_some()
+}
+
+/// Returns the first condition that `object` does not meet. `before` is the object that it replaces:
+/// a fault that `before` already has does not count, so that such an object can still be edited.
+pub fn check(object: &Node, before: Option<&Node>) -> Option<Unmet> {
+    let known = before.map(faults).unwrap_or_default();
+    let new = faults(object).into_iter().find(|new| !known.contains(new));
+    let uid = ["metadata", "uid"];
+    let before = before.filter(|before| before.text_at(&uid) == object.text_at(&uid));
+    new.or_else(|| changed_immutable(object, before?).map(Unmet::Immutable))
+}
+
+/// Returns an immutable field that differs between two states of an object, if that change would
+/// orphan pods, release a volume or cut off clients. Other immutable fields may be edited: that is
+/// often the reason to edit etcd.
+pub fn changed_immutable(object: &Node, before: &Node) -> Option<&'static str> {
+    let field = match built_in_kind(object) {
+        "DaemonSet" | "Deployment" | "Job" | "ReplicaSet" | "StatefulSet" => "spec.selector",
+        "PersistentVolumeClaim" => "spec.volumeName",
+        "Service" => "spec.clusterIP",
+        _ => return None,
+    };
+    let (now, was) = (value(object, field)?, value(before, field)?);
+    (!is_same(now, was)).then_some(field)
+}
+
+fn faults(object: &Node) -> Vec<Unmet> {
+    let kind = built_in_kind(object);
+    let mut found = Vec::new();
+    for path in required_fields(kind).split_whitespace() {
+        require(object, path, &mut found);
+    }
+    if let Some(spec) = pod_spec(kind) {
+        for field in ["containers", "containers[].name"] {
+            require(object, &format!("{spec}.{field}"), &mut found);
+        }
+        check_workload(object, kind, spec, &mut found);
+    }
+    let is_missing = |path| value(object, path).is_none();
+    let unassigned = |field: &str| Unmet::Unassigned(field.to_owned());
+    match kind {
+        "CertificateSigningRequest" if is_missing("spec.username") && is_missing("spec.groups") => {
+            found.push(unassigned("spec.username"));
+        }
+        "CustomResourceDefinition" => check_definition(object, &mut found),
+        "HorizontalPodAutoscaler" => check_metrics(object, &mut found),
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
+            if object.text_at(&["apiVersion"]).ends_with("/v1") =>
+        {
+            require(object, "webhooks[].admissionReviewVersions", &mut found);
+            require(object, "webhooks[].sideEffects", &mut found);
+        }
+        // Admission chooses the default class. A stored claim has a phase, and may have no class.
+        "PersistentVolumeClaim"
+            if is_missing("status.phase")
+                && is_missing("spec.volumeName")
+                && object.at(&["spec", "storageClassName"]).is_none() =>
+        {
+            found.push(unassigned("the default spec.storageClassName"));
+        }
+        "Pod" if is_missing("status.phase") => found.push(Unmet::Admission),
+        "PriorityLevelConfiguration" if object.text_at(&["spec", "type"]) == "Limited" => {
+            require(object, "spec.limited.limitResponse.type", &mut found);
+        }
+        "Route" if is_missing("spec.host") && is_missing("spec.subdomain") => {
+            found.extend(is_missing("status.ingress").then(|| unassigned("spec.host")));
+        }
+        "Service" => check_service(object, &mut found),
+        _ => {}
+    }
+    found
+}
+
+/// Returns the value at a dotted path, unless it is null, zero or empty.
+fn value<'n>(object: &'n Node, path: &str) -> Option<&'n Node> {
+    fn is_empty(node: &Node) -> bool {
+        match &node.value {
+            Value::List(items) => items.is_empty(),
+            Value::Map(members) => members.is_empty(),
+            Value::Number(number) => number == "0",
+            _ => scalar::is_null(node) || node.as_text() == Some(""),
+        }
+    }
+    let found = path.split('.').try_fold(object, Node::get);
+    found.filter(|node| !is_empty(node))
+}
+
+fn items<'n>(object: &'n Node, path: &str) -> &'n [Node] {
+    value(object, path).map_or(&[], |list| list.items_at(&[]))
+}
+
+fn require(object: &Node, path: &str, found: &mut Vec<Unmet>) {
+    let Some((list, field)) = path.split_once("[].") else {
+        let is_missing = value(object, path).is_none();
+        return found.extend(is_missing.then(|| Unmet::Required(path.to_owned())));
+    };
+    for (index, item) in items(object, list).iter().enumerate() {
+        if value(item, field).is_none() {
+            found.push(Unmet::Required(format!("{list}[{index}].{field}")));
+        }
+    }
+}
+
+fn invalid(field: &str, rule: &'static str) -> Unmet {
+    let field = field.to_owned();
+    Unmet::Invalid { field, rule }
+}
+
+/// Checks an object that creates pods. `spec` is the path of its pod spec.
+fn check_workload(object: &Node, kind: &str, spec: &str, found: &mut Vec<Unmet>) {
+    if let Some(Value::Number(replicas)) = value(object, "spec.replicas").map(|node| &node.value)
+        && replicas.starts_with('-')
+    {
+        found.push(invalid("spec.replicas", "must not be negative"));
+    }
+    let restart = format!("{spec}.restartPolicy");
+    let policy = value(object, &restart).and_then(Node::as_text);
+    match (kind, policy) {
+        ("CronJob" | "Job", Some("Never" | "OnFailure")) | ("Pod", _) => {}
+        ("CronJob" | "Job", _) => found.push(invalid(&restart, "must be Never or OnFailure")),
+        (_, None | Some("Always")) => {}
+        _ => found.push(invalid(&restart, "must be Always")),
+    }
+    if kind == "Job" && job::has_manual_selector(object) {
+        require(object, "spec.selector", found);
+    } else if kind == "Job" && !job::has_generated_labels(object) {
+        let rule = "must be omitted, unless spec.manualSelector is true";
+        found.push(match value(object, "spec.selector") {
+            Some(_) => invalid("spec.selector", rule),
+            None => Unmet::Unassigned("spec.selector".to_owned()),
+        });
+    }
+    let labels = value(object, "spec.template.metadata.labels");
+    let is_match = match (kind, value(object, "spec.selector")) {
+        // The selector of a ReplicationController is a plain map, and defaults to the labels.
+        ("ReplicationController", selector) => labels.is_some() && has_labels(labels, selector),
+        (_, Some(selector)) => selects(selector, labels),
+        (_, None) => true,
+    };
+    // A controller that does not recognize its own pods creates new ones without end.
+    if !is_match {
+        let rule = "must match spec.template.metadata.labels";
+        found.push(invalid("spec.selector", rule));
+    }
+}
+
+fn label<'n>(labels: Option<&'n Node>, name: &str) -> Option<&'n str> {
+    labels?.get(name)?.as_text()
+}
+
+fn has_labels(labels: Option<&Node>, wanted: Option<&Node>) -> bool {
+    let mut wanted = wanted.and_then(Node::members).unwrap_or_default().iter();
+    wanted.all(|wanted| label(labels, &wanted.name) == wanted.node.as_text())
+}
+
+/// Returns true if a `LabelSelector` is valid and matches `labels`.
+fn selects(selector: &Node, labels: Option<&Node>) -> bool {
+    let mut expressions = selector.items_at(&["matchExpressions"]).iter();
+    has_labels(labels, selector.get("matchLabels"))
+        && expressions.all(|expression| {
+            let found = label(labels, expression.text_at(&["key"]));
+            let mut values = expression.items_at(&["values"]).iter();
+            let is_listed = found.is_some() && values.any(|value| value.as_text() == found);
+            match expression.text_at(&["operator"]) {
+                "In" => is_listed,
+                "NotIn" => !is_listed,
+                "Exists" => found.is_some(),
+                "DoesNotExist" => found.is_none(),
+                _ => false,
+            }
+        })
+}
+
+fn check_service(object: &Node, found: &mut Vec<Unmet>) {
+    found.extend(service::unallocated(object).map(Unmet::Unassigned));
+    let address = service::cluster_ip(object);
+    if !service::needs_cluster_ip(object) {
+        require(object, "spec.externalName", found);
+    } else if !matches!(address, "" | "None") {
+        require(object, "spec.ports", found);
+        if address.parse::<IpAddr>().is_err() {
+            found.push(invalid("spec.clusterIP", "must be an IP address or None"));
+        }
+    }
+}
+
+/// Checks that each metric of a HorizontalPodAutoscaler has the member that its type names.
+fn check_metrics(object: &Node, found: &mut Vec<Unmet>) {
+    for (index, metric) in items(object, "spec.metrics").iter().enumerate() {
+        let member = match metric.text_at(&["type"]) {
+            "ContainerResource" => "containerResource",
+            "External" => "external",
+            "Object" => "object",
+            "Pods" => "pods",
+            "Resource" => "resource",
+            _ => "type",
+        };
+        if value(metric, member).is_none() {
+            found.push(Unmet::Required(format!("spec.metrics[{index}].{member}")));
+        }
+    }
+}
+
+fn check_definition(object: &Node, found: &mut Vec<Unmet>) {
+    let plural = object.text_at(&["spec", "names", "plural"]);
+    let name = format!("{plural}.{}", object.text_at(&["spec", "group"]));
+    if object.text_at(&["metadata", "name"]) != name {
+        found.push(invalid("metadata.name", "must be PLURAL.GROUP"));
+    }
+    let is_true =
+        |node: &Node, path| value(node, path).is_some_and(|on| on.value == Value::Bool(true));
+    let versions = items(object, "spec.versions");
+    let stored = versions
+        .iter()
+        .filter(|version| is_true(version, "storage"));
+    if stored.count() != 1 && value(object, "spec.version").is_none() {
+        let rule = "must have exactly one version with `storage: true`";
+        found.push(invalid("spec.versions", rule));
+    }
+    // A definition that was created as v1beta1 may have no schema, and then does not prune.
+    if object.text_at(&["apiVersion"]).ends_with("/v1")
+        && !is_true(object, "spec.preserveUnknownFields")
+    {
+        require(object, "spec.versions[].schema.openAPIV3Schema", found);
+    }
+}

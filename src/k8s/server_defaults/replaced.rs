@@ -1,0 +1,145 @@
+//! The fields that a manifest inherits from the object that it replaces: those that the server or a
+//! controller has assigned, and those that cannot be changed.
+//!
+//! This applies only to manifests, which have no UID. A field that is deleted from a stored object
+//! stays deleted: removing a finalizer or the `claimRef` of a volume is a common repair.
+
+use super::created::add_stored_version;
+use crate::k8s::convert::convert;
+use crate::k8s::custom_resources::is_same;
+use crate::k8s::node::{Node, Value};
+use crate::k8s::object::built_in_kind;
+use crate::k8s::schema::Schema;
+
+/// The prefixes of the annotations in which Kubernetes' controllers keep state.
+const ANNOTATIONS: [&str; 10] = [
+    "batch.kubernetes.io/",
+    "csi.volume.kubernetes.io/",
+    "deployment.kubernetes.io/",
+    "deprecated.daemonset.template.generation",
+    "kubernetes.io/service-account.",
+    "node.alpha.kubernetes.io/",
+    "pv.kubernetes.io/",
+    "volume.beta.kubernetes.io/",
+    "volume.kubernetes.io/",
+    "volumes.kubernetes.io/",
+];
+
+/// Returns the paths of the assigned and immutable fields of a built-in kind, separated by spaces.
+/// Services and the selector of a Job have their own rules.
+fn kept_fields(kind: &str) -> &'static str {
+    match kind {
+        "CertificateSigningRequest" => "spec.username spec.uid spec.groups spec.extra",
+        "ConfigMap" => "immutable",
+        "DaemonSet" => "spec.selector",
+        // An autoscaler may own the number of replicas.
+        "Deployment" | "ReplicaSet" => "spec.selector spec.replicas",
+        "Ingress" => "spec.ingressClassName",
+        "Job" => "spec.completions spec.completionMode spec.managedBy",
+        "Namespace" => "spec.finalizers",
+        "Node" => "spec.podCIDR spec.podCIDRs spec.providerID",
+        "PersistentVolume" => "spec.claimRef spec.nodeAffinity spec.volumeMode",
+        "PersistentVolumeClaim" => {
+            "spec.volumeName spec.storageClassName spec.volumeMode spec.selector spec.dataSource \
+             spec.dataSourceRef spec.volumeAttributesClassName"
+        }
+        "ReplicationController" => "spec.replicas",
+        "Route" => "spec.host",
+        "Secret" => "type immutable",
+        "ServiceAccount" => "secrets",
+        "StatefulSet" => {
+            "spec.selector spec.replicas spec.podManagementPolicy spec.volumeClaimTemplates"
+        }
+        "StorageClass" => "parameters reclaimPolicy volumeBindingMode",
+        _ => "",
+    }
+}
+
+/// Gives `manifest` the fields of `was` that it omits and that an update would keep.
+pub fn inherit(manifest: &mut Node, was: &Node) {
+    inherit_metadata(manifest, was);
+    let kind = &*built_in_kind(manifest).to_owned();
+    // Fields of another API version may have another shape.
+    let converted = convert(Schema::get(), was, manifest.text_at(&["apiVersion"]));
+    if let Some(was) = &converted {
+        for path in kept_fields(kind).split_whitespace() {
+            keep(manifest, was, &path.split('.').collect::<Vec<_>>());
+        }
+        inherit_bindings(manifest, was, kind);
+        // The status of a terminating object would contradict the manifest, which revives it. A Pod
+        // without a status is refused, since its spec lacks what admission has added.
+        let is_terminating = !was.text_at(&["metadata", "deletionTimestamp"]).is_empty();
+        if let Some(status) = was.get("status")
+            && !(is_terminating && kind == "Namespace")
+            && kind != "Pod"
+            && manifest.get("status").is_none_or(is_zero)
+        {
+            manifest.set("status", status.clone());
+        }
+    }
+    if kind == "CustomResourceDefinition" {
+        add_stored_version(manifest);
+    }
+}
+
+/// Raises `metadata.generation` if the manifest changes the desired state, so that controllers do
+/// not take the inherited status for current.
+pub fn advance_generation(manifest: &mut Node, was: &Node) {
+    let [now, before] = [&*manifest, was].map(|object| {
+        let mut desired = object.clone();
+        desired.remove(&["metadata", "status"]);
+        desired
+    });
+    if let Some(Value::Number(had)) = was.at(&["metadata", "generation"]).map(|had| &had.value)
+        && let Some(next) = had.parse::<i64>().ok().and_then(|had| had.checked_add(1))
+        && !is_same(&now, &before)
+        && let Some(metadata) = manifest.get_mut("metadata")
+    {
+        metadata.set("generation", Node::new(Value::Number(next.to_string())));
+    }
+}
+
+fn keep(manifest: &mut Node, was: &Node, path: &[&str]) {
+    if let Some(value) = was.at(path) {
+        manifest.set_missing(path, value);
+    }
+}
+
+fn inherit_metadata(manifest: &mut Node, was: &Node) {
+    keep(manifest, was, &["metadata", "finalizers"]);
+    keep(manifest, was, &["metadata", "ownerReferences"]);
+    let annotations = was.at(&["metadata", "annotations"]).and_then(Node::members);
+    for annotation in annotations.unwrap_or_default() {
+        let name = &*annotation.name;
+        if ANNOTATIONS.iter().any(|prefix| name.starts_with(prefix)) {
+            keep(manifest, was, &["metadata", "annotations", name]);
+        }
+    }
+}
+
+/// Keeps the fields that tie an object to another one, if the manifest does not loosen that tie.
+fn inherit_bindings(manifest: &mut Node, was: &Node, kind: &str) {
+    let is_unchanged = |path: &[&str]| manifest.text_at(path) == was.text_at(path);
+    let claim = |field| ["spec", "claimRef", field];
+    match kind {
+        "PersistentVolume" if is_unchanged(&claim("name")) && is_unchanged(&claim("namespace")) => {
+            keep(manifest, was, &claim("uid"));
+        }
+        "Secret" if was.text_at(&["type"]) == "kubernetes.io/service-account-token" => {
+            keep(manifest, was, &["data"]);
+        }
+        _ => {}
+    }
+}
+
+/// Returns true for the value that an omitted struct has after a round trip through protobuf.
+fn is_zero(node: &Node) -> bool {
+    match &node.value {
+        Value::Null => true,
+        Value::Bool(value) => !value,
+        Value::Number(number) => number == "0",
+        Value::Text(text) | Value::Plain(text) => text.is_empty(),
+        Value::List(items) => items.is_empty(),
+        Value::Map(members) => members.iter().all(|member| is_zero(&member.node)),
+    }
+}

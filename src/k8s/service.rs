@@ -1,0 +1,144 @@
+//! The cluster IPs and node ports that kube-apiserver allocates to a Service.
+
+use super::node::{Node, Value};
+
+const ADDRESS_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
+const HEALTH_CHECK_PORT: &str = "healthCheckNodePort";
+
+fn service_type(service: &Node) -> &str {
+    service.text_at(&["spec", "type"])
+}
+
+/// Returns `spec.clusterIP`: an address, `None` for a headless Service, or an empty string.
+pub fn cluster_ip(service: &Node) -> &str {
+    service.text_at(&["spec", "clusterIP"])
+}
+
+/// Returns true if the Service needs a `spec.clusterIP`.
+pub fn needs_cluster_ip(service: &Node) -> bool {
+    service_type(service) != "ExternalName"
+}
+
+fn may_have_node_ports(service: &Node) -> bool {
+    matches!(service_type(service), "NodePort" | "LoadBalancer")
+}
+
+fn needs_health_check_port(service: &Node) -> bool {
+    service_type(service) == "LoadBalancer"
+        && service.text_at(&["spec", "externalTrafficPolicy"]) == "Local"
+}
+
+fn port_number<'n>(node: &'n Node, name: &str) -> Option<&'n str> {
+    match &node.get(name)?.value {
+        Value::Number(number) if number != "0" => Some(number),
+        _ => None,
+    }
+}
+
+/// Returns the path of the first field that the server would have to allocate.
+pub fn unallocated(service: &Node) -> Option<String> {
+    if needs_cluster_ip(service) && cluster_ip(service).is_empty() {
+        return Some("spec.clusterIP".to_owned());
+    }
+    let spec = service.get("spec")?;
+    let allocates = spec.get("allocateLoadBalancerNodePorts");
+    if may_have_node_ports(service) && allocates.is_none_or(|on| on.value != Value::Bool(false)) {
+        let mut ports = spec.items_at(&["ports"]).iter();
+        if let Some(index) = ports.position(|port| port_number(port, "nodePort").is_none()) {
+            return Some(format!("spec.ports[{index}].nodePort"));
+        }
+    }
+    let is_missing =
+        needs_health_check_port(service) && port_number(spec, HEALTH_CHECK_PORT).is_none();
+    is_missing.then(|| format!("spec.{HEALTH_CHECK_PORT}"))
+}
+
+/// Returns the cluster IPs and node ports of a Service, as text: `node port 30080`.
+pub fn allocations(service: &Node) -> Vec<String> {
+    let Some(spec) = service.get("spec") else {
+        return Vec::new();
+    };
+    let addresses = spec.items_at(&["clusterIPs"]).iter();
+    let addresses = addresses.filter_map(Node::as_text);
+    let addresses = addresses.chain([cluster_ip(service)]);
+    let addresses = addresses.filter(|address| !matches!(*address, "" | "None"));
+    let ports = spec.items_at(&["ports"]).iter();
+    let ports = ports.filter_map(|port| port_number(port, "nodePort"));
+    let ports = ports.chain(port_number(spec, HEALTH_CHECK_PORT));
+    let mut all: Vec<_> = addresses.map(|ip| format!("cluster IP {ip}")).collect();
+    all.extend(ports.map(|port| format!("node port {port}")));
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// Removes the cluster IPs, so that [`keep_allocations`] supplies those of the replaced Service.
+pub fn remove_addresses(service: &mut Node) {
+    if let Some(spec) = service.get_mut("spec") {
+        spec.remove(&ADDRESS_FIELDS);
+    }
+}
+
+/// Gives `service` the allocations of `was` that it omits, and removes those that its new type does
+/// not allow, as the server does in an update.
+pub fn keep_allocations(service: &mut Node, was: &Node) {
+    let has_lost = |needs: fn(&Node) -> bool| needs(was) && !needs(service);
+    let is_balancer = |service: &Node| service_type(service) == "LoadBalancer";
+    let mut dropped = Vec::new();
+    let mut kept = Vec::new();
+    if has_lost(needs_cluster_ip) {
+        dropped.extend(ADDRESS_FIELDS);
+    } else if ["", cluster_ip(was)].contains(&cluster_ip(service)) {
+        kept.extend(ADDRESS_FIELDS);
+    }
+    if has_lost(needs_health_check_port) {
+        dropped.push(HEALTH_CHECK_PORT);
+    } else if needs_health_check_port(service) {
+        kept.push(HEALTH_CHECK_PORT);
+    }
+    if has_lost(is_balancer) {
+        dropped.extend(["allocateLoadBalancerNodePorts", "loadBalancerClass"]);
+    } else if is_balancer(service) {
+        kept.push("loadBalancerClass");
+    }
+    let drops_ports = has_lost(may_have_node_ports);
+    if drops_ports && service.items_at(&["spec", "externalIPs"]).is_empty() {
+        dropped.push("externalTrafficPolicy");
+    }
+    let keeps_ports = may_have_node_ports(service);
+    let (Some(spec), Some(had)) = (service.get_mut("spec"), was.get("spec")) else {
+        return;
+    };
+    spec.remove(&dropped);
+    for name in kept {
+        if let (None, Some(value)) = (spec.get(name), had.get(name)) {
+            spec.set(name, value.clone());
+        }
+    }
+    if let Some(Value::List(ports)) = spec.get_mut("ports").map(|ports| &mut ports.value) {
+        if drops_ports {
+            ports.iter_mut().for_each(|port| port.remove(&["nodePort"]));
+        } else if keeps_ports {
+            keep_node_ports(ports, had.items_at(&["ports"]));
+        }
+    }
+}
+
+/// Gives each port without a node port that of the former port with the same name, unless another
+/// port asks for that number.
+fn keep_node_ports(ports: &mut [Node], former: &[Node]) {
+    let taken = ports
+        .iter()
+        .filter_map(|port| port_number(port, "nodePort"));
+    let taken: Vec<String> = taken.map(str::to_owned).collect();
+    for port in ports {
+        let is_same = |old: &&Node| old.text_at(&["name"]) == port.text_at(&["name"]);
+        let old = former.iter().find(is_same);
+        if port_number(port, "nodePort").is_none()
+            && let Some(number) = old.and_then(|old| port_number(old, "nodePort"))
+            && !taken.iter().any(|taken| taken == number)
+        {
+            port.set("nodePort", Node::new(Value::Number(number.to_owned())));
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Stages the Kubernetes objects of `boltfs etcd put`, each at the key that kube-apiserver uses.
+
+use std::collections::HashMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::sync::Arc;
+
+use super::edit::put;
+use super::path::tree_name;
+use crate::etcd::cluster::layout::Layout;
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::{Failure, Result};
+use crate::k8s::display::{self, Form};
+use crate::k8s::encryption::EncryptionKeys;
+use crate::k8s::node::Node;
+use crate::k8s::placement::{self, Identity};
+use crate::k8s::resources::ROOTS;
+use crate::k8s::schema::Schema;
+use crate::k8s::{documents, object};
+use crate::keyspace::names;
+use crate::open::verify_etcd;
+use crate::store::open_store::Store;
+use crate::view::visible::line;
+
+/// An object from a manifest file.
+pub struct Manifest {
+    /// The file and the line at which the object starts, for messages.
+    origin: String,
+    /// The object in its storage encoding.
+    value: Vec<u8>,
+    /// The object, with the type of each scalar resolved.
+    object: Node,
+}
+
+impl Manifest {
+    /// Parses the objects in `content`. `file` names its file in messages.
+    ///
+    /// # Errors
+    /// The file has no object, or something that kube-apiserver could not decode.
+    pub fn parse_all(file: &str, content: &[u8]) -> Result<Vec<Manifest>> {
+        let invalid = |why: &dyn std::fmt::Display| {
+            let what = line(&format!("{file}: {why}")).into_owned();
+            Failure::new(what, "Nothing was changed. Correct the file.")
+        };
+        let documents = documents::read(content).map_err(|e| invalid(&e))?;
+        if documents.is_empty() {
+            return Err(invalid(&"there is no object"));
+        }
+        let parse = |document: &Node| {
+            let value = object::encode(Schema::get(), document, None).map_err(|e| invalid(&e))?;
+            let start = document.line;
+            let no_object = format!("line {start}: an object must name its kind and apiVersion");
+            Ok(Manifest {
+                origin: format!("{file}: line {start}"),
+                object: object::read(&value).ok_or_else(|| invalid(&no_object))?,
+                value,
+            })
+        };
+        documents.iter().map(parse).collect()
+    }
+
+    fn refuse(&self, why: &str, next: &str) -> Failure {
+        let what = line(&format!("{}: {why}", self.origin)).into_owned();
+        Failure::new(what, format!("Nothing was changed. {next}"))
+    }
+}
+
+/// The options that complete the keys of objects.
+pub struct Target<'a> {
+    /// The namespace of namespaced objects that name none.
+    pub namespace: Option<&'a str>,
+    /// kube-apiserver's `--etcd-prefix`; `None` to detect it.
+    pub prefix: Option<&'a str>,
+}
+
+/// Stages `manifests` as if each were copied to its file in a mount. `keys` decrypt the CRDs.
+///
+/// # Errors
+/// The database is not etcd's, the key of an object cannot be derived, or two objects have the same
+/// key.
+pub fn put_objects(
+    store: &Store,
+    manifests: Vec<Manifest>,
+    target: &Target<'_>,
+    keys: &Arc<EncryptionKeys>,
+) -> Result<()> {
+    let vfs = store.vfs();
+    let snapshot = vfs.snapshot();
+    verify_etcd(store.path(), snapshot)?;
+    let index = Index::latest(snapshot)
+        .map_err(|e| Failure::new(e.to_string(), "Look for damage: boltfs check DB"))?
+        .with_keys(snapshot, keys);
+    let mut layout = Layout::new(snapshot, &index, Vec::new());
+    let root = root(&mut layout, target.prefix)?;
+    // A custom resource may precede its definition.
+    for Manifest { object, value, .. } in &manifests {
+        if object::built_in_kind(object) == "CustomResourceDefinition"
+            && let Some((_, location)) = layout.locate(&root, &Identity::of(object))
+        {
+            let key = location.key(&root, "", Identity::of(object).name);
+            layout.api(&root).add(key.as_bytes(), value);
+        }
+    }
+    let mut origins = HashMap::new();
+    for mut manifest in manifests {
+        let key = place(&mut manifest, &mut layout, &root, target.namespace)?;
+        if let Some(first) = origins.insert(key.clone(), manifest.origin.clone()) {
+            let why = format!("{key} is already defined in {first}");
+            return Err(manifest.refuse(&why, "Remove one of the two objects."));
+        }
+        let tree = tree_name(store).unwrap_or_default().as_bytes();
+        let path = [tree, b"/", &names::path(key.as_bytes(), false)].concat();
+        let text = display::write(&manifest.object, Form::Yaml);
+        put(store, OsStr::from_bytes(&path), text, true)?;
+    }
+    Ok(())
+}
+
+/// Returns the key prefix of the cluster, with a slash at both ends.
+fn root(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<String> {
+    if let Some(prefix) = prefix {
+        return Ok(format!("/{}/", prefix.trim_matches('/')).replace("//", "/"));
+    }
+    let [usual, ..] = ROOTS;
+    match layout.roots() {
+        [] => Ok(usual.to_owned()),
+        [root] => Ok(root.clone()),
+        roots => Err(Failure::new(
+            format!(
+                "the database holds several clusters: {}",
+                line(&roots.join(", "))
+            ),
+            "Nothing was changed. Choose one with --etcd-prefix.",
+        )),
+    }
+}
+
+/// Returns the key of an object, and removes the namespace from a cluster-scoped object.
+fn place(
+    manifest: &mut Manifest,
+    layout: &mut Layout<'_>,
+    root: &str,
+    default_namespace: Option<&str>,
+) -> Result<String> {
+    let mut identity = Identity::of(&manifest.object);
+    let Identity {
+        api_version,
+        kind,
+        name,
+        namespace: own,
+    } = identity;
+    let Some((root, location)) = layout.locate(root, &identity) else {
+        let why = format!("the cluster has no resource for the kind {kind} of {api_version}");
+        let next = "Add its CustomResourceDefinition to the files, give --encryption-config FILE \
+                    if definitions are encrypted, or apply the object with kubectl.";
+        return Err(manifest.refuse(&why, next));
+    };
+    if name.is_empty() {
+        let why = format!("the {kind} has no metadata.name");
+        return Err(manifest.refuse(&why, "Add a name; boltfs does not generate one."));
+    }
+    identity.namespace = match (own, default_namespace) {
+        _ if !location.is_namespaced => "",
+        ("", None | Some("")) => {
+            let why = format!("{kind} {name} has no metadata.namespace");
+            return Err(manifest.refuse(&why, "Add that field, or give --namespace NAME."));
+        }
+        ("", Some(given)) => given,
+        (own, Some(given)) if own != given => {
+            let why = format!("{kind} {name} is in the namespace {own}, not in {given}");
+            return Err(manifest.refuse(&why, "Correct the file, or omit --namespace."));
+        }
+        (own, _) => own,
+    };
+    let key = location.key(root, identity.namespace, name);
+    placement::check(&key, root, &identity, Some(&location))
+        .map_err(|e| manifest.refuse(&e.to_string(), "Correct the file."))?;
+    if !location.is_namespaced
+        && let Some(metadata) = manifest.object.get_mut("metadata")
+    {
+        metadata.remove(&["namespace"]);
+    }
+    Ok(key)
+}
