@@ -230,8 +230,8 @@ pub fn check(
     Ok(())
 }
 
-/// Returns the key at which an object belongs. `below`, its present key without the prefix, supplies
-/// a missing name or namespace.
+/// Returns the key at which an object belongs. `below`, its present key without the prefix,
+/// supplies a missing name or namespace.
 fn intended_key(below: &str, root: &str, identity: &Identity<'_>, location: &Location) -> String {
     let inside = below.strip_prefix(&format!("{}/", location.directory));
     let inside = inside.or_else(|| Some(below.split_once('/')?.1));

@@ -61,8 +61,8 @@ impl fmt::Display for Unmet {
     }
 }
 
-/// Returns the paths of the required fields of a built-in kind, separated by spaces. `[]` stands for
-/// each item of a list.
+/// Returns the paths of the required fields of a built-in kind, separated by spaces. `[]` stands
+/// for each item of a list.
 fn required_fields(kind: &str) -> &'static str {
     match kind {
         "APIService" => "spec.version",
@@ -113,8 +113,9 @@ pub fn has_requirements(kind: &str) -> bool {
     kind == "Route" || !required_fields(kind).is_empty() || pod_spec(kind).is_some()
 }
 
-/// Returns the first condition that `object` does not meet. `before` is the object that it replaces:
-/// a fault that `before` already has does not count, so that such an object can still be edited.
+/// Returns the first condition that `object` does not meet. `before` is the object that it
+/// replaces: a fault that `before` already has does not count, so that such an object can still be
+/// edited.
 pub fn check(object: &Node, before: Option<&Node>) -> Option<Unmet> {
     let known = before.map(faults).unwrap_or_default();
     let new = faults(object).into_iter().find(|new| !known.contains(new));

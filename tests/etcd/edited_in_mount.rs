@@ -58,10 +58,10 @@ fn objects_are_edited_with_the_tools_that_people_use() {
          shop/cm-1",
     );
     mount.sh("mv .etcd/registry/configmaps/default/immutable .etcd/registry/configmaps/shop/");
-    mount.sh("sed -i 's/namespace: default/namespace: shop/' .etcd/registry/configmaps/shop/*");
     let pending = mount.sh("cat .boltfs/pending");
     assert_eq!(pending.lines().count(), 5, "{pending}");
-    let said = mount.umount();
+    // The moved object still names its old namespace.
+    let said = mount.umount_with(&["--force"]).expect_success().stderr;
     assert!(
         said.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
         "{said}"

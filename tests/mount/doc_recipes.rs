@@ -339,6 +339,12 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "; boltfs umount mnt; boltfs etcd get db cm/app -n shop | grep 'a: new'",
     ),
     (
+        "store manifests",
+        "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: b}, data: {a: new}}' > app.yaml",
+        "",
+        "; boltfs etcd get db cm/b -n shop | grep 'a: new'",
+    ),
+    (
         "have clients notice",
         "",
         "",

@@ -27,8 +27,9 @@ use crate::view::visible::line;
 ///
 /// Typical use: boltfs etcd encode FILE | etcdctl put KEY. FILE holds one Kubernetes object as YAML
 /// or JSON, as `boltfs etcd decode` prints it. A manifest without a UID is completed as a new
-/// object; to replace an object, edit the output of `decode`. An object that kube-apiserver could not
-/// read, that does not belong at its key, or that needs a running server is refused. Exit status: 0 done; 1 nothing was printed.
+/// object; to replace an object, edit the output of `decode`. An object that kube-apiserver could
+/// not read, that does not belong at its key, or that needs a running server is refused. Exit
+/// status: 0 done; 1 nothing was printed.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd encode f")]
 pub struct EncodeArgs {

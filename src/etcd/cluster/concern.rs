@@ -111,7 +111,7 @@ impl fmt::Display for Concern {
             Concern::Unmet(unmet) => unmet.fmt(f),
             Concern::Allocated { what, other, .. } => write!(
                 f,
-                "the Service {other} has the same {what}: choose another one, or remove that Service"
+                "the Service {other} has the same {what}: choose another, or remove that Service"
             ),
             Concern::NoNamespace(name) => write!(
                 f,

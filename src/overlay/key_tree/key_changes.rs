@@ -159,7 +159,8 @@ fn review(base: &Base, tree: &dyn Tree, changes: &KeyChanges<'_>) -> HashMap<Vec
     let values = values.map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
     let mut remarks = tree.review(base.snapshot(), &mut values.clone());
     if let Some(history) = base.past() {
-        // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's own.
+        // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's
+        // own.
         let is_refused = |key: &[u8]| {
             let remarks = remarks.get(key);
             remarks.is_some_and(|remarks| remarks.iter().any(Remark::is_refusal))

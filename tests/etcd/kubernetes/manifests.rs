@@ -58,7 +58,7 @@ const WAYS: [&str; 4] = [
     "boltfs etcd encode f --key $key $force >encoded; boltfs put db --raw --force $key encoded",
 ];
 
-// Proves K40, K41.
+// Proves K37, K38.
 #[test]
 fn every_command_makes_the_same_decision() {
     let job = "spec: {template: {spec: {restartPolicy: Never, containers: [{name: c}]}}}";
@@ -94,7 +94,7 @@ fn every_command_makes_the_same_decision() {
     }
 }
 
-// Proves K6, K41.
+// Proves K6, K38.
 #[test]
 fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     let service = "spec: {clusterIP: None}";
@@ -162,7 +162,7 @@ fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     refused(&case, "boltfs etcd encode f", "no metadata.namespace");
 }
 
-// Proves K40.
+// Proves K37.
 #[test]
 fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     let template = format!("template: {{metadata: {{labels: {{a: b}}}}, {POD}}}");
@@ -256,7 +256,7 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     refused(&case, write, "a second document");
 }
 
-// Proves K27, K40.
+// Proves K27, K37.
 #[test]
 fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     let case = cluster();
@@ -316,7 +316,7 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     assert!(revived["metadata"]["finalizers"].is_array(), "{revived}");
 }
 
-// Proves K40.
+// Proves K37.
 #[test]
 fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects() {
     let case = Case::with(|_| ());
@@ -324,7 +324,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     fs::copy(unpack("k136.snap.db", &dir), case.db()).unwrap();
     // The compaction leaves no record from which the objects could be copied byte for byte.
     case.sh("cp db before
-        boltfs rm -r db /registry/{services,pods,persistentvolumeclaims,deployments,cronjobs,minions}
+        boltfs rm -r db /registry/{services,pods,persistentvolumeclaims,deployments,minions}
         boltfs etcd compact db
         boltfs export --etcd before out; rm -r out/registry/{ranges,peerserverleases}
         find out/registry -type f -exec sed -s '1i---' {} + >all
@@ -338,7 +338,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
     assert_eq!(service["spec"]["clusterIP"], "10.0.0.1");
 }
 
-// Proves K42.
+// Proves K39.
 #[test]
 fn etcd_put_derives_the_keys_of_documents_and_lists() {
     let case = cluster();
@@ -377,7 +377,8 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
         "this is not JSON",
     );
     let changes = case.sh("cp db before; boltfs etcd put db a - --namespace shop <b
-        diff <(boltfs etcd get before -o keys) <(boltfs etcd get db -o keys) | grep '^[<>]' || true");
+        diff <(boltfs etcd get before -o keys) <(boltfs etcd get db -o keys) |
+            grep '^[<>]' || true");
     let keys = [
         "a.example/mice/m",
         "apiextensions.k8s.io/customresourcedefinitions/mice.a.example",
@@ -392,7 +393,7 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
     assert!(again.stderr.contains("nothing to commit"), "{again}");
 }
 
-// Proves K41, K42.
+// Proves K38, K39.
 #[test]
 fn the_key_prefix_of_the_cluster_is_detected() {
     let case = cluster();
