@@ -54,7 +54,8 @@ fn recipes_bring_a_lost_cluster_into_a_living_one() {
     typed(&cluster);
     let namespace = recipe("boltfs etcd get db --namespace shop");
     typed(&namespace);
-    typed(&namespace.replace("kubectl apply", "kubectl diff"));
+    // In Kubernetes 1.17, each server-side apply raises the generation of a custom resource.
+    typed(&namespace.replace("apply --server-side", "diff"));
     let applied = everything(&living);
     for (path, object) in lost.iter().filter(|(path, _)| path.contains("/shop/")) {
         // Only what its controller makes again is missing.
