@@ -20,14 +20,14 @@ use crate::wal::gateway::{Gateway, text};
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The places of the members `m0` to `m2`, whose data directories have their names.
-struct Cluster {
-    case: Case,
-    peers: [String; 3],
+pub struct Cluster {
+    pub case: Case,
+    pub peers: [String; 3],
     flags: Vec<&'static str>,
 }
 
 impl Cluster {
-    fn new(flags: &[&'static str]) -> Cluster {
+    pub fn new(flags: &[&'static str]) -> Cluster {
         Cluster {
             case: Case::with(|_| {}),
             peers: [(); 3].map(|()| format!("http://127.0.0.1:{}", free_port())),
@@ -36,7 +36,7 @@ impl Cluster {
     }
 
     /// Starts member `n` without waiting, with the flags that kubeadm gives it.
-    fn launch(&self, n: usize) -> Etcd {
+    pub fn launch(&self, n: usize) -> Etcd {
         let members = (0..=n).map(|n| format!("m{n}={}", self.peers[n]));
         let members = format!(
             "--initial-cluster={}",
@@ -49,14 +49,14 @@ impl Cluster {
         Etcd::launch(&self.case.join(&name), &name, &self.peers[n], &flags)
     }
 
-    fn start(&self, n: usize) -> Etcd {
+    pub fn start(&self, n: usize) -> Etcd {
         let etcd = self.launch(n);
         etcd.wait_until_healthy();
         etcd
     }
 
     /// Lets `m1` and `m2` join, one after the other.
-    fn grow(&self, first: Etcd) -> [Etcd; 3] {
+    pub fn grow(&self, first: Etcd) -> [Etcd; 3] {
         let [second, third] = [1, 2].map(|n| {
             let url = format!("--peer-urls={}", self.peers[n]);
             first.ask(&["member", "add", &format!("m{n}"), &url]);
@@ -74,7 +74,7 @@ impl Cluster {
 
 /// Writes new keys through `etcd` on several connections. When `count` are acknowledged, runs
 /// `then` while the writes go on. Returns the acknowledged keys.
-fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
+pub fn under_load(gateway: &Gateway, count: usize, then: impl FnOnce()) -> Vec<String> {
     let (done, stop) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let write = |client: usize| {
         let keys = (0..).map(|number| format!("/load/{client}/{number}"));
