@@ -19,7 +19,7 @@ use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::{self, Appended, EditError, append, last_revision};
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::wal::read::{Wal, WalDamage};
+use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{self, Replayed};
 use crate::host::failure::{Failure, Result};
 use crate::store::copy;
@@ -48,7 +48,7 @@ pub struct WalSummary {
     pub files: (usize, u64),
     /// Time of the last write.
     pub changed: Option<SystemTime>,
-    /// The last segment is damaged, so acknowledged writes may be lost.
+    /// Damage may have destroyed entries that the database lacks, and so acknowledged writes.
     pub is_cut: bool,
 }
 
@@ -61,6 +61,7 @@ pub fn open_wal(directory: &DataDir, base: &Snapshot) -> Result<WalFiles> {
     let Ok(new) = fs::read_link(&guard) else {
         let mut files = WalFiles::open(wal)?;
         files.snap_file = directory.newest_snap_file();
+        files.applied = Some(Cluster::read(base).consistent_index.unwrap_or(0));
         return Ok(files);
     };
     let old = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());
@@ -91,16 +92,17 @@ pub fn is_member(base: &Snapshot, id: u64) -> bool {
 /// Compares `wal` with its database `base`. Returns `None` if the WAL has no entry.
 pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<WalSummary> {
     let revision = last_revision(base).unwrap_or(0);
+    let applied = Cluster::read(base).consistent_index.unwrap_or(0);
     Some(WalSummary {
         entries: wal.range()?,
         committed: wal.hard_state.commit,
-        applied: Cluster::read(base).consistent_index.unwrap_or(0),
+        applied,
         revisions: (revision, revision),
         writes: 0,
         left_out: 0,
         files: (wal.files().len(), wal.size()),
         changed: files.changed,
-        is_cut: wal.damage.iter().any(|damage| damage.is_last),
+        is_cut: wal.has_lost_after(applied),
     })
 }
 
@@ -174,16 +176,50 @@ pub fn bumped((file, base): (&DbFile, &Snapshot)) -> Result<(DbFile, Snapshot)> 
         .map_err(|e| copy::failed(file.path(), &e))
 }
 
-/// Warns of a damaged place in the WAL.
-pub fn warn_of_damage(damage: &WalDamage) {
-    let then = match damage.is_last {
-        true => format!(
-            "{} from there on are not applied",
-            plural::count(damage.lost, "byte")
-        ),
-        false => "the segments after it are read".to_owned(),
+/// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
+/// `applied`. A running etcd is in the middle of a record now and then, so its last one is ignored.
+pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
+    let damage = wal.damage.iter();
+    let mut damage = damage.filter(|damage| !(damage.is_last && files.is_in_use));
+    let Some(first) = damage.next() else {
+        return;
     };
-    log::warn!("the WAL was cut off or damaged: {damage}; {then}");
+    let more = match damage.count() {
+        0 => String::new(),
+        more => format!(" (and in {})", plural::count(more as u64, "more place")),
+    };
+    let effect = match (describe_gap(wal), wal.has_lost_after(applied)) {
+        (Some(gap), _) => format!("{gap}, which are not applied"),
+        (None, true) => "any writes from there on are lost".to_owned(),
+        (None, false) => "no write is lost: the database has applied those entries".to_owned(),
+    };
+    log::warn!("the WAL was cut off or damaged: {first}{more}; {effect}");
+}
+
+fn describe_gap(wal: &Wal<'_>) -> Option<String> {
+    let ((_, before), next) = (wal.range()?, wal.behind_gap().next()?.index);
+    Some(format!(
+        "the entries between {before} and {next} are lost, and {} readable ones follow",
+        wal.behind_gap().count()
+    ))
+}
+
+/// Refuses to go on without the readable entries behind a gap in the WAL of `directory`.
+///
+/// # Errors
+/// There are such entries.
+pub fn refuse_gap(directory: &DataDir, wal: &Wal<'_>) -> Result<()> {
+    let Some(gap) = describe_gap(wal) else {
+        return Ok(());
+    };
+    let root = directory.root().maybe_quote();
+    Err(Failure::new(
+        format!(
+            "the WAL in {} is damaged: {gap}",
+            directory.wal().maybe_quote()
+        ),
+        format!("See what can be saved: boltfs check {root}"),
+    ))
 }
 
 /// Warns that `count` entries at the end of the WAL were skipped.

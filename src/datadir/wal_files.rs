@@ -12,6 +12,7 @@ use crate::bolt::Map;
 use crate::etcd::wal::entry::Metadata;
 use crate::etcd::wal::read::{Segment, Wal};
 use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::next_data;
 
 /// A symbolic link to a directory under the name of the last possible segment. etcd cannot read
 /// it, and so refuses to start. It guards a WAL while its database is replaced.
@@ -25,8 +26,11 @@ pub struct WalFiles {
     pub is_in_use: bool,
     /// The member's newest `.snap` file, which has the membership before the first entries.
     pub snap_file: Option<Vec<u8>>,
+    /// The `consistent_index` of the database, which selects the run of a damaged WAL.
+    pub applied: Option<u64>,
     directory: PathBuf,
-    files: Vec<(String, Map)>,
+    /// The name and content of each segment, and the offset at which its last hole begins.
+    files: Vec<(String, Map, usize)>,
 }
 
 impl WalFiles {
@@ -65,14 +69,15 @@ impl WalFiles {
                 };
                 changed = changed.max(file.metadata()?.modified().ok());
                 is_in_use |= is_locked(&file);
-                files.push((name, Map::of(&file)?));
+                files.push((name, Map::of(&file)?, written_len(&file)?));
             }
         }
-        files.sort_by(|(one, _), (other, _)| one.cmp(other));
+        files.sort_by(|(one, ..), (other, ..)| one.cmp(other));
         Ok(WalFiles {
             changed,
             is_in_use,
             snap_file: None,
+            applied: None,
             directory: directory.to_owned(),
             files,
         })
@@ -91,8 +96,10 @@ impl WalFiles {
         let segments = self
             .files
             .iter()
-            .map(|(name, map)| Segment { name, bytes: map });
-        let mut wal = Wal::read(segments.collect());
+            .map(|(name, map, _)| Segment { name, bytes: map });
+        let written: Vec<_> = self.files.iter().map(|&(.., written)| written).collect();
+        let mut wal = Wal::read_sparse(segments.collect(), &written);
+        wal.select(self.applied.unwrap_or(u64::MAX));
         wal.snap_file = self.snap_file.as_deref();
         self.verify()?;
         Ok(wal)
@@ -102,7 +109,7 @@ impl WalFiles {
     /// 0 if no segment has them.
     pub fn metadata(&self) -> Metadata {
         const START: usize = 4096;
-        let segments = self.files.iter().map(|(name, map)| Segment {
+        let segments = self.files.iter().map(|(name, map, _)| Segment {
             name,
             bytes: map.get(..START).unwrap_or(map),
         });
@@ -114,10 +121,10 @@ impl WalFiles {
     /// # Errors
     /// The disk failed, or a program truncated a segment.
     pub fn verify(&self) -> Result<()> {
-        let lost = self.files.iter().find(|(_, map)| map.has_lost_since(0));
+        let lost = self.files.iter().find(|(_, map, _)| map.has_lost_since(0));
         match lost {
             None => Ok(()),
-            Some((name, _)) => Err(Failure::new(
+            Some((name, ..)) => Err(Failure::new(
                 format!(
                     "{} cannot be read to its end: its disk fails, or a program has truncated it",
                     self.directory.join(name).maybe_quote()
@@ -127,6 +134,15 @@ impl WalFiles {
             )),
         }
     }
+}
+
+/// Returns the offset after the last part of `segment` that is not a hole.
+fn written_len(segment: &File) -> io::Result<usize> {
+    let (mut end, len) = (0, segment.metadata()?.len());
+    while let Some((_, next)) = next_data(segment, end, len)? {
+        end = next;
+    }
+    Ok(usize::try_from(end).unwrap_or(usize::MAX))
 }
 
 /// Returns true if a process holds a write lock (`fcntl(2)`) on `segment`.

@@ -138,6 +138,7 @@ fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Re
             FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
         }));
     }
+    state::refuse_gap(&directory, &wal)?;
     let options = replay_options(options);
     let done = state::replay((copy, &base), &wal, options, &mut summary, |replayed| {
         commit_to(copy, &base, replayed.edits()).map_err(failed)

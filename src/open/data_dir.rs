@@ -137,10 +137,7 @@ pub(super) fn replay_options(options: &WalOptions) -> ReplayOptions {
 
 /// Warns of damage in `wal` and of entries that replay has skipped.
 pub(super) fn warn_of_losses(files: &WalFiles, wal: &read::Wal<'_>, summary: Option<&WalSummary>) {
-    // A running etcd is in the middle of a record now and then.
-    let damage = wal.damage.iter();
-    let damage = damage.filter(|damage| !(damage.is_last && files.is_in_use));
-    damage.for_each(state::warn_of_damage);
+    state::warn_of_damage(files, wal, summary.map_or(0, |summary| summary.applied));
     state::warn_of_uncommitted(summary.map_or(0, |summary| summary.left_out));
 }
 

@@ -169,6 +169,9 @@ impl Opened {
         match (&mut summary, mode) {
             (None, _) => {}
             (Some(summary), WalMode::Replay) => {
+                if access != Access::Read {
+                    state::refuse_gap(&directory, &wal)?;
+                }
                 let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
                 replayed =
                     state::replay(database, &wal, replay_options(options), summary, layered)?;

@@ -6,9 +6,9 @@
 //! padding            zeros, up to a multiple of 8
 //! ```
 //!
-//! etcd preallocates a segment with zeros, so a length of 0 marks the end. The checksum is a
-//! rolling CRC-32C over the data of all records up to this one. Each segment starts with a CRC
-//! record (type 4), which carries the checksum of the earlier segments.
+//! etcd preallocates a segment with zeros, so a length of 0 with only zeros after it marks the end.
+//! The checksum is a rolling CRC-32C over the data of all records up to this one. Each segment
+//! starts with a CRC record (type 4), which carries the checksum of the earlier segments.
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
 
@@ -76,6 +76,12 @@ pub enum FrameError {
     /// The segment's first CRC does not continue the previous segment.
     #[error("the records before this segment are missing")]
     Missing,
+    /// A length field is zero, and more data follows.
+    #[error("zeros in place of a record")]
+    Zeros,
+    /// The segment has no record at all.
+    #[error("the segment is empty")]
+    Empty,
 }
 
 /// Parses the record at offset `at` of a segment, without verifying the CRC. Returns `None` at the
@@ -105,6 +111,34 @@ pub(super) fn read(file: &[u8], at: usize) -> Option<Result<WalRecord<'_>, Frame
     // `len` is at most `used`.
     let message = rest.get(..len as usize).unwrap_or_default();
     Some(parse(message, at + UNIT + used))
+}
+
+/// Returns the offset after the record at `at`, which may lie past the end of the file. Returns
+/// `None` if the length field is not one that etcd writes.
+pub(super) fn extent(file: &[u8], at: usize) -> Option<usize> {
+    let head = u64::from_le_bytes(*file.get(at..)?.first_chunk()?);
+    let len = usize::try_from(head & ((1 << LEN_BITS) - 1)).ok()?;
+    let next = (at + UNIT).checked_add(len.checked_next_multiple_of(UNIT)?)?;
+    (len > 0 && head == length_field(len)).then_some(next)
+}
+
+fn length_field(len: usize) -> u64 {
+    match len.next_multiple_of(UNIT) - len {
+        0 => len as u64,
+        padding => len as u64 | (0x80 | padding as u64) << LEN_BITS,
+    }
+}
+
+/// Like [`read`], but accepts only the exact form in which etcd writes a record with data. Takes
+/// constant time, whatever the bytes are.
+pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
+    let next = extent(file, at)?;
+    let padded = file.get(at + UNIT..next)?;
+    let padding = usize::from(file.get(at + UNIT - 1)? & 7);
+    let message = padded.get(..padded.len().checked_sub(padding)?)?;
+    let numbers = Fields::new(message).take(4);
+    let numbers = numbers.map(|field| field.map_or(0, |field| field.number));
+    numbers.eq([1, 2, 3]).then(|| parse(message, next).ok())?
 }
 
 fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {
@@ -162,13 +196,7 @@ impl WalWriter {
             put_bytes(&mut record, 3, data);
         }
         let padding = record.len().next_multiple_of(UNIT) - record.len();
-        let mark = if padding == 0 {
-            0
-        } else {
-            0x80 | padding as u64
-        };
-        let head = record.len() as u64 | mark << LEN_BITS;
-        self.bytes.extend(head.to_le_bytes());
+        self.bytes.extend(length_field(record.len()).to_le_bytes());
         self.bytes.extend(&record);
         self.bytes.resize(self.bytes.len() + padding, 0);
     }

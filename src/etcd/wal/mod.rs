@@ -9,7 +9,8 @@
 //! | [`frame`] | framing and CRC of `walpb.Record` |
 //! | [`entry`], [`request`] | `raftpb.Entry`, `raftpb.HardState`; `InternalRaftRequest` |
 //! | [`snap`] | the raft snapshot in a `.snap` file |
-//! | [`read`] | all segments as one sequence of entries, without the damaged parts |
+//! | `resync` | finds the next valid record after damage |
+//! | [`read`] | all segments as runs of consecutive entries, without the damaged parts |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
 //! | `touched_keys` | the keys that a replay needs from the database |
@@ -30,6 +31,7 @@ mod keys;
 pub mod read;
 pub mod replay;
 pub mod request;
+mod resync;
 pub mod snap;
 mod touched_keys;
 

@@ -1,9 +1,11 @@
-//! Reads the segment files of a WAL as one sequence of raft entries.
+//! Reads the segment files of a WAL as raft entries, and reads on after damage.
 
 use std::fmt;
+use std::ops::Range;
 
 use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
+use super::resync::Search;
 use crate::codec::protobuf::WireError;
 
 /// A WAL segment file. Segments are ordered by name.
@@ -25,18 +27,43 @@ pub struct Wal<'a> {
     pub hard_state: HardState,
     /// The highest index in a snapshot record.
     pub snapshot: u64,
-    /// The damaged places, in file order. The rest of a segment after the damage is not read.
+    /// The damaged places, in file order.
     pub damage: Vec<WalDamage>,
     /// The content of the member's newest `.snap` file, if the caller has set it.
     pub snap_file: Option<&'a [u8]>,
     /// The snapshot records, in the order of the files.
     snapshots: Vec<SnapshotRecord>,
-    /// The index of the first entry.
-    first: u64,
     /// The committed index of the HardState before the current one.
     previous_commit: u64,
-    /// The locations of the entries, by consecutive index from `first`.
+    /// The runs of consecutive entries, in index order. Damage lies between two runs.
+    runs: Vec<Run>,
+    /// The position in `runs` of the run that is replayed.
+    selected: usize,
+    /// The damage since the last entry.
+    unread: Option<Unread>,
+}
+
+/// Entries with consecutive indexes; at least one.
+#[derive(Debug, Clone)]
+struct Run {
+    first: u64,
     locations: Vec<Location>,
+}
+
+impl Run {
+    fn last(&self) -> u64 {
+        let after_first = self.locations.len().saturating_sub(1);
+        self.first.saturating_add(after_first as u64)
+    }
+}
+
+/// Damaged places with no readable entry between them.
+#[derive(Debug, Clone, Copy)]
+struct Unread {
+    /// An upper bound for the number of entries that they held.
+    entries: u64,
+    /// The committed index before the first place.
+    commit_before: u64,
 }
 
 /// The record of a raft snapshot that the member has taken, or has received from the leader.
@@ -62,12 +89,14 @@ pub struct WalDamage {
     pub file: String,
     /// The byte offset in the file.
     pub at: u64,
-    /// The number of bytes that were not read: from `at` to the last non-zero byte.
+    /// The number of bytes skipped: up to the next valid record, or the last non-zero byte.
     pub lost: u64,
     /// The kind of damage.
     pub flaw: FrameError,
-    /// True in the last segment, where a crash can leave a torn write.
+    /// No valid record follows, in this segment or another.
     pub is_last: bool,
+    /// The last record looks like an interrupted write, which etcd removes when it starts.
+    pub is_torn: bool,
 }
 
 impl fmt::Display for WalDamage {
@@ -79,60 +108,91 @@ impl fmt::Display for WalDamage {
 
 impl<'a> Wal<'a> {
     /// Parses the segments, which must be sorted by name. After damage, reading continues with the
-    /// next segment.
+    /// next valid record. The last run is selected.
     pub fn read(segments: Vec<Segment<'a>>) -> Wal<'a> {
+        Wal::read_sparse(segments, &[])
+    }
+
+    /// Like [`read`](Self::read). `written` has, for each segment, an offset from which on the file
+    /// is a hole. Reading the preallocated part would take time, and on tmpfs memory.
+    pub fn read_sparse(segments: Vec<Segment<'a>>, written: &[usize]) -> Wal<'a> {
         let mut wal = Wal {
             segments,
             ..Wal::default()
         };
         let mut checksum = None;
         for number in 0..wal.segments.len() {
-            if let Err((at, flaw)) = wal.read_segment(number, &mut checksum) {
-                wal.record_damage(number, at, flaw);
-                checksum = None;
-            }
+            let written = written.get(number).copied().unwrap_or(usize::MAX);
+            wal.read_segment(number, written, &mut checksum);
         }
+        wal.selected = wal.runs.len().saturating_sub(1);
         wal
     }
 
-    fn record_damage(&mut self, number: usize, at: usize, flaw: FrameError) {
-        let Some(segment) = self.segments.get(number) else {
-            return;
-        };
-        let rest = segment.bytes.get(at..).unwrap_or_default();
-        let lost = rest.iter().rposition(|&byte| byte != 0);
-        self.damage.push(WalDamage {
-            file: segment.name.to_owned(),
-            at: at as u64,
-            lost: match flaw {
-                FrameError::Missing => 0,
-                _ => lost.map_or(0, |last| last as u64 + 1),
-            },
-            flaw,
-            is_last: number + 1 == self.segments.len(),
-        });
+    fn read_segment(&mut self, number: usize, written: usize, checksum: &mut Option<u32>) {
+        let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
+        let mut search = Search::new(file, written);
+        if search.end == 0 {
+            self.add_damage(number, 0..0, FrameError::Empty, u64::MAX);
+            *checksum = None;
+        }
+        let (mut at, mut committed) = (0, None);
+        while at < search.end {
+            let flaw = match self.read_record(number, at, checksum) {
+                Ok(next) => {
+                    at = next;
+                    continue;
+                }
+                Err(flaw) => flaw,
+            };
+            // The piece of another WAL in a value must not replace committed entries.
+            let committed = *committed.get_or_insert(self.hard_state.commit);
+            let found = search.after(at, |record| can_follow(record, committed));
+            let end = found.map_or(search.end, |(next, _)| next);
+            let is_last = found.is_none() && number + 1 == self.segments.len();
+            self.add_damage(number, at..end, flaw, search.most_entries(at, end));
+            if let Some(damage) = self.damage.last_mut() {
+                damage.is_last = is_last;
+                damage.is_torn = is_last && search.is_torn(at);
+            }
+            (at, *checksum) = (end, found.map(|(_, checksum)| checksum));
+        }
     }
 
-    fn read_segment(
+    /// Verifies and adds the record at `at`. Returns the offset of the next one.
+    fn read_record(
         &mut self,
         number: usize,
+        at: usize,
         checksum: &mut Option<u32>,
-    ) -> Result<(), (usize, FrameError)> {
+    ) -> Result<usize, FrameError> {
         let file = self.segments.get(number).map_or(&[][..], |file| file.bytes);
-        let mut at = 0;
-        while let Some(record) = frame::read(file, at) {
-            let record = record.map_err(|flaw| (at, flaw))?;
-            if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
-                // The records of this segment can still be verified.
-                self.record_damage(number, at, FrameError::Missing);
-                *checksum = None;
-            }
-            verify(&record, checksum).map_err(|flaw| (at, flaw))?;
-            self.add_record(&record, number, at)
-                .map_err(|e| (at, FrameError::Unreadable(e)))?;
-            at = record.next;
+        let record = frame::read(file, at).ok_or(FrameError::Zeros)??;
+        if at == 0 && checksum.is_some_and(|so_far| so_far != record.checksum) {
+            // The records of this segment can still be verified.
+            self.add_damage(number, 0..0, FrameError::Missing, u64::MAX);
+            *checksum = None;
         }
-        Ok(())
+        verify(&record, checksum)?;
+        self.add_record(&record, number, at)?;
+        Ok(record.next)
+    }
+
+    fn add_damage(&mut self, number: usize, bytes: Range<usize>, flaw: FrameError, entries: u64) {
+        let file = self.segments.get(number).map_or("", |file| file.name);
+        self.damage.push(WalDamage {
+            file: file.to_owned(),
+            at: bytes.start as u64,
+            lost: bytes.len() as u64,
+            flaw,
+            is_last: false,
+            is_torn: false,
+        });
+        let unread = self.unread.get_or_insert(Unread {
+            entries: 0,
+            commit_before: self.hard_state.commit,
+        });
+        unread.entries = unread.entries.saturating_add(entries);
     }
 
     fn add_record(
@@ -164,7 +224,7 @@ impl<'a> Wal<'a> {
                     segment: u32::try_from(number).unwrap_or(u32::MAX),
                     unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
                 };
-                self.add_entry(RaftEntry::read(record.data)?.index, location);
+                self.add_entry(&RaftEntry::read(record.data)?, location);
             }
             RecordType::Checksum => {}
         }
@@ -172,32 +232,115 @@ impl<'a> Wal<'a> {
     }
 
     /// Adds an entry. It replaces the entry of the same index and all later ones, which were never
-    /// committed. After a gap, left by a snapshot from the leader, the earlier entries are useless.
-    fn add_entry(&mut self, index: u64, location: Location) {
-        let known = index.checked_sub(self.first).map(usize::try_from);
-        match known {
-            Some(Ok(before)) if before <= self.locations.len() => self.locations.truncate(before),
-            _ => self.locations.clear(),
+    /// committed. After a gap that a snapshot from the leader has left, the earlier entries are
+    /// useless. After a gap that damage has left, the entry starts a new run.
+    fn add_entry(&mut self, entry: &RaftEntry<'_>, location: Location) {
+        let unread = self.unread.take();
+        self.truncate(entry.index);
+        // A new leader may have replaced uncommitted entries with those that are unreadable.
+        if let Some(unread) = unread.filter(|unread| unread.entries > 0)
+            && let Some(last) = self.last_entry()
+            && last.term != entry.term
+        {
+            self.truncate(unread.commit_before.saturating_add(1));
         }
-        if self.locations.is_empty() {
-            self.first = index;
+        match self.runs.last_mut() {
+            Some(run) if run.last().checked_add(1) == Some(entry.index) => {
+                return run.locations.push(location);
+            }
+            _ if unread.is_none() => self.runs.clear(),
+            _ => {}
         }
-        self.locations.push(location);
+        self.runs.push(Run {
+            first: entry.index,
+            locations: vec![location],
+        });
     }
 
-    /// Returns the indexes of the first and the last entry; `None` if there are no entries.
+    /// Removes the entries from `index` on.
+    fn truncate(&mut self, index: u64) {
+        while self.runs.pop_if(|run| run.first >= index).is_some() {}
+        if let Some(run) = self.runs.last_mut() {
+            let kept = usize::try_from(index - run.first).unwrap_or(usize::MAX);
+            run.locations.truncate(kept);
+        }
+    }
+
+    /// Selects the run that continues a database with the `consistent_index` `applied`: the last
+    /// one that starts at or before the next entry, or else the first one.
+    pub fn select(&mut self, applied: u64) {
+        let next = applied.saturating_add(1);
+        let candidates = self.runs.partition_point(|run| run.first <= next);
+        self.selected = candidates.saturating_sub(1);
+    }
+
+    /// Returns the indexes of the first and the last entry of the selected run; `None` if there are
+    /// no entries. An undamaged WAL has one run.
     pub fn range(&self) -> Option<(u64, u64)> {
-        let last = (self.locations.len() as u64).checked_sub(1)?;
-        Some((self.first, self.first.saturating_add(last)))
+        self.runs().nth(self.selected)
     }
 
-    /// Returns the entry with this index.
+    /// Iterates over the first and last index of each run of consecutive entries.
+    pub fn runs(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
+        self.runs.iter().map(|run| (run.first, run.last()))
+    }
+
+    /// Iterates over the entries of all runs.
+    pub fn all_entries(&self) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
+        self.entries_of_runs(0)
+    }
+
+    /// Iterates over the entries of the runs after the selected one. They cannot be replayed
+    /// exactly, because entries before them are lost.
+    pub fn behind_gap(&self) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
+        self.entries_of_runs(self.selected + 1)
+    }
+
+    fn entries_of_runs(&self, first: usize) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
+        let locations = self.runs.iter().skip(first).flat_map(|run| &run.locations);
+        locations.filter_map(|location| self.entry_at(location))
+    }
+
+    /// Returns the last readable entry, of whichever run.
+    pub fn last_entry(&self) -> Option<RaftEntry<'a>> {
+        self.entry_at(self.runs.last()?.locations.last()?)
+    }
+
+    /// Returns the highest index that damage after the last readable entry may have destroyed, or
+    /// `None` if there is no such damage.
+    pub fn unread_up_to(&self) -> Option<u64> {
+        let unread = self.unread.filter(|unread| unread.entries > 0)?;
+        let last = self.runs.last().map_or(self.snapshot, Run::last);
+        Some(last.saturating_add(unread.entries))
+    }
+
+    /// Returns true if damage may have destroyed an entry after the index `applied`.
+    pub fn has_lost_after(&self, applied: u64) -> bool {
+        let mut later_runs = self.runs().skip(1);
+        later_runs.any(|(first, _)| first > applied.saturating_add(1))
+            || self.unread_up_to().is_some_and(|last| last > applied)
+    }
+
+    /// Returns the entry with this index, of whichever run.
     pub fn entry(&self, index: u64) -> Option<RaftEntry<'a>> {
-        let number = usize::try_from(index.checked_sub(self.first)?).ok()?;
-        let location = self.locations.get(number)?;
+        let candidates = self.runs.partition_point(|run| run.first <= index);
+        let run = self.runs.get(candidates.checked_sub(1)?)?;
+        self.entry_at(
+            run.locations
+                .get(usize::try_from(index - run.first).ok()?)?,
+        )
+    }
+
+    fn entry_at(&self, location: &Location) -> Option<RaftEntry<'a>> {
         let file = self.segments.get(location.segment as usize)?.bytes;
         let record = frame::read(file, location.unit as usize * UNIT)?.ok()?;
         RaftEntry::read(record.data).ok()
+    }
+
+    /// Returns true if the WAL has a snapshot record with this index and term.
+    pub fn has_snapshot(&self, index: u64, term: u64) -> bool {
+        let mut records = self.snapshots.iter();
+        records.any(|record| (record.index, record.term) == (index, term))
     }
 
     /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new
@@ -216,16 +359,22 @@ impl<'a> Wal<'a> {
     /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
     /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {
-        let mut records = self.snapshots.iter();
+        let first = self.range().map_or(0, |(first, _)| first);
+        // An entry that is missing between two runs was damaged, not superseded.
+        let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
+        let mut records = self
+            .snapshots
+            .iter()
+            .filter(|record| !is_lost(record.index));
         let received = records.find(|record| {
             let term = self.entry(record.index).map(|entry| entry.term);
-            let is_relevant = record.index > applied && record.index >= self.first;
+            let is_relevant = record.index > applied && record.index >= first;
             is_relevant && record.index <= self.hard_state.commit && term != Some(record.term)
         });
         received.map(|record| record.commit_before)
     }
 
-    /// Iterates over the entries after `index`, in order.
+    /// Iterates over the entries of the selected run after `index`, in order.
     pub fn after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
         let (first, last) = self.range().unwrap_or((1, 0));
         let from = first.max(index.saturating_add(1));
@@ -241,6 +390,20 @@ impl<'a> Wal<'a> {
     /// Iterates over the file names of the segments.
     pub fn files(&self) -> impl ExactSizeIterator<Item = &'a str> + '_ {
         self.segments.iter().map(|segment| segment.name)
+    }
+}
+
+/// Returns true if etcd can have written `record` in the middle of a segment, after it had
+/// committed the entry `committed`.
+fn can_follow(record: &WalRecord<'_>, committed: u64) -> bool {
+    match record.kind {
+        RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| new.index > committed),
+        RecordType::HardState => {
+            HardState::read(record.data).is_ok_and(|state| state.commit >= committed)
+        }
+        RecordType::Snapshot => true,
+        // The metadata follows the CRC record at the start of a segment.
+        RecordType::Metadata | RecordType::Checksum => false,
     }
 }
 

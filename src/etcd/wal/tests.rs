@@ -78,7 +78,7 @@ fn a_snapshot_from_the_leader_supersedes_the_uncommitted_entries() {
 }
 
 #[test]
-fn damage_loses_only_the_rest_of_its_segment() {
+fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
     let files = segments(&[&[1, 2, 3, 4], &[5, 6]]);
     for at in 0..files[0].len() {
         for change in [1, 0x80, 0xff] {
@@ -112,6 +112,32 @@ fn damage_loses_only_the_rest_of_its_segment() {
     let wal = read(&rest);
     assert_eq!(entries(&wal), [(3, 3)]);
     assert_eq!(wal.damage[0].flaw, FrameError::Missing);
+}
+
+#[test]
+fn reading_continues_after_a_damaged_record() {
+    let files = segments(&[&[1, 2, 3, 4, 5, 6, 7]]);
+    let third = files[0]
+        .windows(10)
+        .position(|w| w == b"\x22\x08\x03\0\0\0\0\0\0\0");
+    let third = third.unwrap();
+    let mut changed = files.clone();
+    changed[0][third + 4] = 1;
+    let mut wal = read(&changed);
+    assert_eq!(Vec::from_iter(wal.runs()), [(1, 2), (4, 7)]);
+    assert!(wal.has_lost_after(2) && !wal.has_lost_after(3));
+    wal.select(1);
+    assert_eq!((wal.range(), wal.behind_gap().count()), (Some((1, 2)), 4));
+    wal.select(3);
+    assert_eq!((wal.range(), wal.behind_gap().count()), (Some((4, 7)), 0));
+
+    // Zeros destroy the stored CRC too, so the next record only serves to verify the one after it.
+    let mut zeroed = files.clone();
+    let start = (0..third).rfind(|&at| super::frame::read_canonical(&files[0], at).is_some());
+    zeroed[0][start.unwrap()..third + 10].fill(0);
+    let wal = read(&zeroed);
+    assert_eq!(Vec::from_iter(wal.runs()), [(1, 2), (5, 7)]);
+    assert_eq!(wal.damage[0].flaw, FrameError::Zeros);
 }
 
 #[test]

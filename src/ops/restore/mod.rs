@@ -206,6 +206,9 @@ impl Restore {
         let files = state::open_wal(log, base)?;
         let wal = files.read()?;
         self.refuse_v2_keys(log, log.count_v2_keys(&wal))?;
+        if self.revision.is_none() {
+            state::refuse_gap(log, &wal)?;
+        }
         let beside = open::peek(&log.database());
         let beside = beside.filter(|db| state::is_member(db, wal.metadata.member));
         let options = ReplayOptions {
@@ -219,7 +222,7 @@ impl Restore {
         let now = with_added(file, base, &replayed, |replayed, _| replayed.edits());
         let now = now.map_err(|e| copy::failed(path, &e))?;
         files.verify()?;
-        wal.damage.iter().for_each(state::warn_of_damage);
+        state::warn_of_damage(&files, &wal, replayed.entries.0);
         if self.revision.is_none() {
             state::warn_of_uncommitted(replayed.uncommitted);
         }

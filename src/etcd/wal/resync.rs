@@ -1,0 +1,93 @@
+//! Finds the next valid `walpb.Record` after a damaged place in a WAL segment.
+//!
+//! A record stores the rolling CRC after its own data. So the CRC that one record *stores* verifies
+//! the next record, whatever lies before the two. The first record of such a pair is not verified
+//! itself, and is dropped.
+
+use super::frame::{self, RecordType, UNIT, WalRecord};
+
+/// The search may compute the CRC of this many times the size of a segment. An honest segment needs
+/// less than its size; a crafted one could need the square of it.
+const CRC_BUDGET: usize = 4;
+/// A disk writes a sector of this size completely or not at all.
+const SECTOR: usize = 512;
+
+/// The search for valid records in one segment.
+pub(super) struct Search<'a> {
+    file: &'a [u8],
+    /// The offset after the last byte that is not zero.
+    pub end: usize,
+    budget: usize,
+}
+
+impl<'a> Search<'a> {
+    /// Prepares the search. `file` is known to have only zeros from `written` on.
+    pub fn new(file: &'a [u8], written: usize) -> Search<'a> {
+        Search {
+            file,
+            end: end_of_data(file.get(..written).unwrap_or(file)),
+            budget: file.len().saturating_mul(CRC_BUDGET),
+        }
+    }
+
+    /// Returns the offset of the first verified record after the damage at `damaged` that
+    /// `is_plausible` accepts, and the CRC before that record.
+    pub fn after(
+        &mut self,
+        damaged: usize,
+        is_plausible: impl Fn(&WalRecord<'a>) -> bool,
+    ) -> Option<(usize, u32)> {
+        let mut at = damaged;
+        while at < self.end {
+            let Some(first) = frame::read_canonical(self.file, at) else {
+                at += UNIT;
+                continue;
+            };
+            if let Some(second) = frame::read_canonical(self.file, first.next) {
+                self.budget = self.budget.checked_sub(second.data.len())?;
+                let checksum = crc32c::crc32c_append(first.checksum, second.data);
+                if checksum == second.checksum && is_plausible(&second) {
+                    return Some((first.next, first.checksum));
+                }
+            }
+            // A value can hold a piece of another WAL, so the damaged record is not searched.
+            at = if at == damaged { first.next } else { at + UNIT };
+        }
+        None
+    }
+
+    /// Returns an upper bound for the number of raft entries in the bytes `from..to`.
+    pub fn most_entries(&self, from: usize, to: usize) -> u64 {
+        const SMALLEST_ENTRY: usize = 3 * UNIT;
+        match frame::read_canonical(self.file, from) {
+            Some(only) if only.next >= to => u64::from(only.kind == RecordType::Entry),
+            _ => to.saturating_sub(from).div_ceil(SMALLEST_ENTRY) as u64,
+        }
+    }
+
+    /// Returns true if the record at `at` looks like an interrupted write, by etcd's rule: the file
+    /// ends inside the record, or the part of the record in one sector is all zeros.
+    pub fn is_torn(&self, at: usize) -> bool {
+        let Some(next) = frame::extent(self.file, at) else {
+            return self.file.len() < at + UNIT;
+        };
+        let Some(record) = self.file.get(at + UNIT..next) else {
+            return true;
+        };
+        let in_first = (SECTOR - (at + UNIT) % SECTOR).min(record.len());
+        let (first, rest) = record.split_at(in_first);
+        let mut parts = [first].into_iter().chain(rest.chunks(SECTOR));
+        next >= self.end && parts.any(|part| part.iter().all(|&byte| byte == 0))
+    }
+}
+
+/// Returns the offset after the last byte of `bytes` that is not zero.
+fn end_of_data(bytes: &[u8]) -> usize {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    let mut blocks = bytes.chunks(ZEROS.len()).enumerate().rev();
+    let last = blocks.find(|(_, block)| !ZEROS.starts_with(block));
+    last.map_or(0, |(number, block)| {
+        let within = block.iter().rposition(|&byte| byte != 0);
+        number * ZEROS.len() + within.map_or(0, |last| last + 1)
+    })
+}
