@@ -40,7 +40,7 @@ pub fn definition() -> Command {
         words.push_str(&format!("\n{group:8}{all}"));
         lines.push_str(&format!("\n\n{group}:"));
         for (word, about) in entries {
-            lines.push_str(&format!("\n  {word:14}{about}"));
+            lines.push_str(&format!("\n  {word:13}  {about}"));
         }
     }
     boltfs

@@ -1,24 +1,31 @@
-//! Shows compacted revisions of a data directory, rebuilt from its WAL.
+//! The history in a data directory that its database lacks: compacted revisions, rebuilt from the
+//! WAL; writes behind a gap in the WAL; and old `member` directories.
 
 use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::layer::{not_applied, with_added};
+use super::member::backups_of;
+use super::state::is_member;
 use super::wal_files::WalFiles;
 
 use crate::bolt::{DbFile, Error, Snapshot};
+use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Cluster, Compaction};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::versions::records;
 use crate::etcd::mvcc::index::IndexError;
+use crate::etcd::wal::history::unapplied::{RequestedWrite, requested_writes};
 use crate::etcd::wal::history::{Database, RebuiltRevisions, Requests, Uncertainty};
 use crate::host::failure::{Failure, Result};
 use crate::k8s::object::ENCRYPTED;
+use crate::keyspace::wal::WalOptions;
 use crate::keyspace::{self, OpenError};
-use crate::store::copy;
+use crate::store::{copy, database};
 use crate::view::visible;
 
 /// The number of keys or ranges that a warning lists.
@@ -102,6 +109,61 @@ impl HistoryRange {
             Some(uncertain) => uncertain.end().saturating_add(1).min(self.compacted),
             None => self.first,
         }
+    }
+}
+
+/// Returns the newest `member.old-…` in the data directory of `database`. That directory has the
+/// history from before the last commit or restore.
+pub fn old_member(database: &Path) -> Option<PathBuf> {
+    let path = database::find(database, false).ok()?;
+    backups_of(DataDir::of_database(&path)?.member()).pop()
+}
+
+/// The entries of a WAL that its database lacks, and that replay could not add.
+pub struct Unapplied {
+    files: WalFiles,
+    /// The `consistent_index` and the revision of the database.
+    applied: u64,
+    revision: i64,
+    is_replayed: bool,
+}
+
+impl Unapplied {
+    /// Maps the WAL of `shown`, the state of the database at `path`. `is_replayed` is false if the
+    /// replay has failed altogether. Returns `None` if there is no readable WAL of this member.
+    pub fn open(
+        (path, shown): (&Path, &Snapshot),
+        is_replayed: bool,
+        options: &WalOptions,
+    ) -> Option<Unapplied> {
+        let directory = DataDir::of_database(path).filter(|_| !options.ignore)?;
+        let files = WalFiles::open(directory.with_wal_dir(options.dir.as_deref()).wal()).ok()?;
+        // The ID is 0 if the start of each segment is damaged.
+        let (cluster, id) = (Cluster::read(shown), files.metadata().member);
+        let is_own = is_replayed || id == 0 || cluster.members.is_empty() || is_member(shown, id);
+        is_own.then(|| Unapplied {
+            files,
+            applied: cluster.consistent_index.unwrap_or(0),
+            revision: last_revision(shown).unwrap_or(0),
+            is_replayed,
+        })
+    }
+
+    /// Returns the lowest revision that one of the entries can have created.
+    pub fn next_revision(&self) -> i64 {
+        self.revision.saturating_add(1)
+    }
+
+    /// Returns the writes that the entries request, in raft order.
+    ///
+    /// # Errors
+    /// The WAL cannot be read.
+    pub fn writes(&self) -> Result<Vec<RequestedWrite<'_>>> {
+        let mut wal = self.files.read()?;
+        wal.select(self.applied);
+        // After a replay, the rest of the selected run is only waiting for its raft commit.
+        let selected = wal.after(self.applied).filter(|_| !self.is_replayed);
+        Ok(requested_writes(selected.chain(wal.behind_gap())))
     }
 }
 

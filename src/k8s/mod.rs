@@ -17,6 +17,7 @@
 //! | [`verify`] | checks that kube-apiserver can decode a stored value |
 //! | [`convert`] | conversion between API versions |
 //! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
+//! | [`deletion_mark`] | recognizes and removes the mark of an object that is being deleted |
 //! | [`display`], [`columns`] | a stored value as editable text, and back; `kubectl get` tables |
 //!
 //! Invariant: decode(encode(decode(x))) = decode(x). An object that was not edited is never
@@ -26,6 +27,7 @@ pub mod apply_form;
 pub mod columns;
 pub mod convert;
 pub mod custom_resources;
+pub mod deletion_mark;
 pub mod display;
 pub mod documents;
 pub mod encryption;

@@ -6,4 +6,5 @@ pub mod diff;
 pub mod direct;
 pub mod redact;
 pub mod restore;
+pub mod undelete;
 pub mod worktree;

@@ -27,4 +27,5 @@ mod no_start;
 mod queries;
 mod salvaged;
 mod store;
+mod undelete;
 mod wal;

@@ -9,7 +9,7 @@ mod edited;
 #[path = "../fuzz/src/log.rs"]
 mod fuzzed;
 pub mod gateway;
-mod history;
+pub mod history;
 #[allow(dead_code)]
 #[path = "../fuzz/src/input.rs"]
 mod input;

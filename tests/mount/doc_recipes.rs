@@ -314,23 +314,12 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "> changes || true; grep shop changes; boltfs umount mnt",
     ),
     (
-        "bring back",
+        "copy a file from revision N",
         "set +o pipefail; n=$(boltfs etcd get db /registry/configmaps/shop/notes 2>&1 | \
          sed -n 's/.*--revision \\([0-9]*\\).*/\\1/p'); boltfs db mnt",
         "@N=@$n",
         "; cd ../..; boltfs umount mnt
          boltfs etcd get db /registry/configmaps/shop/notes | grep plumber",
-    ),
-    (
-        "bring back a namespace",
-        "n=$(boltfs etcd status db | sed -n 's/^revision *//p')
-         boltfs db -- sh -c \"cd \\$BOLTFS_MOUNT/.etcd
-             find registry -maxdepth 3 -name shop -exec rm -r {} +\"
-         boltfs db mnt",
-        "@N=@$n",
-        "; cd ../..; boltfs umount mnt
-         boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
-         boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
     ),
     (
         "put a manifest",
@@ -356,6 +345,39 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "",
         "; grep 10.0.0.99 mnt/.etcd/registry/configmaps/shop/app.yaml; boltfs umount mnt",
     ),
+    (
+        "see what would come back",
+        "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        "",
+        "| grep shop/app; not boltfs etcd get db ns/shop",
+    ),
+    (
+        "bring back a namespace",
+        "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
+        "",
+        "; boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
+         boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
+    ),
+    (
+        "bring back an object",
+        "",
+        "",
+        "; boltfs etcd get db cm/notes -n shop | grep plumber",
+    ),
+    (
+        "bring back a key",
+        "",
+        "",
+        "; boltfs etcd get db cm/notes -n shop | grep plumber",
+    ),
+    (
+        "take the values from a backup",
+        "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop
+         boltfs etcd compact db",
+        "",
+        "; boltfs etcd get db ns/shop secret/db-password -o keys | grep -c shop | grep 2
+         boltfs etcd get db cm/app -n shop | grep 10.0.0.99",
+    ),
 ];
 
 #[test]
@@ -363,6 +385,7 @@ fn each_row_about_etcd_does_what_it_says() {
     let rows = [
         rows("docs/kubernetes.md", "Read without etcd"),
         rows("docs/kubernetes.md", "Edit"),
+        rows("docs/kubernetes.md", "Bring back what was deleted"),
     ]
     .concat();
     assert_eq!(rows.len(), ETCD.len(), "{rows:#?}");

@@ -50,6 +50,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("etcd log", "boltfs etcd log $db"),
     ("etcd put", "boltfs etcd get $db cm/app -n shop | sed s/0.99/0.11/ >$new
                   boltfs etcd put $db $new"),
+    ("etcd undelete", "cp $db $new; boltfs etcd undelete $db cm/notes --from $new"),
     ("etcd compact", "boltfs etcd compact $db --output $new; boltfs check $new"),
     ("etcd restore", "for run in 1 2; do boltfs etcd restore $db $new --name control-plane-1; done
                       printf 1 | boltfs put $new cluster/note; edited $new"),

@@ -51,7 +51,7 @@ pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
 }
 
 /// Returns the state with the compacted revisions that the WAL still has, and their range.
-fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
+pub(super) fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     let known = opened.history.map(|history| history.read());
     Ok(match known.transpose()?.flatten() {
         Some((snapshot, range)) => (snapshot, Some(range)),

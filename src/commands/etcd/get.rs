@@ -6,6 +6,7 @@ mod manifests;
 mod selection;
 mod values;
 
+use std::cell::LazyCell;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -14,8 +15,8 @@ use os_display::Quotable;
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
-use super::database_args::{index, open_at, open_with_history};
-use super::not_found::{missing, no_namespace};
+use super::database_args::{index, open_at};
+use super::not_found::{Past, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
 use crate::datadir::key_files::read_keys;
@@ -129,18 +130,16 @@ impl GetArgs {
 fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, index: &Index) {
     let namespace = get.namespace.as_deref();
     let is_empty = get.keys.is_empty() && selection.positions.is_empty();
-    let needs_history = !selection.missing.is_empty() || is_empty && namespace.is_some();
-    let past = needs_history.then(|| history(get)).flatten();
-    let past = past.as_ref().unwrap_or(snapshot);
+    let past = LazyCell::new(|| Past::open(&get.file, snapshot));
     if is_empty {
         say(&match namespace {
-            Some(namespace) => no_namespace(past, index, namespace),
+            Some(namespace) => no_namespace(&past, index, namespace),
             None => format!("there is no key at revision {}", index.revision()),
         });
     }
     for key in &selection.missing {
         let of_kind = namespace.filter(|_| selection.has_kinds);
-        say(&missing((snapshot, past), index, key, get.prefix, of_kind));
+        say(&missing((snapshot, &past), index, key, get.prefix, of_kind));
         let kind = key.split(|&byte| byte == b'/').next().unwrap_or_default();
         let is_meant_as_kind = (namespace.is_some() || get.all_namespaces) && !kind.is_empty();
         if is_meant_as_kind && ResourceSelector::read(snapshot, index, kind, None).is_none() {
@@ -157,12 +156,6 @@ fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, i
             line(namespace.unwrap_or_default())
         ));
     }
-}
-
-/// Returns the database with the revisions rebuilt from the WAL, to explain a missing key.
-fn history(get: &GetArgs) -> Option<Snapshot> {
-    let past = get.revision.is_none().then(|| open_with_history(&get.file));
-    past?.ok().map(|(past, _)| past)
 }
 
 /// Warns about selected keys whose value at `revision` is unknown. Returns true if there are any.

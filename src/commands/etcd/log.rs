@@ -1,32 +1,38 @@
 //! `boltfs etcd log DIR [KEY…]`: lists the changes of etcd's keys, newest first.
 
+mod format;
+mod selection;
+
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Write};
-use std::os::unix::ffi::OsStrExt;
 
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use os_display::Quotable;
-use serde_json::json;
 
-use super::database_args::{DatabaseArgs, open_with_history};
-use crate::etcd::mvcc::history::authorship::{Authorship, is_long_before};
+use self::format::Change;
+use self::selection::Selection;
+use super::database_args::{DatabaseArgs, index, open_with_wal, with_history};
+use crate::commands::args::KeyFileArgs;
+use crate::datadir::history::{Unapplied, old_member};
+use crate::datadir::key_files::read_keys;
+use crate::etcd::cluster::selector::joined;
+use crate::etcd::mvcc::history::authorship::is_long_before;
 use crate::etcd::mvcc::history::changes::Changes;
-use crate::etcd::mvcc::history::rebuilt::{UNORDERED_SUB, is_guess};
-use crate::etcd::mvcc::record::Record;
+use crate::etcd::mvcc::history::rebuilt::GUESSED_SUB;
+use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
+use crate::etcd::wal::history::unapplied::RequestedWrite;
 use crate::host::failure::{Failure, Result};
-use crate::k8s::apply_form;
-use crate::k8s::display::{Form, write};
-use crate::ops::diff::compare;
-use crate::view::visible::{self, line, visible};
-use crate::view::{plural, text};
+use crate::host::terminal::logging::say;
+use crate::k8s::encryption::EncryptionKeys;
+use crate::view::plural;
 
 /// List the changes of etcd's keys, newest first
 ///
 /// One line for each change: revision, put or delete, bytes, key, and for a Kubernetes object the
 /// time and field manager. In a data directory, compacted revisions are rebuilt from the WAL, which
 /// often reaches back for hours. `~` before a revision marks a request that may have failed, or
-/// have created another revision.
+/// have created another revision. Requests behind a gap in the WAL are listed in this way, too.
 ///
 /// etcd records no times. A change that set no timestamp in the object, such as a deletion or an
 /// edit by boltfs, shows `after TIME`. `?` marks a manager who may have made an earlier change
@@ -37,16 +43,20 @@ pub struct LogArgs {
     #[command(flatten)]
     file: DatabaseArgs,
 
-    /// Only keys with this prefix (default: all)
+    /// Only keys with this prefix, or objects as in kubectl: deploy/web, secrets (default: all)
     #[arg(value_name = "KEY")]
     keys: Vec<OsString>,
 
-    /// Show each change as a diff
+    /// Only objects in this namespace
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+
+    /// Show each change as a diff; with --json, add the stored value in base64
     #[arg(short, long)]
     patch: bool,
 
     /// List at most this many changes
-    #[arg(short = 'n', long, value_name = "NUMBER")]
+    #[arg(short = 'n', long, value_name = "NUMBER", value_parser = number)]
     number: Option<usize>,
 
     /// Omit changes known to be older than 2h, 30m, or a time such as 2026-12-31T23:59:59Z
@@ -54,8 +64,16 @@ pub struct LogArgs {
     since: Option<Timestamp>,
 
     /// Print a JSON object for each change
-    #[arg(long, conflicts_with = "patch")]
+    #[arg(long)]
     json: bool,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+}
+
+fn number(text: &str) -> std::result::Result<usize, &'static str> {
+    text.parse()
+        .map_err(|_| "give a number of changes; --namespace selects a namespace")
 }
 
 fn since(text: &str) -> std::result::Result<Timestamp, String> {
@@ -73,17 +91,45 @@ impl LogArgs {
     /// # Errors
     /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let (snapshot, rebuilt) = open_with_history(&self.file)?;
-        let database = self.file.database.maybe_quote();
-        let check = format!("See what is damaged: boltfs check {database}");
-        let changes = Changes::read(&snapshot, Timestamp::now())
+        let keys = read_keys(&self.encryption.key_files)?;
+        let opened = open_with_wal(&self.file)?;
+        let database = (opened.file.path(), &opened.snapshot);
+        let unapplied =
+            Unapplied::open(database, opened.history.is_some(), &self.file.wal.options());
+        let (snapshot, rebuilt) = with_history(opened)?;
+        let check = format!("boltfs check {}", self.file.database.maybe_quote());
+        let check = format!("See what is damaged: {check}");
+        let changes = Changes::read(&snapshot, &keys, Timestamp::now())
             .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
-        match self.print(&changes, &mut BufWriter::new(io::stdout().lock())) {
-            Ok(0) => {}
-            Ok(undated) => log::warn!(
-                "--since cannot date {}: they have no timestamp of their own, and may be older",
-                plural::count(undated, "listed change")
-            ),
+        // Only a kind needs the live keys, for the CRDs among them.
+        let may_be_kind = |key: &OsString| !key.as_encoded_bytes().starts_with(b"/");
+        let index = self
+            .keys
+            .iter()
+            .any(may_be_kind)
+            .then(|| index(&snapshot, None));
+        let index = index
+            .transpose()?
+            .map(|index| index.with_keys(&snapshot, &keys));
+        let names = index
+            .iter()
+            .flat_map(|index| joined(&snapshot, index, &self.keys));
+        let names: Vec<_> = names.collect();
+        let namespace = self.namespace.as_deref();
+        let mut listing = Listing {
+            args: &self,
+            selection: Selection::new(&self.keys, &names, namespace, (&snapshot, index.as_ref())),
+            keys: &keys,
+            out: BufWriter::new(io::stdout().lock()),
+            listed: 0,
+            undated: 0,
+        };
+        let requested = unapplied.as_ref().map(Unapplied::writes).transpose()?;
+        let requested = requested.unwrap_or_default();
+        let next = unapplied.as_ref().map_or(0, Unapplied::next_revision);
+        let printed = listing.print_requested(&requested, next, &changes);
+        match printed.and_then(|()| listing.print(&changes)) {
+            Ok(()) => listing.report(),
             Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
             Err(e) => return Err(Failure::new(format!("cannot print: {e}"), "Try again.")),
         }
@@ -91,112 +137,138 @@ impl LogArgs {
             let (first, compacted) = (range.first, range.compacted);
             log::info!("revisions {first} to {compacted} are compacted, and rebuilt from the WAL");
         }
+        if !requested.is_empty() {
+            log::warn!(
+                "the WAL has {} that cannot be replayed, marked \"not applied\": a request may \
+                 have failed, and changes before it may be missing. {check}",
+                plural::count(requested.len() as u64, "later write")
+            );
+        }
         if changes.damaged > 0 {
             let places = plural::count(changes.damaged, "place");
             log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
         }
-        Ok(u8::from(changes.damaged > 0))
+        Ok(u8::from(changes.damaged > 0 || !requested.is_empty()))
+    }
+}
+
+/// The state of the output.
+struct Listing<'a, W> {
+    args: &'a LogArgs,
+    selection: Selection<'a>,
+    keys: &'a EncryptionKeys,
+    out: W,
+    listed: usize,
+    /// The number of listed changes that may be older than `--since`.
+    undated: u64,
+}
+
+impl<W: Write> Listing<'_, W> {
+    /// Prints the selected writes that were not applied. `revision` is the lowest that one of them
+    /// can have created.
+    fn print_requested(
+        &mut self,
+        writes: &[RequestedWrite<'_>],
+        revision: i64,
+        changes: &Changes<'_>,
+    ) -> io::Result<()> {
+        for write in writes.iter().rev() {
+            if self.is_full() || !self.selection.overlaps(write.keys) {
+                continue;
+            }
+            let (key, value) = (write.keys.key, write.value.unwrap_or_default());
+            let change = Change {
+                record: RecordKey {
+                    revision: Revision {
+                        main: revision,
+                        sub: GUESSED_SUB,
+                    },
+                    is_tombstone: write.value.is_none(),
+                },
+                kv: KeyValue {
+                    key,
+                    value,
+                    ..KeyValue::default()
+                },
+                author: changes.authorship_of_later(key, write.value),
+                entry: Some(write.index),
+                range_end: write.keys.end,
+            };
+            self.print_one(&change, || None)?;
+        }
+        Ok(())
     }
 
-    /// Prints the selected changes. Returns how many of them may be older than `--since`.
-    fn print(&self, changes: &Changes<'_>, out: &mut dyn Write) -> io::Result<u64> {
-        let (mut remaining, mut undated) = (self.number.unwrap_or(usize::MAX), 0);
+    /// Prints the selected changes.
+    fn print(&mut self, changes: &Changes<'_>) -> io::Result<()> {
         for (position, record) in changes.newest_first() {
-            let is_selected = self.selects(record.kv.key);
-            if remaining == 0 {
+            let is_selected = self.selection.has(record.kv.key);
+            if self.is_full() {
                 break;
-            } else if !is_selected && self.since.is_none() {
+            } else if !is_selected && self.args.since.is_none() {
                 continue;
             }
             let author = changes.authorship(position);
             // A change of any key that is known to be old shows that all earlier ones are old.
-            match (self.since, author.time.filter(|_| author.is_exact)) {
+            match (self.args.since, author.time.filter(|_| author.is_exact)) {
                 (Some(since), Some(time)) if is_long_before(time, since) => break,
                 (Some(since), Some(time)) if time < since => continue,
                 _ if !is_selected => continue,
-                _ => undated += u64::from(author.time < self.since),
+                _ => {}
             }
-            remaining -= 1;
-            match self.json {
-                true => writeln!(out, "{}", as_json(&record, &author))?,
-                false => writeln!(out, "{}", as_line(&record, &author))?,
-            }
-            if self.patch {
-                print_patch(out, changes.replaced_value(position), &record)?;
-            }
+            let change = Change {
+                record: record.key,
+                kv: record.kv,
+                author,
+                entry: None,
+                range_end: &[],
+            };
+            self.print_one(&change, || changes.replaced_value(position))?;
         }
-        out.flush()?;
-        Ok(undated)
+        self.out.flush()
     }
 
-    fn selects(&self, key: &[u8]) -> bool {
-        let mut prefixes = self.keys.iter();
-        self.keys.is_empty() || prefixes.any(|prefix| key.starts_with(prefix.as_bytes()))
+    fn is_full(&self) -> bool {
+        self.args.number.is_some_and(|most| self.listed >= most)
     }
-}
 
-fn verb(record: &Record<'_>) -> &'static str {
-    match record.key.is_tombstone {
-        true => "delete",
-        false => "put",
+    /// Prints one change. `before` returns the value that it replaced, if that is known.
+    fn print_one<'v>(
+        &mut self,
+        change: &Change<'_>,
+        before: impl FnOnce() -> Option<&'v [u8]>,
+    ) -> io::Result<()> {
+        self.listed += 1;
+        self.undated += u64::from(change.author.time < self.args.since);
+        if self.args.json {
+            return writeln!(self.out, "{}", change.as_json(self.args.patch));
+        }
+        writeln!(self.out, "{}", change.as_line())?;
+        match self.args.patch {
+            true => change.print_patch(&mut self.out, before(), self.keys),
+            false => Ok(()),
+        }
     }
-}
 
-fn as_line(record: &Record<'_>, author: &Authorship) -> String {
-    let revision = match record.key.revision {
-        revision if is_guess(revision) => format!("~{}", revision.main),
-        revision if revision.sub >= UNORDERED_SUB => revision.main.to_string(),
-        revision => revision.to_string(),
-    };
-    let size = record.kv.value.len();
-    let mut text = format!(
-        "{revision:>10}  {:6} {size:>8}  {}",
-        verb(record),
-        visible::key(record.kv.key)
-    );
-    let (after, doubt) = match author.is_exact {
-        true => ("", ""),
-        false => ("after ", "?"),
-    };
-    if let Some(time) = author.time {
-        text.push_str(&format!("  {after}{time}"));
+    /// Explains an empty listing, and warns of the changes that `--since` cannot date.
+    fn report(&self) {
+        if self.listed == 0 && !self.is_full() {
+            let old = old_member(&self.args.file.database).map(|old| {
+                format!(
+                    ". The history from before the last edit is in {}",
+                    old.maybe_quote()
+                )
+            });
+            say(&format!(
+                "no change in the history matches{}",
+                old.unwrap_or_default()
+            ));
+        }
+        if self.undated > 0 {
+            log::warn!(
+                "--since cannot date {}: they have no timestamp of their own, and may be older",
+                plural::count(self.undated, "listed change")
+            );
+        }
     }
-    if let Some(manager) = &author.manager {
-        text.push_str(&format!("  {}{doubt}", line(manager)));
-    }
-    text
-}
-
-fn as_json(record: &Record<'_>, author: &Authorship) -> serde_json::Value {
-    let is_about = record.key.is_tombstone || author.time.is_some() && !author.is_exact;
-    json!({
-        "revision": record.key.revision.main,
-        "revisionIsCertain": !is_guess(record.key.revision),
-        "type": verb(record),
-        "key": String::from_utf8_lossy(record.kv.key),
-        "bytes": record.kv.value.len(),
-        "time": author.time.map(|time| time.to_string()),
-        "timeIsAbout": is_about,
-        "manager": author.manager,
-        "managerIsCertain": author.manager.is_some() && author.is_exact,
-    })
-}
-
-/// Prints the diff from `before`, which is `None` if the previous value is unknown.
-fn print_patch(out: &mut dyn Write, before: Option<&[u8]>, record: &Record<'_>) -> io::Result<()> {
-    let shown = |value: &[u8]| {
-        let text = match apply_form::read(value) {
-            Some(object) => write(&object, Form::Yaml),
-            None => text::shown(value, false).into_owned(),
-        };
-        String::from_utf8_lossy(&text).into_owned()
-    };
-    if before.is_none() {
-        writeln!(out, "(the previous value is unknown)")?;
-    }
-    let (old, new) = (shown(before.unwrap_or_default()), shown(record.kv.value));
-    let [old, new] = [&old, &new].map(|text| Vec::from_iter(text.split_terminator('\n')));
-    let diff = compare(&old, &new);
-    let text = diff.unified_diff().context_radius(3).to_string();
-    writeln!(out, "{}", visible(&text))
 }

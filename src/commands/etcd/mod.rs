@@ -12,6 +12,7 @@ mod not_found;
 pub mod put;
 pub mod restore;
 pub mod status;
+pub mod undelete;
 
 use super::exit::or_trouble;
 
@@ -20,6 +21,7 @@ super::table::commands!(EtcdCommand {
     Get(get::GetArgs) or_trouble,
     Log(log::LogArgs) or_trouble,
     Put(put::PutArgs),
+    Undelete(undelete::UndeleteArgs) or_trouble,
     Compact(compact::CompactArgs),
     Restore(restore::RestoreArgs),
     Du(du::DuArgs) or_trouble,

@@ -1,12 +1,88 @@
 //! Messages for keys that `boltfs etcd get` does not find: when they were deleted, or which key may
 //! be meant.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use os_display::Quotable;
+
+use super::database_args::{DatabaseArgs, open_with_history};
 use crate::bolt::Snapshot;
+use crate::datadir::history::{HistoryRange, old_member};
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::history::{self, Deleted};
 use crate::etcd::mvcc::index::Index;
 use crate::k8s::object_key::ObjectKey;
 use crate::view::visible::{self, line};
+
+/// The history that is searched for a missing key.
+pub(super) struct Past {
+    /// The database, with the revisions that were rebuilt from the WAL.
+    snapshot: Snapshot,
+    rebuilt: Option<Arc<HistoryRange>>,
+    /// The newest `member.old-…`.
+    old_member: Option<PathBuf>,
+}
+
+impl Past {
+    /// Reads the history of `file`. If that fails, the history is that of `shown` alone.
+    pub(super) fn open(file: &DatabaseArgs, shown: &Snapshot) -> Past {
+        let (snapshot, rebuilt) = open_with_history(file).unwrap_or_else(|_| (shown.clone(), None));
+        Past {
+            snapshot,
+            rebuilt,
+            old_member: old_member(&file.database),
+        }
+    }
+
+    fn deleted(&self, matches_key: impl Fn(&[u8]) -> bool, index: &Index) -> Option<Deleted> {
+        let is_known = |key: &[u8], revision| {
+            self.rebuilt.as_ref().is_none_or(|range| {
+                let mut unknown = range.uncertainty.unknown_keys(revision);
+                range.refusal(revision).is_none() && !unknown.any(|unknown| unknown == key)
+            })
+        };
+        history::deleted(&self.snapshot, matches_key, index.revision(), is_known)
+    }
+
+    /// Appends to `what` the revision of the deletion, and how to get the previous values.
+    /// `pronoun` is `it` or `they`.
+    fn describe(&self, deleted: &Deleted, what: &str, pronoun: &str) -> String {
+        let when = match deleted.is_guess {
+            true => format!(
+                "near revision {}, as far as the WAL shows",
+                deleted.revision
+            ),
+            false => format!("at revision {}", deleted.revision),
+        };
+        match deleted.before {
+            Some(before) => {
+                let undelete = match pronoun {
+                    "it" => ", and `boltfs etcd undelete` brings it back",
+                    _ => "",
+                };
+                format!("{what} {when}; --revision {before} prints what {pronoun} held{undelete}")
+            }
+            None if deleted.has_value => {
+                format!("{what} {when}; `boltfs etcd log -p` prints the values that clients sent")
+            }
+            None => self.or_older(format!(
+                "{what} {when}, and what {pronoun} held has been compacted"
+            )),
+        }
+    }
+
+    /// Appends to `message` the place of the history that a commit or a restore has ended.
+    fn or_older(&self, message: String) -> String {
+        match &self.old_member {
+            Some(old) => format!(
+                "{message}. Try the state from before the last edit: boltfs etcd get {} …",
+                old.maybe_quote()
+            ),
+            None => message,
+        }
+    }
+}
 
 /// Returns the prefix that `key` selects if it is not a key itself.
 pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
@@ -19,7 +95,7 @@ pub(super) fn below(key: &[u8], by_prefix: bool) -> Vec<u8> {
 
 /// Explains a missing key: when it or the keys below it were deleted, or which key may be meant.
 pub(super) fn missing(
-    (snapshot, past): (&Snapshot, &Snapshot),
+    (snapshot, past): (&Snapshot, &Past),
     index: &Index,
     key: &[u8],
     by_prefix: bool,
@@ -27,41 +103,41 @@ pub(super) fn missing(
 ) -> String {
     let shown = visible::key(key);
     let revision = index.revision();
-    if let Some(asked) = ResourceSelector::read(past, index, key, namespace).filter(|_| !by_prefix)
-    {
+    let asked = ResourceSelector::read(snapshot, index, key, namespace);
+    if let Some(asked) = asked.filter(|_| !by_prefix) {
         let place = namespace.map(|name| format!(" in namespace {}", line(name)));
         let shown = format!("{shown}{}", place.unwrap_or_default());
-        return match history::deleted(past, |other| asked.means(other), revision) {
-            Some(deleted) if key.contains(&b'/') => {
-                describe_deletion(&deleted, &format!("{shown} was deleted"), "it")
+        return match (
+            past.deleted(|other| asked.means(other), index),
+            key.contains(&b'/'),
+        ) {
+            (Some(deleted), true) => past.describe(&deleted, &format!("{shown} was deleted"), "it"),
+            (Some(deleted), false) => {
+                let what = format!("all {shown} were deleted, the last");
+                past.describe(&deleted, &what, "they")
             }
-            Some(deleted) => describe_deletion(
-                &deleted,
-                &format!("all {shown} were deleted, the last"),
-                "they",
-            ),
-            None if key.contains(&b'/') => format!("there is no {shown} at revision {revision}"),
-            None => format!("there are no {shown} at revision {revision}"),
+            (None, true) => past.or_older(format!("there is no {shown} at revision {revision}")),
+            (None, false) => past.or_older(format!("there are no {shown} at revision {revision}")),
         };
     }
-    if let Some(deleted) = history::deleted(past, |other| other == key, revision) {
-        return describe_deletion(&deleted, &format!("{shown} was deleted"), "it");
+    if let Some(deleted) = past.deleted(|other| other == key, index) {
+        return past.describe(&deleted, &format!("{shown} was deleted"), "it");
     }
     let prefix = below(key, by_prefix);
-    if let Some(deleted) = history::deleted(past, |other| other.starts_with(&prefix), revision) {
+    if let Some(deleted) = past.deleted(|other| other.starts_with(&prefix), index) {
         let prefix = visible::key(&prefix);
         let what = format!("all keys that start with {prefix} were deleted, the last");
-        return describe_deletion(&deleted, &what, "they");
+        return past.describe(&deleted, &what, "they");
     }
     let with_slash = [b"/", key].concat();
     if !index.range(snapshot, &with_slash).is_empty() {
         return format!("there is no key {shown}; did you mean /{shown}?");
     }
-    format!("there is no key {shown} at revision {}", index.revision())
+    past.or_older(format!("there is no key {shown} at revision {revision}"))
 }
 
 /// Explains why a namespace has no objects.
-pub(super) fn no_namespace(snapshot: &Snapshot, index: &Index, namespace: &str) -> String {
+pub(super) fn no_namespace(past: &Past, index: &Index, namespace: &str) -> String {
     let is_namespace = |key: &[u8]| {
         let place = ObjectKey::of(key);
         place.is_some_and(|place| {
@@ -69,28 +145,8 @@ pub(super) fn no_namespace(snapshot: &Snapshot, index: &Index, namespace: &str) 
         })
     };
     let name = line(namespace);
-    match history::deleted(snapshot, is_namespace, index.revision()) {
-        Some(deleted) => {
-            describe_deletion(&deleted, &format!("namespace {name} was deleted"), "it")
-        }
-        None => format!("there is no object of namespace {name}"),
-    }
-}
-
-/// Appends to `what` the revision of the deletion, and how to see the previous values. `pronoun` is
-/// `it` or `they`.
-fn describe_deletion(deleted: &Deleted, what: &str, pronoun: &str) -> String {
-    let revision = deleted.revision;
-    match deleted.before {
-        _ if deleted.is_guess => format!(
-            "{what} near revision {revision}, as far as the WAL shows; `boltfs etcd log -p` prints \
-             the values that clients sent"
-        ),
-        Some(before) => {
-            format!("{what} at revision {revision}; --revision {before} prints what {pronoun} held")
-        }
-        None => {
-            format!("{what} at revision {revision}, and what {pronoun} held has been compacted")
-        }
+    match past.deleted(is_namespace, index) {
+        Some(deleted) => past.describe(&deleted, &format!("namespace {name} was deleted"), "it"),
+        None => past.or_older(format!("there is no object of namespace {name}")),
     }
 }

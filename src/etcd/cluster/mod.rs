@@ -8,4 +8,5 @@ pub mod layout;
 pub mod manifests;
 pub mod redact;
 pub mod selector;
+pub mod undelete;
 pub mod validation;

@@ -5,66 +5,75 @@ pub mod changes;
 pub mod rebuilt;
 pub mod versions;
 
-use super::history::rebuilt::is_guess;
-use super::record::Record;
+use self::versions::{Version, versions};
 use crate::bolt::Snapshot;
-use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Compaction;
-use crate::k8s::{object, scalar};
+use crate::k8s::deletion_mark::is_marked;
+
+/// The number of revisions that are tried as [`Deleted::before`].
+const MAX_CANDIDATES: usize = 8;
 
 /// The deletion of one or more keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deleted {
     /// The main revision of the last deletion.
     pub revision: i64,
-    /// The revision just before the first deletion, or the compact revision if that is later.
-    /// `None` if all the deleted values have been compacted.
+    /// A revision that shows a deleted value: if possible the one just before the first deletion.
     pub before: Option<i64>,
-    /// The last deletion is a guess (see [`is_guess`]).
+    /// The history has a value of one of the keys, even if no revision shows it.
+    pub has_value: bool,
+    /// The last deletion is a guess (see [`rebuilt::is_guess`]).
     pub is_guess: bool,
 }
 
 /// Finds the last deletions, up to `revision`, of the keys that `matches_key` selects. Returns
-/// `None` if there are none, or if one of the keys was put afterwards. Scans all of bucket `key`.
+/// `None` if there are none, or if one of the keys was put afterwards. `is_known` returns true if
+/// the value of a key at a revision is certain. Scans all of bucket `key`.
 pub fn deleted(
     snapshot: &Snapshot,
     matches_key: impl Fn(&[u8]) -> bool,
     revision: i64,
+    is_known: impl Fn(&[u8], i64) -> bool,
 ) -> Option<Deleted> {
-    // The first and the last deletion since one of the keys was last put.
-    let mut deletions: Option<(i64, i64)> = None;
-    let mut ends_with_guess = false;
-    for element in bucket(snapshot, KEY_BUCKET).ok()??.iter().flatten() {
-        let Ok(record) = Record::read(&element) else {
-            continue;
-        };
-        let main = record.key.revision.main;
-        if main > revision {
-            break;
-        }
-        if matches_key(record.kv.key) {
-            let first = deletions.map_or(main, |(first, _)| first);
-            // kube-apiserver first marks some objects, and deletes them once their finalizers have
-            // run.
-            let is_deletion = record.key.is_tombstone || is_terminating(record.kv.value);
-            deletions = is_deletion.then_some((first, main));
-            ends_with_guess = is_guess(record.key.revision);
-        }
-    }
-    let (first, last) = deletions?;
-    let compacted = Compaction::read(snapshot).lowest_shown();
-    let before = compacted.unwrap_or(0).max(first - 1);
-    Some(Deleted {
-        revision: last,
-        before: Some(before).filter(|&before| before < last),
-        is_guess: ends_with_guess,
-    })
-}
+    let keys = versions(snapshot, matches_key);
+    let changes = keys.values().flatten();
+    let mut changes: Vec<_> = changes
+        .filter(|one| one.revision.main <= revision)
+        .collect();
+    changes.sort_unstable_by_key(|change| change.revision);
+    // kube-apiserver first marks some objects, and deletes them once their finalizers have run.
+    let is_deletion = |change: &&Version<'_>| change.is_tombstone || is_marked(change.kv.value);
+    let last_put = changes.iter().rposition(|change| !is_deletion(change));
+    let deletions = changes.get(last_put.map_or(0, |put| put + 1)..)?;
+    let (first, last) = (deletions.first()?, deletions.last()?);
 
-/// Returns true if a stored value is a Kubernetes object with a `deletionTimestamp`.
-pub fn is_terminating(value: &[u8]) -> bool {
-    let node = object::read(value);
-    let metadata = node.as_ref().and_then(|node| node.get("metadata"));
-    let time = metadata.and_then(|metadata| metadata.get("deletionTimestamp"));
-    time.is_some_and(|time| !scalar::is_null(time))
+    let oldest = Compaction::read(snapshot).lowest_shown().unwrap_or(0);
+    let shows_value = |&revision: &i64| {
+        keys.iter().any(|(key, versions)| {
+            let end = versions.partition_point(|version| version.revision.main <= revision);
+            let shown = versions[..end].last();
+            shown.is_some_and(|shown| !shown.is_tombstone && !shown.is_guess())
+                && is_known(key, revision)
+        })
+    };
+    // The revision before the deletion may be uncertain, or have a value that is older than the
+    // WAL.
+    let puts = changes.iter().skip(last_put.unwrap_or(0));
+    let puts = puts
+        .filter(|put| !put.is_tombstone)
+        .map(|put| put.revision.main);
+    let candidates = [first.revision.main.saturating_sub(1)]
+        .into_iter()
+        .chain(puts);
+    let candidates = candidates
+        .take(MAX_CANDIDATES)
+        .map(|revision| revision.max(oldest));
+    Some(Deleted {
+        revision: last.revision.main,
+        before: candidates
+            .filter(|&before| before < last.revision.main)
+            .find(shows_value),
+        has_value: changes.iter().any(|change| !change.is_tombstone),
+        is_guess: last.is_guess(),
+    })
 }

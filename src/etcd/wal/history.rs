@@ -28,6 +28,7 @@ mod evidence;
 mod key_state;
 mod simulate;
 mod timeline;
+pub mod unapplied;
 mod uncertainty;
 
 use std::collections::BTreeMap;

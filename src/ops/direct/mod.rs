@@ -20,7 +20,7 @@ use os_display::Quotable;
 
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
-use crate::open::{self, Access, WalMode};
+use crate::open::{self, Access, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::programs;
 use crate::store::commit::destination::Destination;
@@ -76,6 +76,23 @@ impl Source {
         Ok(store)
     }
 
+    /// Like [`Source::open_to_edit`], but first passes the locked database to `inspect`.
+    ///
+    /// # Errors
+    /// Also if `inspect` fails.
+    pub fn open_to_edit_with<T>(
+        &self,
+        destination: &Destination,
+        inspect: impl FnOnce(&mut Opened) -> Result<T>,
+    ) -> Result<(Store, T)> {
+        let destination = destination.resolve(&self.find()?, None)?;
+        let (mut opened, view) = self.lock(&destination, false)?;
+        let result = inspect(&mut opened)?;
+        let store = opened.into_store(view, destination, Path::new(""))?;
+        recovery::refuse_if_journal_exists(store.path())?;
+        Ok((store, result))
+    }
+
     fn find(&self) -> Result<PathBuf> {
         if self.database.is_dir() && programs::database_in(&self.database).is_none() {
             return Err(Failure::new(
@@ -92,6 +109,13 @@ impl Source {
         read_only: bool,
         wanted: &Wanted<'_>,
     ) -> Result<Store> {
+        let (mut opened, view) = self.lock(&destination, read_only)?;
+        opened.snapshot = at_transaction(opened.snapshot, wanted());
+        opened.into_store(view, destination, Path::new(""))
+    }
+
+    /// Opens and locks the database. Also returns the view for its file system.
+    fn lock(&self, destination: &Destination, read_only: bool) -> Result<(Opened, ViewOptions)> {
         let view = ViewOptions {
             read_only,
             ..self.view.clone()
@@ -105,10 +129,9 @@ impl Source {
             wal: view.wal.clone(),
             ..open::Options::default()
         };
-        let access = Access::of(&view, &destination);
-        let mut opened = open::open(&self.find()?, access, WalMode::Replay, &options)?;
-        opened.snapshot = at_transaction(opened.snapshot, wanted());
-        opened.into_store(view, destination, Path::new(""))
+        let access = Access::of(&view, destination);
+        let opened = open::open(&self.find()?, access, WalMode::Replay, &options)?;
+        Ok((opened, view))
     }
 }
 

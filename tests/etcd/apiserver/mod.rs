@@ -7,6 +7,7 @@ mod output;
 mod recipes;
 mod repaired;
 mod server;
+mod undelete;
 
 use std::collections::BTreeMap;
 use std::path::Path;

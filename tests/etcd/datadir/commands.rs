@@ -113,6 +113,11 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("etcd get", "boltfs etcd get d -o keys", Prints("/new/3")),
     ("etcd log", "boltfs etcd log d", Prints("/new/3")),
+    (
+        "etcd undelete",
+        "boltfs rm d .etcd/new/3; boltfs etcd undelete d /new/3",
+        Serves("d"),
+    ),
     ("etcd du", "boltfs etcd du d", Prints("/new")),
     (
         "etcd put",

@@ -67,7 +67,7 @@ fn what_was_deleted_is_shown_as_it_was_before_anybody_began() {
     change(&file, CONFIG, KeyChange::Put(&marked));
     let end = change(&file, CONFIG, KeyChange::Delete);
     let snapshot = open(&file);
-    let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end).unwrap();
+    let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end, |_, _| true).unwrap();
     assert_eq!((found.revision, found.before), (end, Some(last)));
 
     // Whoever takes it from a later revision is told.

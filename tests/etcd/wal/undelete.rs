@@ -64,11 +64,8 @@ fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
     let old = format!(".etcd@{before}/registry");
     let copies = [
         format!("cp -r {old}/configmaps/shop .etcd/registry/configmaps/"),
-        // With all that was in the namespace, whatever is left of its kinds.
-        format!(
-            "cd .etcd@{before} && find registry -maxdepth 3 -name shop -exec cp -r --parents {{}} \
-             ../.etcd/ \\;"
-        ),
+        // Also into directories that no longer exist.
+        format!("cd .etcd@{before} && cp -r --parents registry/*/shop registry/*/*/shop ../.etcd/"),
     ];
     for copy in copies {
         let discard = boltfs().arg("discard").arg(mount.path()).run();

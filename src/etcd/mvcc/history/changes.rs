@@ -1,5 +1,6 @@
 //! The MVCC records of a database as a list of changes, each linked to the previous one of its key.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use jiff::Timestamp;
@@ -9,6 +10,7 @@ use super::rebuilt::is_guess;
 use crate::bolt::{Error, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::record::Record;
+use crate::k8s::encryption::EncryptionKeys;
 
 /// The number of records that are decoded to learn how time advanced. Decoding all is too slow.
 const TIME_SAMPLES: usize = 512;
@@ -16,6 +18,8 @@ const TIME_SAMPLES: usize = 512;
 /// All changes in revision order. A change is identified by its position in that order.
 pub struct Changes<'a> {
     snapshot: &'a Snapshot,
+    /// The keys for the timestamps and managers in encrypted objects.
+    keys: &'a EncryptionKeys,
     links: Vec<Link>,
     /// For every `stride`th position, the latest time that the samples before it show.
     floors: Vec<Option<Timestamp>>,
@@ -39,7 +43,11 @@ impl<'a> Changes<'a> {
     ///
     /// # Errors
     /// The bucket cannot be reached.
-    pub fn read(snapshot: &'a Snapshot, now: Timestamp) -> Result<Changes<'a>, Error> {
+    pub fn read(
+        snapshot: &'a Snapshot,
+        keys: &'a EncryptionKeys,
+        now: Timestamp,
+    ) -> Result<Changes<'a>, Error> {
         let (mut links, mut damaged) = (Vec::new(), 0);
         let mut latest: HashMap<&[u8], usize> = HashMap::new();
         let mut previous_put = None;
@@ -67,6 +75,7 @@ impl<'a> Changes<'a> {
         }
         let mut changes = Changes {
             snapshot,
+            keys,
             stride: links.len().div_ceil(TIME_SAMPLES).max(1),
             links,
             floors: Vec::new(),
@@ -101,12 +110,39 @@ impl<'a> Changes<'a> {
     pub fn authorship(&self, position: usize) -> Authorship {
         let sampled = self.floors.get(position / self.stride).copied().flatten();
         let floor = sampled.max(self.time_of_previous_put(position));
-        match self.record(position) {
-            Some(record) if !record.key.is_tombstone => {
-                Authorship::of_put(record.kv.value, &self.before(position), floor)
+        let Some(Record { kv, .. }) = self.record(position).filter(|put| !put.key.is_tombstone)
+        else {
+            return Authorship::after(floor);
+        };
+        let old;
+        let before = match self.before(position) {
+            Before::Value(value) => {
+                old = self.plaintext(kv.key, value);
+                Before::Value(&old)
             }
-            _ => Authorship::after(floor),
+            Before::Absent(Some(value)) => {
+                old = self.plaintext(kv.key, value);
+                Before::Absent(Some(&old))
+            }
+            before => before,
+        };
+        Authorship::of_put(&self.plaintext(kv.key, kv.value), &before, floor)
+    }
+
+    /// Returns the authorship of a write that follows all changes. `value` is `None` for a
+    /// deletion.
+    pub fn authorship_of_later(&self, key: &[u8], value: Option<&[u8]>) -> Authorship {
+        let floor = self.floors.last().copied().flatten();
+        match value {
+            Some(value) => Authorship::of_put(&self.plaintext(key, value), &Before::Unknown, floor),
+            None => Authorship::after(floor),
         }
+    }
+
+    fn plaintext<'v>(&self, key: &[u8], value: &'v [u8]) -> Cow<'v, [u8]> {
+        self.keys
+            .decrypt(key, value)
+            .unwrap_or(Cow::Borrowed(value))
     }
 
     fn before(&self, position: usize) -> Before<'a> {
@@ -143,7 +179,7 @@ impl<'a> Changes<'a> {
 
     fn time_of_previous_put(&self, position: usize) -> Option<Timestamp> {
         let put = self.record(self.links.get(position)?.previous_put?)?;
-        latest_time(put.kv.value).filter(|&time| time <= self.now)
+        latest_time(&self.plaintext(put.kv.key, put.kv.value)).filter(|&time| time <= self.now)
     }
 
     fn record(&self, position: usize) -> Option<Record<'a>> {

@@ -1,0 +1,62 @@
+//! Selects the keys whose changes `boltfs etcd log` lists.
+
+use std::borrow::Cow;
+use std::ffi::{OsStr, OsString};
+
+use crate::bolt::Snapshot;
+use crate::etcd::cluster::selector::ResourceSelector;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::wal::request::KeyRange;
+use crate::k8s::object_key::ObjectKey;
+
+/// Key prefixes and kubectl-style names, limited to a namespace.
+pub struct Selection<'a> {
+    prefixes: &'a [OsString],
+    objects: Vec<ResourceSelector<'a>>,
+    namespace: Option<&'a str>,
+}
+
+impl<'a> Selection<'a> {
+    /// Selects keys by `prefixes`, and objects by `names`, which need the `index` of the live keys.
+    pub fn new(
+        prefixes: &'a [OsString],
+        names: &'a [Cow<'a, OsStr>],
+        namespace: Option<&'a str>,
+        (snapshot, index): (&Snapshot, Option<&Index>),
+    ) -> Selection<'a> {
+        let objects = names.iter().filter_map(|name| {
+            ResourceSelector::read(snapshot, index?, name.as_encoded_bytes(), namespace)
+        });
+        Selection {
+            prefixes,
+            objects: objects.collect(),
+            namespace,
+        }
+    }
+
+    /// Returns true if the changes of `key` are listed.
+    pub fn has(&self, key: &[u8]) -> bool {
+        let has_prefix = self.prefixes.is_empty() || self.prefixes().any(|p| key.starts_with(p));
+        has_prefix && self.is_in_namespace(key) || self.objects.iter().any(|name| name.means(key))
+    }
+
+    /// Returns true if a change of `keys` may affect a selected key.
+    pub fn overlaps(&self, keys: KeyRange<'_>) -> bool {
+        let is_by_name = !self.objects.is_empty() || self.namespace.is_some();
+        self.has(keys.key)
+            || !keys.end.is_empty() && (is_by_name || self.prefixes().any(|p| keys.contains(p)))
+    }
+
+    fn prefixes(&self) -> impl Iterator<Item = &[u8]> {
+        self.prefixes.iter().map(|prefix| prefix.as_encoded_bytes())
+    }
+
+    fn is_in_namespace(&self, key: &[u8]) -> bool {
+        self.namespace.is_none_or(|namespace| {
+            ObjectKey::of(key).is_some_and(|object| match object.directory {
+                "namespaces" => object.name == namespace,
+                _ => object.namespace == Some(namespace),
+            })
+        })
+    }
+}

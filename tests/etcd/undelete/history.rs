@@ -1,0 +1,133 @@
+//! Finding a deleted or changed value: `boltfs etcd log`, and the hints of `boltfs etcd get`.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{Cluster, assert_has};
+use crate::store::from_base64;
+use crate::wal::history::begin_later;
+
+// Proves K29.
+#[test]
+fn a_diff_shows_plaintext_with_the_key_file_and_never_ciphertext() {
+    let mut cluster = Cluster::new();
+    cluster.client("secret shop s YQ==; secret shop s Yg==; del secrets/shop/s");
+    for line in [
+        "boltfs etcd log d -p --encryption-config enc.yaml",
+        "BOLTFS_ENCRYPTION_CONFIG=enc.yaml boltfs etcd log d -p",
+    ] {
+        let diff = cluster.offline(0, line).text();
+        assert_has(&diff, &["\n-  p: YQ==\n+  p: Yg==\n", "\n-  p: Yg==\n"]);
+    }
+    let diff = cluster.offline(0, "boltfs etcd log d -p").text();
+    let notes = diff
+        .lines()
+        .filter(|line| line.contains("add --encryption-config"));
+    assert_eq!(notes.count(), 3, "{diff}");
+    assert!(!diff.contains("k8s:enc") && !diff.contains("@@"), "{diff}");
+}
+
+// Proves K29.
+#[test]
+fn changes_are_selected_by_kind_name_and_namespace() {
+    let mut cluster = Cluster::new();
+    cluster.client(
+        "ns shop; cm shop app a; cm ci app b; cm shop apple c; del configmaps/shop/app; put cms 4",
+    );
+    for (arguments, revisions) in [
+        ("cm/app", "6 4 3"),
+        ("configmap app --namespace shop", "6 3"),
+        ("--namespace shop", "6 5 3 2"),
+        ("ns,configmaps -n 2", "6 5"),
+        // A word is also a prefix.
+        ("cm", "7 6 5 4 3"),
+        ("deploy/web", ""),
+    ] {
+        let line = format!("boltfs etcd log d {arguments} --json | jq .revision | xargs");
+        let listed = cluster.offline(0, &line);
+        assert_eq!(listed.text().trim(), revisions, "{arguments}");
+        assert_eq!(listed.stderr.contains("no change"), revisions.is_empty());
+    }
+}
+
+// Proves K2.
+#[test]
+fn a_hint_names_a_revision_that_has_the_value_or_the_old_member() {
+    let mut cluster = Cluster::new();
+    cluster.client("put /app/a value; ns shop");
+    cluster
+        .start_new_wal()
+        .client("put /app/c c; etcdctl del /app/a; terminate shop; del namespaces/shop; compact");
+    let hint = cluster.offline(1, "boltfs etcd get d /app/a").stderr;
+    assert!(!hint.contains("--revision"), "{hint}");
+    let (_, command) = hint.split_once("last edit: ").expect("a command");
+    let command = command.lines().next().unwrap().replace('…', "/app/a");
+    assert_eq!(cluster.offline(0, &command).text(), "value");
+
+    // Only the update that marks the namespace is in the WAL.
+    let hint = cluster.offline(1, "boltfs etcd get d ns/shop").stderr;
+    let (_, rest) = hint.split_once("--revision ").expect("a revision");
+    let revision = rest.split(' ').next().unwrap();
+    let shown = cluster.offline(
+        0,
+        &format!("boltfs etcd get d ns/shop --revision {revision}"),
+    );
+    assert_has(&shown.text(), &["name: shop"]);
+}
+
+/// Returns the keys and values of the writes that `boltfs etcd log` lists as not applied.
+fn unapplied(cluster: &mut Cluster) -> Vec<String> {
+    let listed = cluster.offline(1, "boltfs etcd log d --json -p").text();
+    let changes = listed.lines().map(|line| line.parse::<Value>().unwrap());
+    let changes = changes.filter(|change| change["unappliedEntry"].is_u64());
+    let describe = |change: Value| {
+        assert_eq!(change["revisionIsCertain"], false);
+        let value = change["value"].as_str().map(from_base64);
+        let value = value.map_or("deleted".to_owned(), |value| {
+            String::from_utf8(value).unwrap()
+        });
+        format!("{} {value}", change["key"].as_str().unwrap())
+    };
+    changes.map(describe).collect()
+}
+
+// Proves K29.
+#[test]
+fn writes_behind_a_gap_in_the_wal_are_listed_as_uncertain() {
+    let mut cluster = Cluster::new();
+    cluster.client("put /old/a 1");
+    cluster.offline(0, "cp d/member/snap/db old.db");
+    cluster.client(
+        r#"put /before 2; put /spoiled spoiled-value; etcdctl get /spoiled -w json >spoiled
+        etcdctl endpoint status -w json | jq '.[0].Status.raftIndex' >index; put /after 3
+        printf 'mod("/t") = "0"\n\nput /t 4\n\n\n' | etcdctl txn; etcdctl del --prefix /old/"#,
+    );
+    cluster.offline(
+        0,
+        "cp old.db d/member/snap/db; cp -a --sparse=always d intact",
+    );
+    let expected = ["/old/ deleted", "/t 4", "/after 3"];
+
+    let segment = "d/member/wal/0000000000000000-0000000000000000.wal";
+    let mut bytes = fs::read(cluster.case.join(segment)).unwrap();
+    let at = bytes
+        .windows(13)
+        .position(|window| window == b"spoiled-value");
+    bytes[at.unwrap()] = b'#';
+    fs::write(cluster.case.join(segment), bytes).unwrap();
+    assert_eq!(unapplied(&mut cluster), expected);
+    let diff = cluster
+        .offline(1, "boltfs etcd log d -p /after /old/a")
+        .text();
+    assert_has(&diff, &["~", "not applied", "\n+3\n", "/old/ up to /old0"]);
+    assert!(!diff.contains("/t"), "{diff}");
+
+    // The segment with the entries after the database's last one was purged.
+    let index = cluster.offline(0, "rm -r d; mv intact d; cat index").text();
+    begin_later(
+        &cluster.case.join("d"),
+        index.trim().parse::<u64>().unwrap() + 1,
+    );
+    assert_eq!(unapplied(&mut cluster), expected);
+}
