@@ -118,7 +118,7 @@ fn written(lines: &str) -> Case {
         r#"e() {{ etcdctl --endpoints {} "$@" >/dev/null; }}
         object() {{
             printf 'apiVersion: %s\nkind: %s\nmetadata: {{name: a, namespace: shop}}\n%s\n' \
-                "$2" "$3" "$4" | boltfs etcd encode - | e put "$1"
+                "$2" "$3" "$4" | boltfs etcd encode --force - | e put "$1"
         }}
         {lines}
         e snapshot save db"#,

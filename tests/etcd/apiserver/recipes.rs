@@ -55,7 +55,8 @@ fn recipes_bring_a_lost_cluster_into_a_living_one() {
     let namespace = recipe("boltfs etcd get db --namespace shop");
     typed(&namespace);
     // In Kubernetes 1.17, each server-side apply raises the generation of a custom resource.
-    typed(&namespace.replace("apply --server-side", "diff"));
+    let diff = "KUBECTL_EXTERNAL_DIFF='diff -u -N -Igeneration' kubectl diff";
+    typed(&namespace.replace("kubectl apply", diff));
     let applied = everything(&living);
     for (path, object) in lost.iter().filter(|(path, _)| path.contains("/shop/")) {
         // Only what its controller makes again is missing.
