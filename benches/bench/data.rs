@@ -24,10 +24,12 @@ pub struct Place {
     pub large: u64,
     /// Bytes of the sparse file.
     pub sparse: u64,
+    /// MiB of the database in the etcd data directory.
+    pub etcd_mib: u32,
 }
 
 impl Place {
-    pub fn new(dir: PathBuf, quick: bool) -> Place {
+    pub fn new(dir: PathBuf, quick: bool, etcd_mib: Option<u32>) -> Place {
         let shm = PathBuf::from(format!("/dev/shm/boltfs-bench-{}", std::process::id()));
         fs::create_dir(&shm).expect("/dev/shm is a tmpfs that may be written");
         let tenth = if quick { 10 } else { 1 };
@@ -38,6 +40,7 @@ impl Place {
             many: 1_000_000 / tenth,
             large: (1 << 30) / u64::from(tenth),
             sparse: 8 << 30,
+            etcd_mib: etcd_mib.unwrap_or(4096 / tenth),
         }
     }
 

@@ -6,7 +6,9 @@
 mod commands;
 mod commits;
 mod data;
+mod datadir;
 mod etcd;
+mod etcd_server;
 mod measure;
 mod micro;
 mod mount;
@@ -14,6 +16,7 @@ mod mounts;
 mod report;
 mod runner;
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -41,18 +44,23 @@ const GROUPS: &[fn(&data::Place, &mut runner::Runner<'_>)] = &[
     etcd::editing,
     etcd::looking,
     etcd::committing,
+    datadir::checking,
+    datadir::repairing,
+    datadir::maintaining,
     micro::finding,
     micro::merging,
     micro::rendering,
 ];
 
 const USAGE: &str = "usage: scripts/bench [--quick] [--rounds N] [--only TEXT]… [--dir DIR] \
-                     [--markdown FILE] [--svg FILE]
+                     [--etcd-size MIB] [--markdown FILE] [--svg FILE]
 
   --quick        a tenth of the keys and three rounds: to try it out
   --rounds N     measure each contestant N times (default: 7)
   --only TEXT    only the rows whose name has TEXT in it
-  --dir DIR      where the databases lie (default: target/bench); wants 3 GB
+  --dir DIR      where the databases lie (default: target/bench); wants 25 GB
+  --etcd-size MIB
+                 the size of the database in the etcd data directory (default: 4096)
   --markdown FILE, --svg FILE
                  write the table and the plot there as well";
 
@@ -61,6 +69,7 @@ struct Options {
     rounds: usize,
     only: Vec<String>,
     dir: PathBuf,
+    etcd_mib: Option<u32>,
     markdown: Option<PathBuf>,
     svg: Option<PathBuf>,
 }
@@ -71,6 +80,7 @@ fn options() -> Option<Options> {
         rounds: 0,
         only: Vec::new(),
         dir: PathBuf::from("target/bench"),
+        etcd_mib: None,
         markdown: None,
         svg: None,
     };
@@ -82,6 +92,9 @@ fn options() -> Option<Options> {
             "--rounds" => options.rounds = args.next()?.parse().ok()?,
             "--only" => options.only.push(args.next()?),
             "--dir" => options.dir = args.next()?.into(),
+            "--etcd-size" => {
+                options.etcd_mib = Some(args.next()?.parse::<NonZeroU16>().ok()?.get().into())
+            }
             "--markdown" => options.markdown = Some(args.next()?.into()),
             "--svg" => options.svg = Some(args.next()?.into()),
             _ => return None,
@@ -101,7 +114,7 @@ fn main() {
     let started = Instant::now();
     std::fs::create_dir_all(&options.dir).expect("the directory of the databases can be made");
     let dir = options.dir.canonicalize().expect("it has a path");
-    let place = data::Place::new(dir, options.quick);
+    let place = data::Place::new(dir, options.quick, options.etcd_mib);
     let mut results = Vec::new();
     for group in GROUPS {
         let wanted = |name: &str| {
