@@ -107,11 +107,11 @@ impl<'r> Load<'r> {
         let mut compact_next = None;
         for done in 1..=steps {
             self.step(&gateway);
-            if done % 300 == 0 {
-                if let Some(revision) = compact_next.replace(self.revision) {
-                    let request = json!({"revision": revision.to_string(), "physical": true});
-                    call(&gateway, "kv/compaction", request);
-                }
+            if done % 300 == 0
+                && let Some(revision) = compact_next.replace(self.revision)
+            {
+                let request = json!({"revision": revision.to_string(), "physical": true});
+                call(&gateway, "kv/compaction", request);
             }
             if COPIES.contains(&(steps - done)) {
                 save(&etcd, "unused.snapshot");
