@@ -35,7 +35,8 @@ pub fn find_member(given: &Path) -> Result<DataDir> {
         Ok(metadata) if metadata.is_dir() => {}
         Ok(_) => {
             let what = format!(
-                "{shown} is not a directory, and several paths are compared as the members of an etcd cluster"
+                "{shown} is not a directory, and several paths are compared as the members of \
+                 an etcd cluster"
             );
             return Err(Failure::new(
                 what,

@@ -121,7 +121,8 @@ impl MembersReport<'_> {
     /// Returns the next steps, one per line.
     pub fn advice(&self) -> Vec<String> {
         let Some(choice) = &self.comparison.choice else {
-            return vec!["No directory has a readable raft index, so none can be chosen. Run boltfs check on each one alone.".to_owned()];
+            let none = "No directory has a readable raft index. Run boltfs check on each alone.";
+            return vec![none.to_owned()];
         };
         let mut lines = vec![self.reason(choice)];
         lines.extend(self.doubts(choice));
@@ -212,7 +213,8 @@ impl MembersReport<'_> {
             (false, _) => "The command below leaves them out",
             (true, 0) => "Without --include-uncommitted, acknowledged writes can be lost",
             (true, _) => {
-                "--include-uncommitted applies them all; without it, acknowledged writes can be lost"
+                "--include-uncommitted applies them all; without it, acknowledged writes \
+                 can be lost"
             }
         };
         let shown = self.shown(choice.member);

@@ -155,7 +155,8 @@ fn lag_is_no_alarm_but_divergence_and_damage_are() {
 }
 
 fn different_records_are_found(cluster: &Cluster) {
-    cluster.sh("cp -a m0 rotten; LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
+    cluster.sh("cp -a m0 rotten");
+    cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
     let (said, report) = cluster.compare("rotten m1 m2", 1);
     assert_says(
         &said,
