@@ -80,6 +80,8 @@ struct SnapshotRecord {
 struct Location {
     segment: u32,
     unit: u32,
+    /// The term of the entry, which is needed after each damaged place.
+    term: u64,
 }
 
 /// A damaged place in a WAL.
@@ -220,11 +222,13 @@ impl<'a> Wal<'a> {
                 });
             }
             RecordType::Entry => {
+                let entry = RaftEntry::read(record.data)?;
                 let location = Location {
+                    term: entry.term,
                     segment: u32::try_from(number).unwrap_or(u32::MAX),
                     unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
                 };
-                self.add_entry(&RaftEntry::read(record.data)?, location);
+                self.add_entry(&entry, location);
             }
             RecordType::Checksum => {}
         }
@@ -239,7 +243,7 @@ impl<'a> Wal<'a> {
         self.truncate(entry.index);
         // A new leader may have replaced uncommitted entries with those that are unreadable.
         if let Some(unread) = unread.filter(|unread| unread.entries > 0)
-            && let Some(last) = self.last_entry()
+            && let Some(last) = self.runs.last().and_then(|run| run.locations.last())
             && last.term != entry.term
         {
             self.truncate(unread.commit_before.saturating_add(1));

@@ -37,6 +37,12 @@ impl<'a> Search<'a> {
         damaged: usize,
         is_plausible: impl Fn(&WalRecord<'a>) -> bool,
     ) -> Option<(usize, u32)> {
+        // The reader has parsed as many bytes as the damaged record claims, if the file has them.
+        let length_field = self.file.get(damaged..)?.first_chunk::<4>()?;
+        let claimed = u32::from_le_bytes(*length_field) as usize;
+        if claimed <= self.file.len() - damaged {
+            self.budget = self.budget.checked_sub(claimed)?;
+        }
         let mut at = damaged;
         while at < self.end {
             let Some(first) = frame::read_canonical(self.file, at) else {
