@@ -14,7 +14,7 @@ use boltfs::view::name;
 const MANY: usize = 100_000;
 
 /// Runs `work`, and fails the test if it is not over when patience is.
-fn in_time(work: impl FnOnce() + Send + 'static) {
+pub fn in_time(work: impl FnOnce() + Send + 'static) {
     let (over, wait) = mpsc::channel();
     let worker = thread::spawn(move || {
         work();

@@ -16,3 +16,4 @@ mod load;
 mod mutations;
 mod names;
 mod round_trips;
+mod wal_damage;

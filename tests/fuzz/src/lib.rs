@@ -17,3 +17,4 @@ pub mod mutant;
 pub mod names;
 pub mod reader;
 pub mod sealed;
+pub mod wal_damage;
