@@ -5,8 +5,8 @@
 
 use std::borrow::Cow;
 
+use super::plan::{Databases, PlanError};
 use super::target::Target;
-use super::{Databases, PlanError};
 use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::history::versions::{Version, Versions};
 use crate::etcd::mvcc::record::Revision;

@@ -1,166 +1,21 @@
 //! Plans `boltfs etcd undelete`: which keys come back, with which values, and which cannot.
 //!
-//! 1. `target` resolves an argument to keys: a namespace with its content, a CRD with its custom
+//! 1. `resolve` maps an argument to keys: a namespace with its content, a CRD with its custom
 //!    resources, one key, or a directory of keys.
 //! 2. `history` finds the revision at which the deletion began, and each key's value before it.
 //! 3. `planner` compares these values with the live keys, which are never replaced.
 //! 4. `relations` checks the result against the rest of the cluster: volumes, addresses, owners.
 
 mod history;
+mod plan;
 mod planner;
 mod relations;
+mod resolve;
 mod target;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use self::history::History;
+pub use self::plan::{Databases, Finding, Plan, PlanError, Put, Request, TargetOutcome};
 use self::planner::Planner;
-use crate::bolt::Snapshot;
-use crate::etcd::mvcc::index::Index;
-use crate::etcd::wal::history::Uncertainty;
-use crate::k8s::encryption::DecryptError;
-use crate::view::visible;
-
-/// The database to bring keys back into, and the source of their values.
-#[derive(Clone, Copy)]
-pub struct Databases<'a> {
-    /// The database to edit.
-    pub live: &'a Snapshot,
-    /// The live keys of `live`, with the cluster's encryption keys.
-    pub index: &'a Index,
-    /// The source, with the revisions that were rebuilt from its WAL.
-    pub past: &'a Snapshot,
-    /// The gaps in the rebuilt revisions.
-    pub uncertainty: Option<&'a Uncertainty>,
-    /// The source is a backup, which may be older than the deletion.
-    pub is_backup: bool,
-}
-
-/// The user's selection.
-#[derive(Debug, Clone, Copy)]
-pub struct Request<'a> {
-    /// Keys, directories of keys, or `KIND/NAME`.
-    pub names: &'a [&'a [u8]],
-    /// The namespace of the objects that are named by kind.
-    pub namespace: Option<&'a str>,
-    /// Take the values of this revision, wherever the deletion began.
-    pub revision: Option<i64>,
-}
-
-/// The writes that undo a deletion, and everything that the user must know about them.
-#[derive(Debug, Default)]
-pub struct Plan {
-    /// The values to store, by key.
-    pub puts: BTreeMap<Vec<u8>, Put>,
-    /// The outcome for each name of the request.
-    pub targets: Vec<TargetOutcome>,
-    /// The keys that need the user's attention.
-    pub findings: BTreeMap<Finding, BTreeSet<Vec<u8>>>,
-}
-
-/// A value to store.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Put {
-    /// The stored bytes: ciphertext for an encrypted object.
-    pub value: Vec<u8>,
-    /// The lease ID; 0 for none.
-    pub lease: i64,
-}
-
-/// The outcome for one name of the request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TargetOutcome {
-    /// The key or directory that the name stands for.
-    pub key: Vec<u8>,
-    /// The revision whose values were taken.
-    pub revision: i64,
-    /// The number of keys in the target that had been deleted before `revision`.
-    pub deleted_earlier: u64,
-    /// The last revision before the previous deletion of the same target.
-    pub previous: Option<i64>,
-}
-
-/// A fact about a key that the user must know.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Finding {
-    /// The key was deleted, and the history does not have its value.
-    NoValue,
-    /// The deletion of this target began before the history, so unnamed keys may be missing.
-    BeganBeforeHistory,
-    /// Records are damaged, or a deleted range had keys that no WAL entry names.
-    Unnamed,
-    /// The key is live again, with another object.
-    Recreated,
-    /// The object's deletion mark cannot be removed, because boltfs cannot decode the object.
-    Undecodable,
-    /// The Service's cluster IP or node port now belongs to the Service with this key.
-    AddressTaken(Vec<u8>),
-    /// The value comes from a WAL entry that may have failed.
-    Uncertain,
-    /// The volume of a restored claim is neither live nor in the history.
-    NoVolume,
-    /// The volume of a restored claim is now bound to another claim.
-    VolumeTaken,
-    /// The claim is encrypted, and no readable volume names it.
-    UnreadableClaim,
-    /// The volume was released with the reclaim policy `Delete`.
-    StorageMayBeDeleted,
-    /// The CRD with this name, which defines the restored custom resource, is gone.
-    NoDefinition(String),
-    /// Every owner of the restored object is gone.
-    NoOwner,
-    /// The object was still live, and only loses its deletion mark.
-    Unmarked,
-    /// The value is the first one written after the deletion began; the one before is unknown.
-    LaterValue,
-    /// The object is encrypted, so a deletion mark in it cannot be seen.
-    MayBeMarked,
-}
-
-impl Finding {
-    /// Returns true if the user gets less than was deleted, or may.
-    pub fn is_loss(&self) -> bool {
-        !matches!(
-            self,
-            Finding::StorageMayBeDeleted
-                | Finding::Unmarked
-                | Finding::LaterValue
-                | Finding::MayBeMarked
-        )
-    }
-}
-
-/// The reason why nothing can be planned.
-#[derive(Debug, thiserror::Error)]
-pub enum PlanError {
-    /// The history has no trace of the name.
-    #[error("there is no {} in the history", visible::key(.0))]
-    Unknown(Vec<u8>),
-    /// The key is live, and the history has no deletion of it.
-    #[error("{} exists, and the history has no deletion of it", visible::key(.0))]
-    NotDeleted(Vec<u8>),
-    /// The key did not exist at the requested revision.
-    #[error("{} did not exist at revision {}", visible::key(.0), .1)]
-    NotAtRevision(Vec<u8>, i64),
-    /// A kind was given without a name.
-    #[error("{} is a kind, not an object", visible::key(.0))]
-    NoName(Vec<u8>),
-    /// The name matches these deleted objects.
-    #[error("{} matches {} deleted objects", visible::key(.0), .1.len())]
-    Ambiguous(Vec<u8>, Vec<Vec<u8>>),
-    /// The object's namespace is deleted or terminating.
-    #[error("{} is in namespace {}, which was deleted too", visible::key(.0), visible::line(.1))]
-    NoNamespace(Vec<u8>, String),
-    /// The start of the deletion is recorded in an object that cannot be decrypted.
-    #[error("{} is encrypted, so the start of its deletion is unknown", visible::key(.0))]
-    EncryptedMark(Vec<u8>),
-    /// The given key files cannot decrypt a value, so kube-apiserver could not either.
-    #[error("{} is {}", visible::key(.0), .1)]
-    Undecryptable(Vec<u8>, DecryptError),
-    /// The backup has another `kube-system` namespace.
-    #[error("the backup is of another Kubernetes cluster")]
-    OtherCluster,
-}
 
 impl Plan {
     /// Plans the request. Scans the records of the source a few times for each name.
@@ -173,21 +28,11 @@ impl Plan {
         planner.verify_same_cluster()?;
         let mut single_keys = Vec::new();
         for name in request.names {
-            let target = target::resolve(&history, name, request.namespace)?;
+            let target = resolve::resolve(&history, name, request.namespace)?;
             planner.add(&target, request.revision)?;
             single_keys.extend((!target.has_content()).then_some(target.key));
         }
         planner.check_relations(&single_keys)?;
         Ok(planner.plan)
-    }
-
-    /// Returns true if everything that was deleted comes back, provably.
-    pub fn is_complete(&self) -> bool {
-        !self.findings.keys().any(Finding::is_loss)
-    }
-
-    fn note(&mut self, finding: Finding, key: &[u8]) {
-        let keys = self.findings.entry(finding).or_default();
-        keys.insert(key.to_vec());
     }
 }

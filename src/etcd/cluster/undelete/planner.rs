@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use super::history::{History, Start, State};
+use super::plan::{Databases, Finding, Plan, PlanError, Put, TargetOutcome};
 use super::target::Target;
-use super::{Databases, Finding, Plan, PlanError, Put, TargetOutcome};
 use crate::etcd::buckets::bucket;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::versions::{Version, Versions, records, versions};

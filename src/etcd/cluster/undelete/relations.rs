@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::history::{Start, State};
+use super::plan::{Databases, Finding, PlanError, Put};
 use super::planner::Planner;
 use super::target::DEFINITIONS;
-use super::{Databases, Finding, PlanError};
 use crate::etcd::mvcc::history::versions::{Version, Versions, versions};
 use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
@@ -130,6 +130,7 @@ impl Planner<'_> {
     pub fn check_relations(&mut self, single_keys: &[Vec<u8>]) -> Result<(), PlanError> {
         self.verify_namespaces()?;
         self.drop_conflicting_services();
+        self.add_ip_addresses();
         let mut findings = Vec::new();
         for key in self.plan.puts.keys() {
             let missing = self.missing_definition(key);
@@ -207,6 +208,42 @@ impl Planner<'_> {
                     self.plan.note(Finding::AddressTaken(other.clone()), &key);
                 }
                 None => taken.extend(addresses.into_iter().map(|address| (address, key.clone()))),
+            }
+        }
+    }
+
+    /// Adds the IPAddress objects that were deleted with the planned Services. kube-apiserver
+    /// recreates a missing one at its start, but with the StorageVersionAPI feature it exits
+    /// instead.
+    fn add_ip_addresses(&mut self) {
+        // The key of each address, and the namespace and name of its Service.
+        let mut services = HashMap::new();
+        for (key, put) in &self.plan.puts {
+            if let Some(place) = ObjectKey::of(key).filter(|key| key.directory == "services/specs")
+                && let Some(service) = self.object(key, &put.value)
+            {
+                let addresses = service.items_at(&["spec", "clusterIPs"]).iter();
+                for address in addresses.filter_map(Node::as_text) {
+                    let key = format!("{}ipaddresses/{address}", place.root);
+                    services.insert(key.into_bytes(), names(&place));
+                }
+            }
+        }
+        services.retain(|key, _| self.history.live(key).is_none());
+        if services.is_empty() {
+            return;
+        }
+        let past = self.history.databases.past;
+        for (key, versions) in versions(past, |key| services.contains_key(key)) {
+            let is_own = |version: &&Version<'_>| {
+                self.object(key, version.kv.value).is_some_and(|address| {
+                    let parent = |field| address.text_at(&["spec", "parentRef", field]).to_owned();
+                    services.get(key) == Some(&["namespace", "name"].map(parent))
+                })
+            };
+            if let Some(version) = versions.iter().rfind(is_own) {
+                let value = version.kv.value.to_vec();
+                self.plan.puts.insert(key.to_vec(), Put { value, lease: 0 });
             }
         }
     }

@@ -1,9 +1,5 @@
-//! Resolves an argument of `boltfs etcd undelete` to the keys that it stands for.
+//! The keys that one argument of `boltfs etcd undelete` stands for.
 
-use super::PlanError;
-use super::history::History;
-use crate::etcd::cluster::selector::ResourceSelector;
-use crate::etcd::mvcc::history::versions::versions;
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 
@@ -29,7 +25,8 @@ enum Content {
 }
 
 impl Target {
-    fn of_key(key: &[u8]) -> Target {
+    /// Returns the target of `key`, with the content that its kind has.
+    pub fn of_key(key: &[u8]) -> Target {
         let object = ObjectKey::of(key).filter(|object| object.namespace.is_none());
         let content = object.and_then(|object| match object.directory {
             "namespaces" => Some(Content::Namespace {
@@ -50,6 +47,14 @@ impl Target {
         Target {
             key: key.to_vec(),
             content: content.unwrap_or(Content::None),
+        }
+    }
+
+    /// Returns the target of the keys that start with `directory`.
+    pub fn of_directory(directory: Vec<u8>) -> Target {
+        Target {
+            key: directory.clone(),
+            content: Content::Prefix(directory),
         }
     }
 
@@ -78,49 +83,5 @@ impl Target {
                         })
                 }
             }
-    }
-}
-
-/// Resolves `name`, which is a key, `KIND/NAME`, or a directory of keys, in this order.
-///
-/// # Errors
-/// The history has no such key, or `name` does not identify one object.
-pub fn resolve(
-    history: &History<'_>,
-    name: &[u8],
-    namespace: Option<&str>,
-) -> Result<Target, PlanError> {
-    let databases = history.databases;
-    let selector = ResourceSelector::read(databases.live, databases.index, name, namespace);
-    let directory = [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat();
-    let is_object = |key: &[u8]| {
-        let last = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
-        let selector = selector.as_ref().filter(|_| last(key) == last(name));
-        selector.is_some_and(|selector| selector.means(key))
-    };
-    let found = versions(databases.past, |key| {
-        key == name || key.starts_with(&directory) || is_object(key)
-    });
-    if found.contains_key(name) && name != directory {
-        return Ok(Target::of_key(name));
-    }
-    let objects: Vec<_> = found.iter().filter(|(key, _)| is_object(key)).collect();
-    let deleted = objects.iter().filter(|(key, versions)| {
-        history.live(key).is_none() || !history.deletions(versions).is_empty()
-    });
-    let deleted: Vec<_> = deleted.map(|(key, _)| key.to_vec()).collect();
-    match (&deleted[..], &objects[..]) {
-        ([key], _) => Ok(Target::of_key(key)),
-        ([], [(key, _)]) => Ok(Target::of_key(key)),
-        ([], [_, ..]) => Err(PlanError::NotDeleted(name.to_vec())),
-        ([_, ..], _) => Err(PlanError::Ambiguous(name.to_vec(), deleted)),
-        ([], []) if !found.is_empty() && !name.is_empty() => Ok(Target {
-            key: directory.clone(),
-            content: Content::Prefix(directory),
-        }),
-        ([], []) if selector.is_some() && !name.contains(&b'/') => {
-            Err(PlanError::NoName(name.to_vec()))
-        }
-        ([], []) => Err(PlanError::Unknown(name.to_vec())),
     }
 }
