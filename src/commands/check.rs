@@ -1,5 +1,6 @@
 //! `boltfs check DB`: checks a database for corruption, and prints the findings with advice.
 
+mod directory;
 mod json;
 mod members;
 
@@ -32,7 +33,8 @@ const ERRORS: u8 = 1;
 
 /// Check a database for corruption
 ///
-/// With several etcd data directories, compares the members of one cluster: prints the member to
+/// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
+/// etcd starts with the right keys. With several etcd data directories, compares the members of one cluster: prints the member to
 /// continue with, and where the members have diverged.
 ///
 /// Exit status: 0 no errors (there may be warnings), 1 errors, 2 the file could not be checked.
@@ -83,6 +85,17 @@ impl CheckArgs {
             meta: self.meta,
             allow_truncated: true,
         };
+        let directory = directory::Verdict::of(path, &options)?;
+        if let Some(verdict) = directory
+            .as_ref()
+            .filter(|verdict| !verdict.faults.is_empty())
+        {
+            print(&match self.json {
+                true => format!("{:#}\n", json::damaged_directory(path, verdict, &options)),
+                false => verdict.text(path),
+            })?;
+            return Ok(ERRORS);
+        }
         let opened = open::to_check(path, &options)?;
         let (file, snapshot) = (opened.file, opened.snapshot);
         warn_of_edits(file.path());
@@ -101,10 +114,11 @@ impl CheckArgs {
             advice.extend(etcd.advice(path));
         }
         print(&match self.json {
-            true => format!(
-                "{:#}\n",
-                json::json(path, &snapshot, &report, &etcd, &advice)
-            ),
+            true => {
+                let mut result = json::json(path, &snapshot, &report, &etcd, &advice);
+                directory.inspect(|verdict| verdict.add_to(path, &mut result));
+                format!("{result:#}\n")
+            }
             false => text(path, &snapshot, &report, &etcd, &advice),
         })?;
         Ok(match report.findings.count(Severity::Error) + etcd.errors {

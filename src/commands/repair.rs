@@ -1,5 +1,6 @@
 //! `boltfs repair DB`: rebuilds the freelist and the meta pages in one transaction that changes no
-//! content, so that bbolt can open, check and write the file again.
+//! content, so that bbolt can open, check and write the file again. A damaged etcd data directory
+//! gets a new `member` instead.
 
 use std::path::{Path, PathBuf};
 
@@ -13,14 +14,20 @@ use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
+use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
+use crate::host::terminal::stdout::print;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
+use crate::ops::repair::DirectoryRepair;
 use crate::store::advice::read_only_mount_command;
 use crate::store::commit::notes::unlisted_pages;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::view::plural::subject;
+
+/// The data directory was repaired, and the result is not provably exact.
+const NOT_EXACT: u8 = 1;
 
 /// Returns the command line that repairs the database at `path`. With `meta`, that command rolls
 /// back to the state of the given meta page.
@@ -29,13 +36,18 @@ pub fn command(path: &Path, meta: Option<u8>) -> String {
     format!("boltfs repair {}{meta}", path.maybe_quote())
 }
 
-/// Rebuild the freelist or a damaged meta page
+/// Repair an etcd data directory, a freelist or a meta page
 ///
-/// Writes one transaction that changes no content, after which bbolt can open, check and write the
-/// file. A database with damaged content is refused. Exit status: 0 repaired, or nothing to do; 1
-/// refused or failed.
+/// If etcd would not start from a data directory, or would serve wrong keys, writes a new member
+/// from the database, the WAL and free pages. The old one is kept as member.old-DATE.
+///
+/// In a database file, writes one transaction that changes no content, after which bbolt can open,
+/// check and write the file. A file with damaged content is refused.
+///
+/// Exit status: 0 repaired exactly, or nothing to do; 1 refused, failed, or repaired with a result
+/// that is not provably exact.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs repair db --backup db.before")]
+#[command(after_help = "Example: boltfs repair /var/lib/etcd --dry-run")]
 pub struct RepairArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
@@ -49,9 +61,17 @@ pub struct RepairArgs {
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
 
-    /// Write the repaired database to a new FILE instead of DB
+    /// Write the result to a new FILE instead of DB; a new directory if DB needs a new member
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
+
+    /// An older etcd snapshot, to fill what a data directory has lost
+    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
+    from: Option<PathBuf>,
+
+    /// Make this member of several the only member of a new cluster
+    #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
+    force_new_cluster: bool,
 
     /// Show what would be done, and write nothing
     #[arg(long)]
@@ -74,6 +94,40 @@ impl RepairArgs {
     /// The repair was refused or failed. Nothing was written, unless the message says that the
     /// outcome is unknown.
     pub fn run(self) -> Result<u8> {
+        let mut options = self.wal.opening(&self.lock);
+        options.state.meta = self.meta;
+        let is_directory = open::whole_directory(&self.database, &options).is_some();
+        if !is_directory && (self.from.is_some() || self.force_new_cluster) {
+            return Err(Failure::new(
+                format!(
+                    "{} is not an etcd data directory",
+                    self.database.maybe_quote()
+                ),
+                "--from and --force-new-cluster need one: give the directory that contains member.",
+            ));
+        }
+        let repair = DirectoryRepair {
+            directory: self.database.clone(),
+            output: self.output.clone(),
+            backup: self.backup.clone(),
+            from: self.from,
+            force_new_cluster: self.force_new_cluster,
+            force: self.overwrite.force,
+            dry_run: self.dry_run,
+            options,
+        };
+        signals::survive_limits();
+        if let Some(repaired) = repair.run()? {
+            let printed = print(&(repaired.account.join("\n") + "\n"));
+            say(&repaired.message);
+            return printed.map(|()| {
+                if repaired.is_exact {
+                    SUCCESS
+                } else {
+                    NOT_EXACT
+                }
+            });
+        }
         let request = TransactionRequest {
             database: self.database,
             meta: self.meta,

@@ -1,6 +1,8 @@
 //! `boltfs salvage DB OUT`: copies the readable content of a damaged database into a new one, and
 //! lists the losses.
 
+mod directory;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -83,6 +85,18 @@ impl SalvageArgs {
     /// The database cannot be read at all, or the new file or the report cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
+        let options = self.wal.opening(&self.lock);
+        if self.meta.is_none()
+            && self.root.is_none()
+            && let Some(status) = directory::salvage(
+                &self.database,
+                &self.output,
+                self.report.as_deref(),
+                &options,
+            )?
+        {
+            return Ok(status);
+        }
         let path = database::find(&self.database, false)?;
         let place = |file: &Path, what| destination::resolve_new(file, what, &path, None);
         let target = place(&self.output, NewFileOption::Output)?;
@@ -102,7 +116,6 @@ impl SalvageArgs {
             root: self.root,
             likely: self.likely,
         };
-        let options = self.wal.opening(&self.lock);
         let salvaged = open::salvage((&path, &target), state, &options, &progress)?;
         let Salvaged {
             source,

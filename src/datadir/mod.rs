@@ -2,12 +2,14 @@
 //! a restore, and the key files of encrypted objects.
 
 mod commit;
+pub mod diagnosis;
 pub mod history;
 pub mod key_files;
 pub mod layer;
 pub mod layout;
 pub mod member;
 pub mod notices;
+pub mod recovery;
 pub mod replay;
 mod snap_files;
 pub mod state;

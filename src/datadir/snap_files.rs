@@ -45,6 +45,18 @@ impl DataDir {
         files.find(|file| RaftSnapshot::read(file).is_some())
     }
 
+    /// Returns the index of the raft snapshot that etcd starts from, or 0: the newest intact one
+    /// that `wal` records as committed.
+    pub fn starting_snapshot(&self, wal: &Wal<'_>) -> u64 {
+        let mut files = self.by_index(".snap").into_iter();
+        let found = files.find_map(|(_, path)| {
+            let file = fs::read(path).ok()?;
+            let RaftSnapshot { index, term, .. } = RaftSnapshot::read(&file)?;
+            (wal.has_snapshot(index, term) && index <= wal.hard_state.commit).then_some(index)
+        });
+        found.unwrap_or(0)
+    }
+
     /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.
     pub fn count_v2_keys(&self, wal: &Wal<'_>) -> u64 {
         let newest = self.newest_snap_file();

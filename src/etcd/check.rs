@@ -129,6 +129,24 @@ pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     check_others(snapshot, report);
 }
 
+/// Reports the elements that etcd cannot decode when it starts. Takes no memory.
+pub fn check_for_etcd(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
+    for name in [KEY_BUCKET, LEASES] {
+        walk(
+            snapshot,
+            name,
+            is_needed(name),
+            report,
+            |element, report| {
+                if let Some(problem) = end(name, element) {
+                    report(finding(name, element, problem));
+                }
+            },
+        );
+    }
+    check_others(snapshot, report);
+}
+
 /// Returns the first finding outside bucket `key` that stops etcd from starting.
 pub fn first_end(snapshot: &Snapshot) -> Option<Finding> {
     let mut first = None;
@@ -352,7 +370,12 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
         false,
         report,
         |element, report| match lease(element.value) {
-            Ok(id) => drop(leases.insert(id)),
+            Ok(id) => {
+                leases.insert(id);
+                end(LEASES, element)
+                    .into_iter()
+                    .for_each(|problem| report(finding(LEASES, element, problem)));
+            }
             Err(e) => report(finding(LEASES, element, Problem::Message(e))),
         },
     );
@@ -394,6 +417,7 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     let (key, value) = (element.key, element.value);
     let (is_right, wanted) = match (bucket, key) {
         (KEY_BUCKET, _) => return Record::read(element).err().map(Problem::Record),
+        (LEASES, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),
         (LEASES, _) => return lease(value).err().map(Problem::Message),
         (META_BUCKET, CONSISTENT_INDEX | TERM) => {
             (value.len() == 8, "it must be a number of 8 bytes")

@@ -24,6 +24,17 @@ impl DataDir {
         directories.find(|found| found.database().is_file() && found.is_plausible())
     }
 
+    /// Like [`at`](Self::at), but the database may be missing.
+    pub fn find(path: &Path) -> Option<DataDir> {
+        let members = [path.join("member"), path.to_owned()];
+        let mut directories = members.iter().map(|member| DataDir::of_member(member));
+        let has_parts = |found: &DataDir| match found.member.ends_with("member") {
+            true => found.snap().is_dir() || found.has_wal(),
+            false => found.snap().is_dir() && found.is_plausible(),
+        };
+        DataDir::at(path).or_else(|| directories.find(has_parts))
+    }
+
     /// Finds the data directory that contains the database at the absolute `path`.
     pub fn of_database(path: &Path) -> Option<DataDir> {
         let found = DataDir::of_member(path.parent()?.parent()?);

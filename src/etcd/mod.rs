@@ -13,6 +13,8 @@
 //! | [`cluster`] | a Kubernetes cluster's objects: discovery, validation, manifests, redaction |
 //! | [`tree`] | the keys as the directory tree `.etcd/` |
 //! | [`check`] | consistency checks of etcd's data |
+//! | [`startup`] | the faults that keep etcd from starting |
+//! | [`rebuild`] | etcd's state from all pages and the WAL |
 //! | [`salvage`] | which records of a damaged database can be recovered |
 //! | [`program`] | the implementation of the [`crate::keyspace`] traits |
 //!
@@ -39,7 +41,9 @@ pub mod membership;
 pub mod meta;
 pub mod mvcc;
 pub mod program;
+pub mod rebuild;
 pub mod salvage;
+pub mod startup;
 pub mod tree;
 pub mod wal;
 

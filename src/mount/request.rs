@@ -80,7 +80,12 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     let to_edit = !request.view.read_only
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
-    let source = database::find(&request.database, to_edit)?;
+    let damaged = open::whole_directory(&request.database, &options(request));
+    let source = match damaged.filter(|_| request.salvage) {
+        // The database may be missing.
+        Some(directory) => directory.database(),
+        None => database::find(&request.database, to_edit)?,
+    };
     let private;
     let given = match &request.point {
         Some(point) => point,
@@ -132,14 +137,8 @@ fn remove_stale_mount(given: &Path) {
     }
 }
 
-/// Opens the state to mount. With `salvage`, also returns the losses.
-fn open(
-    request: &MountRequest,
-    created: Option<&Created>,
-    source: &Path,
-    access: Access,
-) -> Result<(Opened, Option<SalvageLosses>)> {
-    let options = open::Options {
+fn options(request: &MountRequest) -> open::Options {
+    open::Options {
         state: OpenOptions {
             meta: request.meta,
             // Edits of a truncated file could not be committed.
@@ -148,9 +147,22 @@ fn open(
         wait: request.wait,
         wal: request.view.wal.clone(),
         ..open::Options::default()
-    };
+    }
+}
+
+/// Opens the state to mount. With `salvage`, also returns the losses.
+fn open(
+    request: &MountRequest,
+    created: Option<&Created>,
+    source: &Path,
+    access: Access,
+) -> Result<(Opened, Option<SalvageLosses>)> {
+    let options = options(request);
     if request.salvage {
         let _patience = notice_if_slow(source);
+        if let Some(opened) = open::recovered_to_read(&request.database, &options)? {
+            return Ok((opened, None));
+        }
         let (opened, lost) = open::salvaged(source, &options)?;
         return Ok((opened, Some(lost)));
     }

@@ -5,6 +5,7 @@
 //! say what becomes of the WAL. `tests/project/architecture.rs` forbids any other way in.
 
 mod copies;
+mod damaged;
 mod data_dir;
 mod etcd;
 mod member;
@@ -15,6 +16,7 @@ mod store;
 #[cfg(mounts)]
 pub use copies::{in_use, salvaged};
 pub use copies::{salvage, snapshot};
+pub use damaged::{directory_files, recovered, recovered_to_read, whole_directory};
 pub use data_dir::peek;
 pub use etcd::verify_etcd;
 pub use member::{MemberFiles, find_member, member_files};

@@ -5,6 +5,7 @@ pub mod defragment;
 pub mod diff;
 pub mod direct;
 pub mod redact;
+pub mod repair;
 pub mod restore;
 pub mod undelete;
 pub mod worktree;

@@ -36,4 +36,5 @@ mod walk;
 pub use fill::Rule;
 pub use plan::Salvage;
 pub use report::{Found, Kind, Missing, Path, Stray};
+pub(in crate::bolt) use start::page_size;
 pub use start::{About, Candidate, Doubt, Log, Options, Start};

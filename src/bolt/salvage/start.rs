@@ -304,7 +304,7 @@ fn own_pages(state: &Snapshot) -> Range<u64> {
 }
 
 /// Returns the page size at which the most pages carry their own ID.
-fn page_size(map: &Map) -> Option<u32> {
+pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
     let sizes = (0..).map(|i| MIN_PAGE_SIZE << i);
     let sizes = sizes.take_while(|&size| size <= MAX_PAGE_SIZE);
     let counted = sizes.map(|size| {

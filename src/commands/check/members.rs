@@ -5,18 +5,16 @@ mod json;
 mod report;
 mod text;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use crate::bolt::check::Severity;
+use super::directory;
 use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::Comparison;
 use crate::etcd::membership::compare::member::{Health, MemberState};
 use crate::host::failure::{Failure, Result};
-use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
 use crate::open::{self, MemberFiles};
-use crate::store::copy::snapshot_hash;
 use report::{Directory, MembersReport, Verdict};
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
@@ -33,11 +31,17 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     let found = paths.iter().map(|path| open::find_member(path));
     let found = found.collect::<Result<Vec<_>>>()?;
+    // Each diagnosis takes and releases the lock of its database.
+    let diagnosed = Vec::from_iter(
+        paths
+            .iter()
+            .map(|path| directory::Verdict::of(path, options)),
+    );
     let files = found.iter().map(|found| open::member_files(found, options));
     let files: Vec<_> = files.collect();
-    let read = paths.iter().zip(&files).map(|(path, files)| {
+    let read = diagnosed.into_iter().zip(&files).map(|(diagnosed, files)| {
         let read = files.as_ref().map_err(Failure::clone);
-        read.and_then(|files| examine(path, files))
+        read.and_then(|files| examine(&diagnosed?.unwrap_or_default(), files))
             .unwrap_or_else(|failure| {
                 let unknown = MemberState::new(None, None, Health::Lossy);
                 (unknown, Verdict::Unchecked(failure))
@@ -71,25 +75,18 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     })
 }
 
-/// Reads and checks one data directory.
-fn examine<'a>(path: &Path, files: &'a MemberFiles) -> Result<(MemberState<'a>, Verdict)> {
+/// Reads one data directory, whose diagnosis is `found`.
+fn examine<'a>(
+    found: &directory::Verdict,
+    files: &'a MemberFiles,
+) -> Result<(MemberState<'a>, Verdict)> {
     let wal = files.wal.as_ref().map(|wal| wal.read()).transpose()?;
     let database = files.database.as_ref().filter(|database| is_etcd(database));
-    let mut causes = Vec::new();
-    match database.map(|database| snapshot_hash::check(database, &Progress::shown(path))) {
-        None => causes.push("The database is missing or unreadable.".to_owned()),
-        Some(report) if report.findings.count(Severity::Error) > 0 => {
-            causes.push("The database is corrupted.".to_owned());
-        }
-        Some(_) => {}
-    }
-    match wal.as_ref().filter(|wal| wal.metadata.member != 0) {
-        None => causes.push("The WAL is missing.".to_owned()),
-        Some(wal) => causes.extend(wal.damage.iter().map(|damage| format!("{damage}."))),
-    }
-    let (health, verdict) = match causes.is_empty() {
-        true => (Health::Intact, Verdict::Sound),
-        false => (Health::Lossy, Verdict::Damaged(causes)),
+    let causes = Vec::from_iter(found.faults.iter().map(|fault| fault.cause.clone()));
+    let (health, verdict) = match (causes.is_empty(), found.is_exact) {
+        (true, _) => (Health::Intact, Verdict::Sound),
+        (false, true) => (Health::Repairable, Verdict::Damaged(causes)),
+        (false, false) => (Health::Lossy, Verdict::Damaged(causes)),
     };
     Ok((MemberState::new(wal, database, health), verdict))
 }

@@ -43,6 +43,9 @@ pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
 
 /// Opens like [`open`], and also returns the facts about the data directory.
 pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
+    if let Some(opened) = crate::open::recovered_to_read(&file.database, &file.options())? {
+        return Ok(opened);
+    }
     let path = database::find(&file.database, false)?;
     let opened = crate::open::open(&path, Access::Read, WalMode::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;

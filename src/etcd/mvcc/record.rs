@@ -76,7 +76,7 @@ impl fmt::Display for Revision {
 }
 
 /// The key of a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordKey {
     /// The revision of the change.
     pub revision: Revision,

@@ -8,7 +8,7 @@ use crate::codec::protobuf::put_number;
 use crate::etcd::meta::{Alarm, AlarmKind};
 
 /// The active alarms, as member ID and alarm type.
-pub(super) struct Alarms {
+pub(in crate::etcd) struct Alarms {
     on: BTreeSet<(u64, u64)>,
 }
 

@@ -325,7 +325,7 @@ impl<'a> Applier<'a> {
     }
 }
 
-pub(super) fn compares(kv: &KeyValue<'_>, comparison: &Compare<'_>) -> bool {
+pub(in crate::etcd) fn compares(kv: &KeyValue<'_>, comparison: &Compare<'_>) -> bool {
     let order = match comparison.with {
         CompareTarget::Version(version) => kv.version.cmp(&version),
         CompareTarget::Created(revision) => kv.create_revision.cmp(&revision),

@@ -16,11 +16,12 @@
 //! | `touched_keys` | the keys that a replay needs from the database |
 //! | [`replay`] | applies the entries that the database lacks |
 //! | [`continuity`] | checks that a WAL continues a snapshot |
+//! | `verify` | checks that a database reflects the entries that it has applied |
 //! | [`history`] | rebuilds compacted revisions from the requests |
 //!
 //! WAL bytes are untrusted input, like database bytes. This module opens no files.
 
-mod alarms;
+pub(super) mod alarms;
 pub(super) mod apply;
 pub(super) mod buckets;
 pub mod continuity;
@@ -34,6 +35,7 @@ pub mod request;
 mod resync;
 pub mod snap;
 mod touched_keys;
+pub(super) mod verify;
 
 #[cfg(test)]
 mod tests;

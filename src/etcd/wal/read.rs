@@ -149,7 +149,13 @@ impl<'a> Wal<'a> {
             };
             // The piece of another WAL in a value must not replace committed entries.
             let committed = *committed.get_or_insert(self.hard_state.commit);
-            let found = search.after(at, |record| can_follow(record, committed));
+            let term = self.term(committed).unwrap_or(0);
+            let highest = self.unread_up_to().or(self.runs.last().map(Run::last));
+            let highest = highest.map_or(u64::MAX, |last| last.max(self.snapshot));
+            let found = search.after(at, |record| {
+                let room = (record.next - at) / UNIT;
+                can_follow(record, committed..highest.saturating_add(room as u64), term)
+            });
             let end = found.map_or(search.end, |(next, _)| next);
             let is_last = found.is_none() && number + 1 == self.segments.len();
             self.add_damage(number, at..end, flaw, search.most_entries(at, end));
@@ -397,14 +403,15 @@ impl<'a> Wal<'a> {
     }
 }
 
-/// Returns true if etcd can have written `record` in the middle of a segment, after it had
-/// committed the entry `committed`.
-fn can_follow(record: &WalRecord<'_>, committed: u64) -> bool {
+/// Returns true if etcd can have written `record` in the middle of a segment. `indexes` start with
+/// the committed entry, which has `term`, and end where the damaged bytes leave no more room.
+fn can_follow(record: &WalRecord<'_>, indexes: Range<u64>, term: u64) -> bool {
     match record.kind {
-        RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| new.index > committed),
-        RecordType::HardState => {
-            HardState::read(record.data).is_ok_and(|state| state.commit >= committed)
-        }
+        RecordType::Entry => RaftEntry::read(record.data).is_ok_and(|new| {
+            new.index > indexes.start && new.index < indexes.end && new.term >= term
+        }),
+        RecordType::HardState => HardState::read(record.data)
+            .is_ok_and(|state| state.commit >= indexes.start && state.term >= term),
         RecordType::Snapshot => true,
         // The metadata follows the CRC record at the start of a segment.
         RecordType::Metadata | RecordType::Checksum => false,

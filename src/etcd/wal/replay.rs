@@ -157,6 +157,54 @@ pub fn replay_assuming<'a>(
     })
 }
 
+/// Changes to the buckets other than `key` and `lease`.
+pub struct ClusterChanges(Buckets);
+
+impl ClusterChanges {
+    /// Returns the changes as edits of the root bucket.
+    pub fn edits<'e>(&'e self, base: &'e Snapshot) -> Edits<'e> {
+        self.0.edits(base, Box::new(std::iter::empty()))
+    }
+}
+
+/// Applies the changes of members, users and alarms in all runs of `wal`, from the consistent index
+/// of `base` up to the entry `last`. `base` has the keys and leases after that entry already.
+pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> ClusterChanges {
+    let Ok(index) = Index::latest_of(base, &mut |_| false) else {
+        return ClusterChanges(Buckets::default());
+    };
+    let cluster = Cluster::read(base);
+    let applied = cluster.consistent_index.unwrap_or(0);
+    let mut state = Applier::new(base, &index, &cluster);
+    let mut end = (applied, cluster.term.unwrap_or(0));
+    for entry in wal
+        .all_entries()
+        .filter(|entry| entry.index > applied && entry.index <= last)
+    {
+        end = (entry.index, entry.term);
+        let is_cluster_state = match entry.content {
+            EntryData::ConfChange(_) => true,
+            EntryData::Request(data) => matches!(
+                Request::read(data),
+                Ok(Request::V2 { .. }
+                    | Request::ClusterVersion(_)
+                    | Request::Member(_)
+                    | Request::Alarm { .. }
+                    | Request::Auth(_))
+            ),
+        };
+        if is_cluster_state && let Err(e) = state.apply(&entry) {
+            log::warn!("{e}. The entry was left out");
+        }
+    }
+    raft::correct(&mut state.members, wal, end.0, state.minor);
+    state
+        .members
+        .save(&Membership::of_database(&cluster), &mut state.buckets);
+    set_consistent_index(&mut state, applied, end);
+    ClusterChanges(state.buckets)
+}
+
 fn carries_request(entry: &RaftEntry<'_>) -> bool {
     match entry.content {
         EntryData::Request(data) => Request::read(data) != Ok(Request::Nothing),

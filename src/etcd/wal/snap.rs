@@ -9,6 +9,8 @@ use crate::codec::protobuf::{Field, Fields};
 pub struct RaftSnapshot<'a> {
     /// Index of the last raft entry that the snapshot includes.
     pub index: u64,
+    /// The term of that entry.
+    pub term: u64,
     /// The v2 store, as JSON.
     pub v2_store: &'a [u8],
 }
@@ -24,6 +26,7 @@ impl<'a> RaftSnapshot<'a> {
         let metadata = field(snapshot, 2)?.bytes().ok()?;
         Some(RaftSnapshot {
             index: field(metadata, 2)?.number().ok()?,
+            term: field(metadata, 3).map_or(Some(0), |term| term.number().ok())?,
             v2_store: field(snapshot, 1).map_or(Some(&[][..]), |data| data.bytes().ok())?,
         })
     }

@@ -2,6 +2,7 @@
 //! another data directory.
 
 mod members;
+mod recovered;
 mod replaced;
 
 use std::path::{Path, PathBuf};
@@ -90,6 +91,9 @@ impl Restore {
     /// # Errors
     /// The data directory is unchanged, unless the message says otherwise.
     pub fn run(&self) -> Result<Message> {
+        if let Some(message) = self.run_on_damaged()? {
+            return Ok(message);
+        }
         let path = database::find(&self.source, false)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_own = target.database() == path;
@@ -97,20 +101,37 @@ impl Restore {
             .then(|| open::to_replace(&target.database(), self.wait))
             .transpose()?;
         let progress = Progress::shown(&path);
-        let mut source = self.read_source(&path, &target, &progress)?;
-        let layout = Layout::of(&target)?;
-        let replaced = Replaced::read(&target);
-        self.refuse_losses(&target, replaced.v2_keys)?;
+        let source = self.read_source(&path, &target, &progress)?;
+        let own = source
+            .opened
+            .original
+            .as_ref()
+            .unwrap_or(&source.opened.file);
+        let locked = other.or_else(|| is_own.then(|| own.clone()));
+        self.install((&path, source), (&target, locked.as_ref()), &progress)
+    }
+
+    /// Makes `target` a data directory with the state `source`, which was read from `path`.
+    /// `locked` is the database that is replaced.
+    fn install(
+        &self,
+        (path, mut source): (&Path, Source),
+        (target, locked): (&DataDir, Option<&DbFile>),
+        progress: &Progress,
+    ) -> Result<Message> {
+        let layout = Layout::of(target)?;
+        let replaced = Replaced::read(target);
+        self.refuse_losses(target, replaced.v2_keys)?;
 
         let state = &source.opened.snapshot;
-        let revision = last_revision(state).map_err(|e| damaged(&path, &e))?;
+        let revision = last_revision(state).map_err(|e| damaged(path, &e))?;
         let old = Cluster::read(state);
         let restored = Restored {
             source: &old,
             revision,
             bump: self.bump(&replaced, revision),
         };
-        let cluster = self.members.new_cluster(&path, &restored, source.own)?;
+        let cluster = self.members.new_cluster(path, &restored, source.own)?;
         if !self.force {
             let ids = old.members.iter().map(|member| &member.id);
             refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
@@ -131,9 +152,13 @@ impl Restore {
 
         let opened = &source.opened;
         let _created = Created::around(&layout.member, opened.file.file())?;
-        let own = opened.original.as_ref().unwrap_or(&opened.file);
-        let place = (&layout, other.as_ref().or(is_own.then_some(own)));
-        let kept = write(&source, place, &cluster, restored.bump, &progress);
+        let kept = write(
+            &source,
+            (&layout, locked),
+            &cluster,
+            restored.bump,
+            progress,
+        );
         let kept = kept.map_err(|e| failed(&e))?;
         notes.extend(notices::after_replacement(&layout, &kept, left_out));
         notes.push(next_step(&layout, &kept));
@@ -240,7 +265,7 @@ impl Restore {
     }
 
     /// Refuses a source whose hash is wrong, or that is corrupted.
-    fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+    pub(super) fn check(&self, path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
         if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
             return Err(Failure::new(
                 format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
@@ -250,7 +275,8 @@ impl Restore {
         }
         let report = snapshot_hash::check(base, progress);
         match report.findings.count(Severity::Error) {
-            0 => Ok(()),
+            0 if self.force => Ok(()),
+            0 => recovered::refuse_unusable_records(path, base),
             count => Err(damaged(path, &plural::count(count, "error"))),
         }
     }

@@ -85,6 +85,16 @@ pub fn data_dir_at(path: &Path) -> DataDir {
     }
 }
 
+/// Creates `directory` with the owner of `model`, if it does not exist. A failure is reported by
+/// the step that needs the directory.
+pub fn create_like(directory: &Path, model: &Path) {
+    if let Ok(model) = fs::metadata(model)
+        && DirBuilder::new().mode(0o700).create(directory).is_ok()
+    {
+        let _ = chown(directory, Some(model.uid()), Some(model.gid()));
+    }
+}
+
 /// A data directory that was created for a restore. It is removed on drop if it is still empty.
 pub struct Created(Option<PathBuf>);
 

@@ -14,11 +14,7 @@ use crate::etcd::wal::snap::RaftSnapshot;
 
 /// Returns the membership after the entry `index`, from the WAL and its `.snap` file alone. `None`
 /// if they do not reach back far enough.
-pub(in crate::etcd) fn from_wal(
-    wal: &Wal<'_>,
-    index: u64,
-    minor: Option<u32>,
-) -> Option<Membership> {
+pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Membership> {
     let (first, last) = wal.range()?;
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let snapshot =

@@ -1,0 +1,152 @@
+//! Reads pages by their own headers, without a meta page or a freelist, and walks a B+tree that may
+//! contain stale pages.
+//!
+//! A page that never reached the disk keeps its earlier content, which is often a valid page with
+//! the right page ID. bbolt keeps each branch key equal to the first key of the child, so the walk
+//! accepts a child only if that holds.
+
+use std::collections::HashSet;
+
+use super::bucket::{BucketRef, inline_page};
+use super::map::Map;
+use super::meta::Metas;
+use super::page::{BRANCH, Element, FREELIST, Header, LEAF, Page};
+use super::salvage;
+
+/// The page size of a file that does not show one.
+const USUAL_PAGE_SIZE: u32 = 4096;
+/// No real B+tree is this deep.
+const MAX_DEPTH: usize = 32;
+
+/// The bytes of a database file, divided into pages.
+#[derive(Debug, Clone, Copy)]
+pub struct RawFile<'a> {
+    bytes: &'a [u8],
+    page_size: usize,
+}
+
+/// A part of a B+tree. It holds the keys from `from` up to but not including `to`; `None` is
+/// unbounded.
+#[derive(Debug, Clone, Copy)]
+pub struct Part<'a> {
+    /// The page ID.
+    pub pgid: u64,
+    /// The leaf page; `None` if the page is missing, damaged or stale.
+    pub leaf: Option<Page<'a>>,
+    /// The lower bound.
+    pub from: Option<&'a [u8]>,
+    /// The upper bound.
+    pub to: Option<&'a [u8]>,
+}
+
+impl<'a> RawFile<'a> {
+    /// Finds the page size of `map`, from its meta pages or else from its page headers.
+    pub fn new(map: &'a Map) -> RawFile<'a> {
+        let stored = Metas::find(map).ok().map(|metas| metas.page_size);
+        let page_size = stored.or_else(|| salvage::page_size(map));
+        RawFile {
+            bytes: map,
+            page_size: page_size.unwrap_or(USUAL_PAGE_SIZE) as usize,
+        }
+    }
+
+    /// Returns the page size in bytes.
+    pub fn page_size(&self) -> usize {
+        self.page_size
+    }
+
+    /// Returns the number of whole pages.
+    pub fn pages(&self) -> u64 {
+        (self.bytes.len() / self.page_size) as u64
+    }
+
+    fn offset(&self, pgid: u64) -> Option<usize> {
+        (2..self.pages())
+            .contains(&pgid)
+            .then(|| pgid as usize * self.page_size)
+    }
+
+    /// Returns the header of page `pgid`, if the page identifies itself.
+    fn header(&self, pgid: u64) -> Option<Header> {
+        let header = Header::read(self.bytes.get(self.offset(pgid)?..)?)?;
+        (header.id == pgid && matches!(header.flags, BRANCH | LEAF | FREELIST)).then_some(header)
+    }
+
+    /// Returns the leaf or branch page `pgid`. Its run ends early at the end of the file, and at an
+    /// overflow page that has a header of its own.
+    pub fn page(&self, pgid: u64) -> Option<Page<'a>> {
+        let (header, start) = (self.header(pgid)?, self.offset(pgid)?);
+        let mut overflow = (pgid + 1..self.pages()).take(header.overflow as usize);
+        let intact = overflow
+            .by_ref()
+            .take_while(|&next| self.header(next).is_none());
+        let run = self
+            .bytes
+            .get(start..start + (1 + intact.count()) * self.page_size)?;
+        Page::new(pgid, header, start as u64, run).ok()
+    }
+
+    /// Visits the leaves and the lost parts of the bucket `element` in key order, until `visit`
+    /// returns false.
+    pub fn walk_bucket(&self, element: &Element<'a>, visit: &mut dyn FnMut(Part<'a>) -> bool) {
+        let pgid = element.offset / self.page_size as u64;
+        let leaf = match BucketRef::read(element, pgid) {
+            Ok(bucket) if !bucket.is_inline() => return self.walk(bucket.root, visit),
+            Ok(_) => inline_page(pgid, element.value, element.value_offset).ok(),
+            Err(_) => None,
+        };
+        visit(Part {
+            pgid,
+            leaf,
+            from: None,
+            to: None,
+        });
+    }
+
+    /// Like [`walk_bucket`](Self::walk_bucket), for the B+tree with the root page `root`.
+    pub fn walk(&self, root: u64, visit: &mut dyn FnMut(Part<'a>) -> bool) {
+        let mut seen = HashSet::new();
+        let mut stack = vec![(root, None, None, 0)];
+        while let Some((pgid, from, to, depth)) = stack.pop() {
+            let is_new = depth < MAX_DEPTH && seen.insert(pgid);
+            let page = is_new.then(|| self.page(pgid)).flatten();
+            let page = page.filter(|page| fits(page, from, to));
+            let children = page.filter(|page| !page.is_leaf()).and_then(children);
+            if let Some(children) = children {
+                let mut next = to;
+                for (key, child) in children.into_iter().rev() {
+                    stack.push((child, Some(key), next, depth + 1));
+                    next = Some(key);
+                }
+                continue;
+            }
+            let leaf = page.filter(Page::is_leaf);
+            if !visit(Part {
+                pgid,
+                leaf,
+                from,
+                to,
+            }) {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns true if `page` starts with the key `from`, and its last readable key is below `to`.
+fn fits(page: &Page<'_>, from: Option<&[u8]>, to: Option<&[u8]>) -> bool {
+    let last = page.count().checked_sub(1).map(|last| page.key(last));
+    let is_past = matches!((last, to), (Some(Ok(last)), Some(to)) if last >= to);
+    // Only the first page of a run is known to belong to the header.
+    from.is_none_or(|from| page.key(0).is_ok_and(|first| first == from))
+        && !(is_past && page.overflow() == 0)
+}
+
+/// Returns the keys and page IDs of a branch page, if all are readable and in order.
+pub fn children(page: Page<'_>) -> Option<Vec<(&[u8], u64)>> {
+    page.verify_order().ok()?;
+    let children = (0..page.count()).map(|index| page.child(index).ok());
+    children
+        .map(|child| child.map(|child| (child.key, child.pgid)))
+        .collect()
+}

@@ -1,0 +1,118 @@
+//! The part of `boltfs check` that examines a whole etcd data directory.
+
+use std::path::Path;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use crate::datadir::recovery::{RecoveryOptions, recover};
+use crate::etcd::startup::Fault;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Options};
+
+/// The number of doubtful keys that are listed.
+const SHOWN_KEYS: usize = 10;
+/// The number of faults that are listed.
+const SHOWN_FAULTS: usize = 20;
+
+/// The verdict on a data directory.
+#[derive(Default)]
+pub struct Verdict {
+    /// The faults; none if etcd starts with the right keys.
+    pub faults: Vec<Fault>,
+    /// A repair provably loses nothing.
+    pub is_exact: bool,
+    /// The description of the state that a repair would write, and the command for it.
+    pub advice: Vec<String>,
+}
+
+impl Verdict {
+    /// Examines the directory at `path`. Returns `None` if it is no data directory, or if `options`
+    /// ask for the database file alone.
+    ///
+    /// # Errors
+    /// The files cannot be read or locked.
+    pub fn of(path: &Path, options: &Options) -> Result<Option<Verdict>> {
+        let Some(directory) = open::whole_directory(path, options) else {
+            return Ok(None);
+        };
+        let files = open::directory_files(directory, false, options)?;
+        let (mut wal, progress) = (files.read_wal()?, Progress::shown(path));
+        let diagnosis = files.diagnose(&mut wal, &progress);
+        if diagnosis.faults.is_empty() {
+            return Ok(Some(Verdict {
+                is_exact: true,
+                ..Verdict::default()
+            }));
+        }
+        let recovery = RecoveryOptions {
+            include_uncommitted: options.wal.include_uncommitted,
+            ..RecoveryOptions::default()
+        };
+        let recovered = recover((&files, &diagnosis), &mut wal, recovery, &progress)?;
+        let mut command = format!("boltfs repair {}", path.maybe_quote());
+        if let Some(dir) = &options.wal.dir {
+            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
+        }
+        let report = &recovered.report;
+        let mut advice = recovered.describe(SHOWN_KEYS);
+        advice.push(if recovered.other_members() > 0 {
+            format!(
+                "This is one of several members. If the others have quorum, replace it: `etcdctl member remove`, then `etcdctl member add`. Otherwise compare the members (boltfs check DIR1 DIR2 …), and on the best one run: {command} --force-new-cluster"
+            )
+        } else if report.has_no_root || report.has_lost_auth {
+            format!("A backup is needed. Run: {command} --from SNAPSHOT")
+        } else if files.wal.is_none() {
+            format!("If the WAL is lost, run: {command} --force")
+        } else if report.is_exact() {
+            format!("Nothing is lost. Run: {command}")
+        } else {
+            format!("Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}")
+        });
+        Ok(Some(Verdict {
+            is_exact: report.is_exact(),
+            faults: diagnosis.faults.clone(),
+            advice,
+        }))
+    }
+
+    /// Returns the prediction, the causes and the advice.
+    pub fn text(&self, path: &Path) -> String {
+        let symptom = self
+            .faults
+            .first()
+            .map(|first| first.symptom.describe(&path.maybe_quote()));
+        let causes = self.faults.iter().take(SHOWN_FAULTS);
+        let causes = causes.map(|fault| format!("error: {}", fault.cause));
+        let more = self.faults.len().checked_sub(SHOWN_FAULTS + 1);
+        let more = more.map(|more| format!("… and {} more", more + 1));
+        let lines = symptom
+            .into_iter()
+            .chain(causes)
+            .chain(more)
+            .chain(self.advice.clone());
+        lines.map(|line| line + "\n").collect()
+    }
+
+    /// Adds the verdict to `result`, the JSON of the database file or an empty object.
+    pub fn add_to(&self, path: &Path, result: &mut Value) {
+        let findings = self.faults.iter().map(|fault| {
+            json!({"severity": "error", "layer": "data directory", "place": null, "bucket": null,
+                "page": null, "message": fault.cause})
+        });
+        let listed = result["findings"].as_array().cloned().unwrap_or_default();
+        let errors = result["errors"].as_u64().unwrap_or(0) + self.faults.len() as u64;
+        result["findings"] = findings.chain(listed).collect();
+        result["errors"] = json!(errors);
+        result["database"] = json!(path.to_string_lossy());
+        if !self.faults.is_empty() {
+            result["advice"] = json!(self.advice);
+        }
+        result["data_directory"] = json!({
+            "is_sound": self.faults.is_empty(),
+            "prediction": self.faults.first().map(|first| first.symptom.describe(&path.maybe_quote())),
+            "repair_is_exact": self.is_exact,
+        });
+    }
+}

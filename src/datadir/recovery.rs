@@ -1,0 +1,385 @@
+//! Recovers etcd's last state from a damaged data directory. The first source that works is taken:
+//!
+//! 1. the database, with the WAL;
+//! 2. a database that the leader has sent (`.snap.db`), with the WAL;
+//! 3. the WAL alone, if it begins with the cluster;
+//! 4. an older etcd snapshot, with the WAL;
+//! 5. the newest B+tree in the file, if only the way to its root is lost, with the WAL;
+//! 6. the records of all pages, joined with the WAL.
+//!
+//! The first five are replayed exactly as etcd would.
+
+use std::path::Path;
+
+use super::diagnosis::{Diagnosis, DirectoryFiles};
+use super::layer::{commit_to, state_of};
+use super::replay::{ReplayOptions, committed_limit};
+use super::state::layered;
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{CommitError, DbFile, Snapshot};
+use crate::etcd::membership::members::raft;
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::rebuild::inspect::inspect;
+use crate::etcd::rebuild::report::Report;
+use crate::etcd::rebuild::{Content, Rebuilder};
+use crate::etcd::wal::continuity::{self, Continuity};
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::replay;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::store::copy;
+use crate::view::plural;
+
+/// The options of a recovery.
+#[derive(Clone, Copy, Default)]
+pub struct RecoveryOptions<'o> {
+    /// An older etcd snapshot.
+    pub backup: Option<&'o (DbFile, Snapshot)>,
+    /// Also apply the entries that are not known to be committed.
+    pub include_uncommitted: bool,
+    /// The place for an unnamed file with the result. With `None` only the account is needed: a
+    /// state from pages then lacks its keys.
+    pub place: Option<&'o Path>,
+}
+
+/// A recovered state.
+pub struct Recovered {
+    /// The file, which has no name or has a layer.
+    pub file: DbFile,
+    /// The state.
+    pub snapshot: Snapshot,
+    /// The source, to complete "from …".
+    pub source: String,
+    /// The state was joined from pages, and has no history.
+    pub is_from_pages: bool,
+    /// The account of the keys, and of everything that is not proved.
+    pub report: Report,
+    /// The live keys of the backup of which the state knows nothing.
+    pub offered: Vec<Vec<u8>>,
+}
+
+struct Recovery<'r, 'w> {
+    wal: &'r mut Wal<'w>,
+    options: RecoveryOptions<'r>,
+    progress: &'r Progress,
+    /// The highest `consistent_index` that the database shows.
+    applied: u64,
+}
+
+/// Recovers the last state of the directory.
+///
+/// # Errors
+/// A file cannot be read, or the result cannot be written.
+pub fn recover<'w>(
+    (files, diagnosis): (&'w DirectoryFiles, &Diagnosis),
+    wal: &mut Wal<'w>,
+    options: RecoveryOptions<'_>,
+    progress: &Progress,
+) -> Result<Recovered> {
+    let own = crate::bolt::Snapshot::open(files.map.clone(), Default::default()).ok();
+    let applied = own
+        .and_then(|own| Cluster::read(&own).consistent_index)
+        .unwrap_or(0);
+    let mut recovery = Recovery {
+        wal,
+        options,
+        progress,
+        applied,
+    };
+    let recovered = match recovery.replay_any(files, diagnosis)? {
+        Some(recovered) => recovered,
+        None => recovery.rebuild(files, diagnosis.database.is_some())?,
+    };
+    files
+        .wal
+        .iter()
+        .try_for_each(super::wal_files::WalFiles::verify)?;
+    Ok(recovered)
+}
+
+impl<'w> Recovery<'_, 'w> {
+    fn replay_any(
+        &mut self,
+        files: &DirectoryFiles,
+        diagnosis: &Diagnosis,
+    ) -> Result<Option<Recovered>> {
+        if let Some((file, state)) = &diagnosis.database
+            && let Some(recovered) = self.replay((file, state), "the database")?
+        {
+            return Ok(Some(recovered));
+        }
+        // Any other source is older, and needs the WAL up to where the database was.
+        let last = self.wal.last_entry().map_or(0, |entry| entry.index);
+        for (index, file, state) in &files.received {
+            self.wal.select(*index);
+            if last.max(*index) >= self.applied
+                && inspect(state.map(), state.meta().root, self.wal, &|| {}).is_none()
+                && let Some(recovered) =
+                    self.replay((file, state), "the database that the leader had sent")?
+            {
+                return Ok(Some(recovered));
+            }
+        }
+        if last < self.applied {
+            return Ok(None);
+        }
+        let begins_with_cluster = self.wal.runs().next().is_some_and(|(first, _)| first == 1);
+        if begins_with_cluster && !self.wal.is_restored() && self.wal.unread_up_to().is_none() {
+            let (file, state) = self.write(&Content::default())?;
+            if let Some(mut recovered) = self.replay((&file, &state), "")? {
+                recovered.source =
+                    format!("the WAL alone, which is complete up to raft index {last}");
+                return Ok(Some(recovered));
+            }
+        }
+        self.replay_backup()
+    }
+
+    fn replay_backup(&mut self) -> Result<Option<Recovered>> {
+        let Some((file, state)) = self.options.backup else {
+            return Ok(None);
+        };
+        self.wal
+            .select(Cluster::read(state).consistent_index.unwrap_or(0));
+        let index = Index::latest(state).ok();
+        let Some(continuity) =
+            index.and_then(|index| continuity::check(state, &index, self.wal).ok())
+        else {
+            return Ok(None);
+        };
+        let mut recovered = self.replay((file, state), "the snapshot")?;
+        if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
+            let doubt = "the WAL has no write from before the snapshot, so only the member IDs show that it continues the snapshot";
+            recovered.report.unproved.push(doubt.to_owned());
+        }
+        Ok(recovered)
+    }
+
+    /// Replays the WAL over `base`. Returns `None` if entries are missing in between, or if one
+    /// cannot be replayed exactly.
+    fn replay(
+        &mut self,
+        (file, base): (&DbFile, &Snapshot),
+        source: &str,
+    ) -> Result<Option<Recovered>> {
+        let applied = Cluster::read(base).consistent_index.unwrap_or(0);
+        self.wal.select(applied);
+        let wal = &*self.wal;
+        let limit = committed_limit(base, wal, self.replay_options());
+        let Some(index) = replay::index(base, wal)
+            .ok()
+            .filter(|_| wal.behind_gap().next().is_none())
+        else {
+            return Ok(None);
+        };
+        let Ok(replayed) = replay::replay(base, &index, wal, limit) else {
+            return Ok(None);
+        };
+        let last = replayed.entries.1;
+        let mut report = Report::default();
+        report.unproved.extend(
+            replayed
+                .ambiguities
+                .iter()
+                .map(|one| format!("{one}. It was left out")),
+        );
+        report
+            .unproved
+            .extend(self.doubts_about_end(last, replayed.uncommitted));
+        let (file, snapshot) = layered((file, base), &replayed)?;
+        Ok(Some(Recovered {
+            file,
+            snapshot,
+            source: match replayed.is_empty() {
+                true => format!("{source}, which has every entry up to raft index {last}"),
+                false => format!("{source} and the WAL, which is complete up to raft index {last}"),
+            },
+            is_from_pages: false,
+            report,
+            offered: Vec::new(),
+        }))
+    }
+
+    fn replay_options(&self) -> ReplayOptions {
+        ReplayOptions {
+            include_uncommitted: self.options.include_uncommitted,
+            applied_beside_wal: Some(self.applied),
+            ..ReplayOptions::default()
+        }
+    }
+
+    /// Returns the reasons why there may have been writes after the entry `last`.
+    fn doubts_about_end(&self, last: u64, uncommitted: u64) -> Vec<String> {
+        let wal = &*self.wal;
+        let end = wal
+            .last_entry()
+            .map_or(0, |entry| entry.index)
+            .max(wal.snapshot);
+        let is_torn = wal
+            .damage
+            .last()
+            .is_some_and(|damage| damage.is_torn && damage.at > 0);
+        let has_lost_end = match wal.unread_up_to().filter(|_| !is_torn) {
+            Some(unread) => unread > last,
+            None => end < last.max(1) || end < wal.hard_state.commit,
+        };
+        let lost =
+            format!("the end of the WAL is lost, and with it any write after raft index {last}");
+        let skipped = format!(
+            "the last {} in the WAL may not have been committed, and are left out (see --include-uncommitted)",
+            plural::count(uncommitted, "request")
+        );
+        has_lost_end
+            .then_some(lost)
+            .into_iter()
+            .chain((uncommitted > 0).then_some(skipped))
+            .collect()
+    }
+
+    /// Rebuilds the state from the pages. `was_tried` says that the newest tree was replayed before.
+    fn rebuild(&mut self, files: &'w DirectoryFiles, was_tried: bool) -> Result<Recovered> {
+        let tick = self
+            .progress
+            .each(Phase::Searching, Rebuilder::pages(&files.map));
+        let rebuilder = Rebuilder::new(&files.map, &tick);
+        let is_newest = rebuilder.applied() >= self.applied;
+        self.applied = self.applied.max(rebuilder.applied());
+        self.wal.select(rebuilder.applied());
+        if !was_tried
+            && is_newest
+            && let Some(content) = rebuilder.undamaged_tree(self.wal)
+        {
+            let (file, state) = self.write(&content)?;
+            if let Some(recovered) =
+                self.replay((&file, &state), "the newest B+tree in the database")?
+            {
+                return Ok(recovered);
+            }
+        }
+        self.wal.select(u64::MAX);
+        let wal = &*self.wal;
+        let end = wal.last_entry().map_or(0, |entry| entry.index);
+        let members = raft::from_wal(wal, end, None);
+        let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
+        let last = match is_alone || self.options.include_uncommitted {
+            true => end,
+            false => wal.hard_state.commit.max(self.applied).min(end),
+        };
+        let backup = self.options.backup.map(|(_, state)| state);
+        let (mut content, mut report) = rebuilder.join(wal, last, backup);
+        report
+            .unproved
+            .extend(self.doubts_about_end(last.max(rebuilder.applied()), end - last));
+        let offered = backup.map_or(Vec::new(), |backup| offered(backup, &content, &report));
+        if self.options.place.is_none() {
+            content.records.clear();
+        }
+        let (file, state) = self.write(&content)?;
+        let changes = replay::replay_cluster_state(&state, wal, last);
+        let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
+        let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
+        Ok(Recovered {
+            file,
+            snapshot,
+            source: "the records on all pages of the database, joined with the WAL".to_owned(),
+            is_from_pages: true,
+            report,
+            offered,
+        })
+    }
+
+    /// Writes `content` to an unnamed file.
+    fn write(&self, content: &Content<'_>) -> Result<(DbFile, Snapshot)> {
+        let temporary = copy::temporary();
+        let place = self.options.place.unwrap_or(&temporary);
+        let write = || -> std::result::Result<_, CommitError> {
+            let (_, file) = copy::start_empty(place)?;
+            let shape = Shape {
+                page_size: 4096,
+                txid: 2,
+                fill: 90,
+            };
+            let tick = self
+                .progress
+                .each(Phase::Writing, content.records.len() as u64);
+            write_whole(&file, shape, content.edits(), &mut || tick())?;
+            let state = state_of(&file)?;
+            Ok((file, state))
+        };
+        write().map_err(|e| copy::failed(place, &e))
+    }
+}
+
+/// Returns the live keys of `backup` that are neither in `content` nor known to be deleted.
+fn offered(backup: &Snapshot, content: &Content<'_>, report: &Report) -> Vec<Vec<u8>> {
+    let Some(index) = Index::latest(backup).ok().filter(|_| !report.is_exact()) else {
+        return Vec::new();
+    };
+    let live = content.records.iter().map(|record| record.kv.key);
+    let known: std::collections::HashSet<_> = live
+        .chain(report.deleted.iter().map(Vec::as_slice))
+        .collect();
+    let keys = index.iter(backup).map(|kv| kv.key);
+    keys.filter(|key| !key.is_empty() && !known.contains(key))
+        .map(<[u8]>::to_vec)
+        .collect()
+}
+
+impl Recovered {
+    /// Returns the number of other voting members that have ever started.
+    pub fn other_members(&self) -> usize {
+        let members = Cluster::read(&self.snapshot).members;
+        let started = members
+            .iter()
+            .filter(|member| !member.is_learner && !member.name.is_empty());
+        started.count().saturating_sub(1)
+    }
+
+    /// Describes the source, the origin of the keys and everything that is not proved, with at most
+    /// `max_keys` keys in each list.
+    pub fn describe(&self, max_keys: usize) -> Vec<String> {
+        let report = &self.report;
+        let mut lines = vec![format!("The state comes from {}.", self.source)];
+        if self.is_from_pages {
+            lines.push(format!(
+                "{} from the WAL and {} from pages. Older revisions are not kept.",
+                plural::count(report.from_wal, "key"),
+                report.from_pages
+            ));
+        }
+        lines.extend(report.missing.iter().take(max_keys).map(|(first, last)| {
+            format!("missing: revisions {first} to {last}: a key last written there is lost or has an older value")
+        }));
+        let key = crate::view::visible::key;
+        let doubtful = report.doubtful.iter().take(max_keys);
+        lines.extend(doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", key(name))));
+        let offered = self.offered.iter().take(max_keys);
+        lines.extend(offered.map(|name| format!("only in the snapshot: {}", key(name))));
+        let lists = [
+            report.missing.len(),
+            report.doubtful.len(),
+            self.offered.len(),
+        ];
+        match lists
+            .into_iter()
+            .map(|len| len.saturating_sub(max_keys))
+            .sum()
+        {
+            0usize => {}
+            more => lines.push(format!(
+                "… and {more} more, which `boltfs repair --dry-run` lists"
+            )),
+        }
+        lines.extend(
+            report
+                .unproved
+                .iter()
+                .map(|doubt| format!("not proved: {doubt}")),
+        );
+        if report.has_lost_auth {
+            lines.push("not proved: authentication may have been enabled, and its users and roles are lost".to_owned());
+        }
+        lines
+    }
+}

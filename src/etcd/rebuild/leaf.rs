@@ -1,0 +1,98 @@
+//! Reads the MVCC records of one leaf page, and judges how far their bytes can be trusted.
+//!
+//! Overflow pages have no header and no checksum, so a stale one silently changes a value. Two
+//! things expose it: the next record does not parse, or the rest of the last page is not zeros, as
+//! bbolt leaves it.
+
+use crate::bolt::Element;
+use crate::bolt::page::Page;
+use crate::etcd::mvcc::record::Record;
+
+/// The evidence that a value is intact, from weakest to strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trust {
+    /// The value covers an overflow page of zeros, which starts at this offset in the value.
+    ZeroPage(usize),
+    /// The value reaches into overflow pages, and valid bytes follow it.
+    Overflow,
+    /// The value lies in the page that has the header.
+    FirstPage,
+}
+
+/// One copy of an MVCC record.
+#[derive(Debug, Clone, Copy)]
+pub struct Found<'a> {
+    pub record: Record<'a>,
+    pub trust: Trust,
+}
+
+impl Found<'_> {
+    /// Returns true if `other` is this value as it was before one of its pages was zeroed.
+    pub fn is_zeroed_copy_of(&self, other: &[u8]) -> bool {
+        let (Trust::ZeroPage(at), value) = (self.trust, self.record.kv.value) else {
+            return false;
+        };
+        value.len() == other.len() && value.get(..at) == other.get(..at) && value != other
+    }
+}
+
+/// Appends the records of `page` to `found`, up to the first damaged one. Returns true if the page
+/// is undamaged.
+pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -> bool {
+    let start = found.len();
+    let mut end = None;
+    for index in 0..page.count() {
+        let Ok(element) = page.leaf(index) else {
+            return false;
+        };
+        let value_at = (element.value_offset - page.offset()) as usize;
+        let key_at = value_at - element.key.len();
+        let previous = found.get(start..).and_then(<[_]>::last);
+        let record = Record::read(&element).ok().filter(|record| {
+            end.is_none_or(|end| end <= key_at)
+                && previous.is_none_or(|previous| previous.record.key < record.key)
+        });
+        let Some(record) = record else {
+            // A wrong key shows that its page is stale, and the previous value ends in that page.
+            let is_stale = key_at > page_size && !is_record_key(&element);
+            found.truncate(found.len() - usize::from(is_stale && previous.is_some()));
+            return false;
+        };
+        let value_end = value_at + element.value.len();
+        end = Some(value_end);
+        let trust = trust(page, page_size, &record, value_end);
+        found.push(Found { record, trust });
+    }
+    let padding = end.filter(|&end| end > page_size && page.overflow() > 0);
+    let padding = padding.and_then(|end| page.bytes().get(end..end.next_multiple_of(page_size)));
+    let is_clean = padding.is_none_or(is_zeros);
+    found.truncate(found.len() - usize::from(!is_clean));
+    is_clean
+}
+
+fn is_record_key(element: &Element<'_>) -> bool {
+    crate::etcd::mvcc::record::RecordKey::from_bytes(element.key).is_ok()
+}
+
+/// Judges a record whose encoding ends at the offset `end` of the run.
+fn trust(page: &Page<'_>, page_size: usize, record: &Record<'_>, end: usize) -> Trust {
+    let value = record.kv.value;
+    if end <= page_size || value.is_empty() {
+        return Trust::FirstPage;
+    }
+    let at = value
+        .as_ptr()
+        .addr()
+        .saturating_sub(page.bytes().as_ptr().addr());
+    let mut pages = (at.next_multiple_of(page_size)..at + value.len()).step_by(page_size);
+    let zeroed = pages.find(|&start| {
+        page.bytes()
+            .get(start..start + page_size)
+            .is_some_and(is_zeros)
+    });
+    zeroed.map_or(Trust::Overflow, |start| Trust::ZeroPage(start - at))
+}
+
+fn is_zeros(bytes: &[u8]) -> bool {
+    bytes.iter().all(|&byte| byte == 0)
+}

@@ -1,0 +1,25 @@
+//! Rebuilds etcd's state from the pages of a damaged database and from the WAL.
+//!
+//! The pages that a power cut destroys were written last. Their records are new, and so in the WAL;
+//! or a compaction has just moved them, and the old copy is usually still on a free page.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `leaf`, `root`, `tree` | one leaf, one root bucket, and the B+tree of bucket `key` |
+//! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
+//! | `scan` | the records of all pages, used or free |
+//! | `steps`, `key_state`, `join` | the WAL's requests, executed on those records |
+//! | [`report`] | the origin of the keys, and everything that is not proved |
+
+pub mod inspect;
+mod join;
+mod key_state;
+mod leaf;
+pub mod report;
+mod root;
+mod scan;
+mod state;
+mod steps;
+mod tree;
+
+pub use state::{Content, Rebuilder};

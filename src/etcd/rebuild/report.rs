@@ -1,0 +1,49 @@
+//! The account of a rebuilt state: where its keys come from, and everything that is not proved.
+
+/// The reason why a key may be wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// The outcome of a request was guessed.
+    #[error("a request in the WAL may have had another outcome")]
+    Outcome,
+    /// The record lies only on a free page.
+    #[error("found only on a free page, and may have been deleted")]
+    FreePage,
+    /// The record seems to have been compacted.
+    #[error("left out: probably deleted, but no deletion was found")]
+    LeftOut,
+    /// An overflow page of the value may be stale.
+    #[error("a part of the value may be damaged")]
+    Value,
+    /// The WAL and the B+tree disagree.
+    #[error("the pages contradict the WAL, whose state was taken")]
+    Contradiction,
+}
+
+/// The account of a rebuild from pages.
+#[derive(Debug, Clone, Default)]
+pub struct Report {
+    /// The number of live keys whose state comes from a request of the WAL.
+    pub from_wal: u64,
+    /// The number of live keys whose state comes from a page.
+    pub from_pages: u64,
+    /// The keys that may be wrong, in key order.
+    pub doubtful: Vec<(Vec<u8>, Doubt)>,
+    /// The revisions that neither a page nor the WAL covers.
+    pub missing: Vec<(i64, i64)>,
+    /// The other reasons why the state is not provably exact, as sentences.
+    pub unproved: Vec<String>,
+    /// The keys that are known to be deleted, in key order.
+    pub deleted: Vec<Vec<u8>>,
+    /// No root bucket was found, so nothing from before the WAL is known to be complete.
+    pub has_no_root: bool,
+    /// Authentication may have been enabled, and its buckets are lost.
+    pub has_lost_auth: bool,
+}
+
+impl Report {
+    /// Returns true if the state is provably the one that etcd had.
+    pub fn is_exact(&self) -> bool {
+        self.doubtful.is_empty() && self.missing.is_empty() && self.unproved.is_empty()
+    }
+}

@@ -1,0 +1,154 @@
+//! The root bucket of one transaction of etcd, read without a meta page, and its small buckets.
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::bolt::Element;
+use crate::bolt::page::Page;
+use crate::bolt::raw::{Part, RawFile};
+use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
+use crate::etcd::check;
+use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
+use crate::etcd::mvcc::record::{KEY_LEN, Revision};
+use crate::etcd::wal::request::Message;
+
+/// The name of the bucket of leases.
+pub const LEASE_BUCKET: &[u8] = b"lease";
+/// The buckets that decide who may access etcd.
+pub const AUTH_BUCKETS: [&[u8]; 3] = [b"auth", b"authRoles", b"authUsers"];
+/// The root bucket of etcd has a dozen entries, in one to four leaves.
+const MAX_ROOT_LEAVES: usize = 8;
+
+/// The keys and values of a bucket.
+pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
+/// The buckets other than `key`, by name.
+#[derive(Debug, Clone, Default)]
+pub struct SmallBuckets(pub BTreeMap<Vec<u8>, Entries>);
+
+impl SmallBuckets {
+    pub fn is_auth_enabled(&self) -> bool {
+        let flag = self
+            .0
+            .get(&b"auth"[..])
+            .and_then(|auth| auth.get(&b"authEnabled"[..]));
+        flag.is_some_and(|flag| flag == &[1])
+    }
+
+    /// Returns true if authentication or an alarm can make etcd refuse a request.
+    pub fn has_refusals(&self) -> bool {
+        self.is_auth_enabled()
+            || self
+                .0
+                .get(&b"alarm"[..])
+                .is_some_and(|alarms| !alarms.is_empty())
+    }
+
+    pub fn lease_ids(&self) -> HashSet<i64> {
+        let keys = self.0.get(LEASE_BUCKET).into_iter().flat_map(Entries::keys);
+        keys.filter_map(|key| key.as_slice().try_into().ok())
+            .map(i64::from_be_bytes)
+            .collect()
+    }
+}
+
+/// A root bucket that has etcd's buckets `key` and `meta`.
+#[derive(Debug, Clone)]
+pub struct Root<'a> {
+    buckets: Vec<Element<'a>>,
+    /// The `consistent_index`.
+    pub applied: u64,
+    /// The revision of the last compaction, or 0.
+    pub compacted: i64,
+    /// Bucket `key`.
+    pub records: Element<'a>,
+}
+
+impl<'a> Root<'a> {
+    /// Reads the root bucket at page `pgid`. Returns `None` if it is damaged or not etcd's.
+    pub fn read(file: &RawFile<'a>, pgid: u64) -> Option<Root<'a>> {
+        let (mut buckets, mut leaves, mut is_whole) = (Vec::new(), 0, true);
+        file.walk(pgid, &mut |part| {
+            leaves += 1;
+            is_whole = leaves <= MAX_ROOT_LEAVES && collect(&part, &mut buckets);
+            is_whole
+        });
+        let named = |name| buckets.iter().find(|b| b.key == name && b.is_bucket());
+        let (&records, meta) = named(KEY_BUCKET)
+            .zip(named(META_BUCKET))
+            .filter(|_| is_whole)?;
+        let meta = entries(file, meta, MAX_ROOT_LEAVES)?;
+        let revision = |name| {
+            let stored = meta.get(name).and_then(|value| value.get(..KEY_LEN));
+            stored.and_then(|bytes| Revision::from_bytes(bytes).ok())
+        };
+        let applied = meta.get(CONSISTENT_INDEX);
+        let applied = applied.and_then(|bytes| bytes.as_slice().try_into().ok());
+        Some(Root {
+            applied: applied.map_or(0, u64::from_be_bytes),
+            compacted: revision(SCHEDULED)
+                .max(revision(FINISHED))
+                .unwrap_or_default()
+                .main,
+            records,
+            buckets,
+        })
+    }
+
+    /// Returns true if `page` can be the top of a root bucket of etcd.
+    pub fn is_candidate(page: &Page<'_>) -> bool {
+        // One leaf of a larger root bucket can have `key` and `meta` too, and lack the others.
+        page.key(0)
+            .is_ok_and(|first| first == b"alarm" || first == b"auth")
+    }
+
+    /// Reads the buckets other than `key`. Returns the names of the damaged ones, too.
+    pub fn small_buckets(&self, file: &RawFile<'a>) -> (SmallBuckets, Vec<Vec<u8>>) {
+        let (mut read, mut lost) = (SmallBuckets::default(), Vec::new());
+        let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
+        for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
+            match entries(file, bucket, usize::MAX) {
+                Some(entries) => drop(read.0.insert(bucket.key.to_vec(), entries)),
+                None => lost.push(bucket.key.to_vec()),
+            }
+        }
+        (read, lost)
+    }
+}
+
+/// Appends the elements of `part`. Returns false if it is damaged.
+fn collect<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
+    let Some(leaf) = part.leaf.filter(|leaf| leaf.verify_order().is_ok()) else {
+        return false;
+    };
+    let (before, mut size) = (elements.len(), 0);
+    let read = (0..leaf.count()).map_while(|index| leaf.leaf(index).ok());
+    // Elements that overlap would take more memory than their page.
+    elements.extend(read.take_while(|element| {
+        size += element.key.len() + element.value.len();
+        size <= leaf.bytes().len()
+    }));
+    elements.len() - before == leaf.count()
+}
+
+/// Reads a bucket of at most `max_leaves` leaves. Returns `None` if it is damaged, or if its root
+/// page is a stale page of another bucket.
+fn entries<'a>(file: &RawFile<'a>, bucket: &Element<'a>, max_leaves: usize) -> Option<Entries> {
+    let (mut elements, mut leaves, mut is_whole) = (Vec::new(), 0, true);
+    file.walk_bucket(bucket, &mut |part| {
+        leaves += 1;
+        is_whole = leaves <= max_leaves && collect(&part, &mut elements);
+        is_whole
+    });
+    let is_whole = is_whole && elements.iter().all(|element| belongs(bucket.key, element));
+    let values = elements.iter().filter(|element| !element.is_bucket());
+    is_whole.then(|| values.map(|e| (e.key.to_vec(), e.value.to_vec())).collect())
+}
+
+/// Returns false if etcd cannot have written `element` to this bucket.
+fn belongs(bucket: &[u8], element: &Element<'_>) -> bool {
+    match bucket {
+        b"authUsers" | b"authRoles" => Message(element.value).bytes(1) == element.key,
+        LEASE_BUCKET => element.key.len() == 8 && check::end(bucket, element).is_none(),
+        // Errors in the other buckets are left to `check`: an edit repairs them.
+        _ => true,
+    }
+}

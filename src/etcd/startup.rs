@@ -1,0 +1,264 @@
+//! Predicts etcd's start from the files of a data directory.
+//!
+//! One of etcd's messages can have several causes, so the diagnosis comes from the files. The
+//! message is quoted because users search for it. The texts are those of etcd 3.4 and 3.5.
+
+use super::membership::members::Membership;
+use super::rebuild::inspect::Defect;
+use super::wal::frame::FrameError;
+use super::wal::read::{Wal, WalDamage};
+use crate::bolt::{Error, OpenError};
+use crate::view::{plural, visible};
+
+const NO_SNAPSHOT_DB: &[&str] = &["failed to find database snapshot file"];
+const BAD_PAGE: &[&str] = &[
+    "freepages: failed to get all reachable pages",
+    "Page expected to be",
+    "fatal error: fault",
+];
+
+/// The behavior of etcd that a fault causes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Symptom {
+    /// etcd exits with one of these messages.
+    Exits(&'static [&'static str]),
+    /// etcd exits with one of these messages, or serves wrong keys, depending on the bytes.
+    MayExit(&'static [&'static str]),
+    /// etcd serves wrong keys, or lacks some.
+    WrongKeys,
+    /// etcd starts, and writes time out or are lost.
+    NoWrites,
+    /// etcd starts, and elects no leader.
+    NoQuorum,
+    /// etcd builds a new database from the WAL.
+    Rebuilds,
+}
+
+impl Symptom {
+    /// Returns a number that is lower for a symptom that hides the others.
+    pub fn rank(self) -> u8 {
+        match self {
+            Symptom::Exits(_) | Symptom::MayExit(_) => 0,
+            Symptom::WrongKeys | Symptom::NoWrites | Symptom::NoQuorum => 1,
+            Symptom::Rebuilds => 2,
+        }
+    }
+
+    /// Describes the symptom in a sentence about the data directory `shown`.
+    pub fn describe(self, shown: &dyn std::fmt::Display) -> String {
+        let quoted = |texts: &[&str]| {
+            Vec::from_iter(texts.iter().map(|text| format!("\"{text}\""))).join(" or ")
+        };
+        match self {
+            Symptom::Exits(texts) => {
+                format!("etcd will not start from {shown}: {}.", quoted(texts))
+            }
+            Symptom::MayExit(texts) => format!(
+                "etcd fails to start from {shown}, or serves wrong keys. Its usual messages are {}.",
+                quoted(texts)
+            ),
+            Symptom::WrongKeys => format!(
+                "etcd will start from {shown} with wrong or missing keys, and print no error."
+            ),
+            Symptom::NoWrites => format!(
+                "etcd may start from {shown}, but will lose writes or not take new ones: \"etcdserver: request timed out\"."
+            ),
+            Symptom::NoQuorum => format!(
+                "etcd will have no quorum when it starts from {shown}: \"etcdserver: request timed out\", \"context deadline exceeded\"."
+            ),
+            Symptom::Rebuilds => {
+                format!("{shown} has no database. etcd would create one from the WAL.")
+            }
+        }
+    }
+}
+
+/// A fault of a data directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    /// The behavior of etcd.
+    pub symptom: Symptom,
+    /// The cause, as a sentence.
+    pub cause: String,
+}
+
+impl Fault {
+    fn new(symptom: Symptom, cause: impl Into<String>) -> Fault {
+        Fault {
+            symptom,
+            cause: cause.into(),
+        }
+    }
+
+    /// Describes a database that is missing or empty. `snapshot` is the index of the raft snapshot
+    /// that etcd starts from, or 0.
+    pub fn no_database(exists: bool, snapshot: u64, wal: &Wal<'_>) -> Fault {
+        let symptom = match snapshot {
+            0 if wal.range().is_some() && !wal.is_restored() => Symptom::Rebuilds,
+            0 => Symptom::WrongKeys,
+            _ => Symptom::Exits(NO_SNAPSHOT_DB),
+        };
+        let state = if exists { "empty" } else { "missing" };
+        Fault::new(
+            symptom,
+            format!("The database, member/snap/db, is {state}."),
+        )
+    }
+
+    /// Describes a database that cannot be opened.
+    pub fn unopenable(error: &Error) -> Fault {
+        let texts: &[&str] = match error {
+            Error::Open(OpenError::Truncated { .. }) => &[
+                "fatal error: fault",
+                "file size too small",
+                "Page expected to be",
+                "freepages: failed to get all reachable pages",
+            ],
+            _ => &["invalid database", "checksum error", "file size too small"],
+        };
+        Fault::new(
+            Symptom::Exits(texts),
+            format!("The database cannot be opened: {error}."),
+        )
+    }
+
+    /// Describes a database that is not etcd's state.
+    pub fn of_defect(defect: &Defect) -> Fault {
+        match defect {
+            Defect::Root => Fault::new(
+                Symptom::MayExit(&[
+                    "failed to find database snapshot file",
+                    "freepages: failed to get all reachable pages",
+                    "Page expected to be",
+                ]),
+                "The root bucket of the database is damaged, or lacks the bucket `key` or `meta`.",
+            ),
+            Defect::Pages(pages) => Fault::new(
+                Symptom::MayExit(BAD_PAGE),
+                format!(
+                    "Bucket `key` has {}; the first is page {}.",
+                    plural::count(pages.len() as u64, "damaged or stale page"),
+                    pages.first().unwrap_or(&0)
+                ),
+            ),
+            Defect::Bucket(name) => Fault::new(
+                Symptom::MayExit(match &name[..] {
+                    b"lease" => &[
+                        "lease ID must be 8-byte",
+                        "freepages: failed to get all reachable pages",
+                        "Page expected to be",
+                    ],
+                    _ => BAD_PAGE,
+                }),
+                format!(
+                    "Bucket `{}` is damaged, or has a stale page of another bucket.",
+                    visible::key(name)
+                ),
+            ),
+            Defect::Value(key) => Fault::new(
+                Symptom::WrongKeys,
+                format!(
+                    "A page of the value of {} was replaced by zeros.",
+                    visible::key(key)
+                ),
+            ),
+            Defect::Write(index) => Fault::new(
+                Symptom::WrongKeys,
+                format!(
+                    "The database lacks writes that its consistent_index counts as applied: it does not match WAL entry {index}."
+                ),
+            ),
+        }
+    }
+
+    /// Describes a database whose `consistent_index` is below the raft snapshot that etcd starts
+    /// from.
+    pub fn behind_snapshot(applied: u64, snapshot: u64) -> Fault {
+        let cause = format!(
+            "The database ends at raft index {applied}, but the newest snapshot is at {snapshot}."
+        );
+        Fault::new(Symptom::Exits(NO_SNAPSHOT_DB), cause)
+    }
+
+    /// Describes a cluster in which too few voting members have ever started, if that is so.
+    pub fn lost_quorum(members: &Membership) -> Option<Fault> {
+        let voters = members.iter().filter(|member| !member.is_learner);
+        let (started, never): (Vec<_>, Vec<_>) = voters.partition(|member| !member.name.is_empty());
+        let ids = Vec::from_iter(never.iter().map(|member| format!("{:x}", member.id))).join(", ");
+        let all = started.len() + never.len();
+        let cause = format!(
+            "The quorum is {} of {all} voting members, and {} never started: {ids}.",
+            all / 2 + 1,
+            never.len()
+        );
+        (!started.is_empty() && started.len() <= all / 2)
+            .then(|| Fault::new(Symptom::NoQuorum, cause))
+    }
+}
+
+/// Returns the faults of `wal`. etcd starts from the raft snapshot at the index `snapshot`, and the
+/// database has the `consistent_index` `applied`.
+pub fn wal_faults(wal: &Wal<'_>, snapshot: u64, applied: u64) -> Vec<Fault> {
+    let Some(first_file) = wal.files().next() else {
+        let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
+        return vec![Fault::new(Symptom::NoWrites, cause)];
+    };
+    let damage = wal
+        .damage
+        .iter()
+        .filter(|damage| !damage.is_torn || damage.at == 0);
+    let mut faults: Vec<_> = damage.map(|damage| damaged_wal(wal, damage)).collect();
+    if !faults.is_empty() {
+        return faults;
+    }
+    let last = wal
+        .last_entry()
+        .map_or(0, |entry| entry.index)
+        .max(wal.snapshot);
+    let name = first_file
+        .strip_suffix(".wal")
+        .and_then(|name| name.split_once('-'));
+    let begins = name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
+    if let Some(begins) = begins.filter(|&begins| begins > snapshot) {
+        let cause =
+            format!("The WAL begins at raft index {begins}, and no .snap file reaches that far.");
+        faults.push(Fault::new(Symptom::Exits(&["wal: file not found"]), cause));
+    } else if let Some((first, _)) = wal
+        .range()
+        .filter(|&(first, _)| first > snapshot.saturating_add(1))
+    {
+        let cause =
+            format!("The WAL continues at raft index {first}, and no .snap file reaches that far.");
+        faults.push(Fault::new(
+            Symptom::MayExit(&["slice bounds out of range"]),
+            cause,
+        ));
+    }
+    if last < applied {
+        let cause = format!(
+            "The WAL ends at raft index {last}, but the database is at {applied}: the WAL was truncated or replaced."
+        );
+        faults.push(Fault::new(Symptom::NoWrites, cause));
+    }
+    faults
+}
+
+fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
+    let is_in_last = wal.files().last() == Some(&damage.file);
+    let symptom = match damage.flaw {
+        FrameError::Empty | FrameError::Zeros if damage.at == 0 && wal.files().len() == 1 => {
+            Symptom::Exits(&["cannot use none as id"])
+        }
+        FrameError::Empty | FrameError::Zeros if is_in_last => Symptom::NoWrites,
+        FrameError::Checksum => Symptom::Exits(&["walpb: crc mismatch"]),
+        FrameError::Empty | FrameError::Zeros | FrameError::Missing => {
+            Symptom::MayExit(&["wal: crc mismatch", "wal: file not found"])
+        }
+        _ => Symptom::MayExit(&[
+            "wal: max entry size limit exceeded",
+            "unexpected EOF",
+            "proto: ",
+        ]),
+    };
+    Fault::new(symptom, format!("WAL segment {damage}."))
+}

@@ -1,0 +1,221 @@
+//! Repairs an etcd data directory: recovers its last state, and restores a new `member` from it.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::restore::{Bump, MemberOptions, Restore};
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::recovery::{Recovered, RecoveryOptions, recover};
+use crate::etcd::meta::Cluster;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Access, Options, WalMode, verify_etcd};
+use crate::store::commit::destination::NewFileOption;
+use crate::store::{copy, database};
+use crate::view::plural;
+
+/// The parameters of `boltfs repair` for a data directory.
+#[derive(Debug, Clone)]
+pub struct DirectoryRepair {
+    /// The data directory, as given.
+    pub directory: PathBuf,
+    /// A new data directory to create instead of replacing `member`.
+    pub output: Option<PathBuf>,
+    /// A new file for a copy of the damaged database.
+    pub backup: Option<PathBuf>,
+    /// An older etcd snapshot.
+    pub from: Option<PathBuf>,
+    /// Make this member of several the only one.
+    pub force_new_cluster: bool,
+    /// Go on although the database or the v2 keys are lost, or the WAL is not found.
+    pub force: bool,
+    /// Stop before anything is written.
+    pub dry_run: bool,
+    /// The WAL and lock options.
+    pub options: Options,
+}
+
+/// The outcome of a repair.
+pub struct Repaired {
+    /// The faults, the source of the state, and everything that is not proved.
+    pub account: Vec<String>,
+    /// The report on the new `member`.
+    pub message: Message,
+    /// The state is provably the last one that etcd had.
+    pub is_exact: bool,
+}
+
+impl DirectoryRepair {
+    /// Repairs the directory. Returns `None` if it is no data directory, or needs no new `member`.
+    ///
+    /// # Errors
+    /// The directory is unchanged, unless the message says otherwise.
+    pub fn run(&self) -> Result<Option<Repaired>> {
+        let Some(directory) = open::whole_directory(&self.directory, &self.options) else {
+            return Ok(None);
+        };
+        let is_replaced = self.output.is_none() && !self.dry_run;
+        let files = open::directory_files(directory, is_replaced, &self.options)?;
+        let (mut wal, progress) = (files.read_wal()?, Progress::shown(&self.directory));
+        let diagnosis = files.diagnose(&mut wal, &progress);
+        let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
+        if diagnosis.faults.is_empty() && !is_split {
+            return Ok(None);
+        }
+        if let Some(output) = self
+            .output
+            .as_ref()
+            .filter(|output| output.join("member").exists() || output.is_file())
+        {
+            let what = format!("the output {} exists", output.maybe_quote());
+            return Err(Failure::new(what, "Give a new directory."));
+        }
+        let backup = self
+            .from
+            .as_deref()
+            .map(|path| self.open_snapshot(path))
+            .transpose()?;
+        // The result is copied into the new `member`, so it is built on the same disk.
+        let place = self
+            .output
+            .clone()
+            .unwrap_or(files.directory.member().to_owned());
+        let options = RecoveryOptions {
+            backup: backup.as_ref(),
+            include_uncommitted: self.options.wal.include_uncommitted,
+            place: (!self.dry_run).then_some(&place),
+        };
+        let mut recovered = recover((&files, &diagnosis), &mut wal, options, &progress)?;
+        self.refuse_losses(&files, &recovered)?;
+        let others = recovered.other_members();
+        if others > 0 {
+            let doubt = format!(
+                "{} may have later writes",
+                plural::count(others as u64, "other member")
+            );
+            recovered.report.unproved.push(doubt);
+        }
+        let is_exact = recovered.report.is_exact();
+        let mut account: Vec<_> = diagnosis
+            .faults
+            .iter()
+            .map(|fault| fault.cause.clone())
+            .collect();
+        account.extend(recovered.describe(usize::MAX));
+        account.push(self.verdict(&recovered));
+        if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
+            copy::unchanged(file, path, NewFileOption::Backup, &progress)?;
+        }
+        let own = (wal.metadata.member, files.directory.count_v2_keys(&wal));
+        let message = self
+            .restore(is_exact)
+            .run_recovered(&files, recovered, own)?;
+        Ok(Some(Repaired {
+            account,
+            message,
+            is_exact,
+        }))
+    }
+
+    fn open_snapshot(&self, given: &Path) -> Result<(crate::bolt::DbFile, crate::bolt::Snapshot)> {
+        let path = database::find(given, false)?;
+        let options = Options {
+            wait: self.options.wait,
+            ..Options::default()
+        };
+        let opened = open::open(&path, Access::Copy, WalMode::Given, &options)?;
+        verify_etcd(&path, &opened.snapshot)?;
+        self.restore(false)
+            .check(&path, &opened.snapshot, &Progress::shown(&path))?;
+        Ok((opened.file, opened.snapshot))
+    }
+
+    fn restore(&self, is_exact: bool) -> Restore {
+        let mut wal = self.options.wal.clone();
+        // The output gets a WAL of its own.
+        wal.dir.take_if(|_| self.output.is_some());
+        Restore {
+            source: self.directory.clone(),
+            directory: self.output.clone().unwrap_or(self.directory.clone()),
+            members: MemberOptions::default(),
+            bump: if is_exact {
+                Bump::Keep
+            } else {
+                Bump::Automatic
+            },
+            skip_hash_check: false,
+            log: None,
+            revision: None,
+            wal,
+            force: self.force,
+            dry_run: self.dry_run,
+            wait: self.options.wait,
+        }
+    }
+
+    fn refuse_losses(&self, files: &DirectoryFiles, recovered: &Recovered) -> Result<()> {
+        let shown = self.directory.maybe_quote();
+        let look = format!("To see the keys that are left: boltfs etcd get {shown} -o keys");
+        if recovered.report.has_lost_auth {
+            return Err(Failure::new(
+                format!(
+                    "authentication may have been enabled in {shown}, and its users and roles are lost"
+                ),
+                format!(
+                    "Nothing was written. Give a snapshot that has them: --from SNAPSHOT. {look}"
+                ),
+            ));
+        }
+        if recovered.report.has_no_root && !self.force {
+            return Err(Failure::new(
+                format!(
+                    "the database of {shown} is lost, and the WAL does not begin with the cluster, so most keys would be missing"
+                ),
+                format!(
+                    "Nothing was written. Give a snapshot that the WAL reaches back to: --from SNAPSHOT; or restore an older one with boltfs etcd restore. To start etcd with the keys that are left, add --force. {look}"
+                ),
+            ));
+        }
+        if recovered.other_members() > 0 && !self.force_new_cluster {
+            return Err(Failure::new(
+                format!(
+                    "{shown} is one of {} members, and a repair makes it the only member of a new cluster",
+                    recovered.other_members() + 1
+                ),
+                "Nothing was written. If the others have quorum, replace this member instead: `etcdctl member remove`, then `etcdctl member add`. If they do not, compare the members with `boltfs check DIR1 DIR2 …`, and add --force-new-cluster.",
+            ));
+        }
+        if files.wal.is_none() && !self.force {
+            return Err(Failure::new(
+                format!("{shown} has no WAL directory, and etcd's last writes may be only there"),
+                "If etcd runs with --wal-dir, give boltfs the same option. If the WAL is lost, add --force.",
+            ));
+        }
+        if Cluster::read(&recovered.snapshot)
+            .members
+            .iter()
+            .all(|member| member.name.is_empty())
+        {
+            return Err(Failure::new(
+                format!("the name and the peer URL of the member in {shown} are lost"),
+                format!(
+                    "Run: boltfs salvage {shown} saved.db, then boltfs etcd restore saved.db {shown} --name NAME --peer-url URL"
+                ),
+            ));
+        }
+        Ok(())
+    }
+
+    fn verdict(&self, recovered: &Recovered) -> String {
+        match (recovered.report.is_exact(), &self.from) {
+            (true, _) => "Nothing is lost: the result is exact.".to_owned(),
+            (false, Some(from)) if !recovered.offered.is_empty() => format!(
+                "The result is not provably exact. The keys that only the snapshot has are not merged, because they may have been deleted. Read them with: boltfs etcd get {} KEY",
+                from.maybe_quote()
+            ),
+            (false, _) => "The result is not provably exact: see the lines above.".to_owned(),
+        }
+    }
+}

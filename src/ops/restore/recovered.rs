@@ -1,0 +1,112 @@
+//! A restore from the state that was recovered from a damaged data directory.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::{Restore, Source, locate_wal, replaced, same};
+use crate::bolt::Snapshot;
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::recovery::Recovered;
+use crate::etcd::check::{self, Severity};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Opened};
+use crate::store::copy;
+
+impl Restore {
+    /// Makes the data directory from `recovered`, the last state of `files`. `own` is the member ID
+    /// in their WAL and the number of their v2 keys.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub fn run_recovered(
+        &self,
+        files: &DirectoryFiles,
+        recovered: Recovered,
+        (own, v2_keys): (u64, u64),
+    ) -> Result<Message> {
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        self.refuse_v2_keys(&files.directory, v2_keys)?;
+        let is_own = target.member() == files.directory.member();
+        let other = (!is_own && target.database().exists())
+            .then(|| open::to_replace(&target.database(), self.wait))
+            .transpose()?;
+        let locked = other
+            .as_ref()
+            .or(files.database.as_ref().filter(|_| is_own));
+        if !is_own && !self.dry_run {
+            replaced::create_like(target.root(), files.directory.member());
+        }
+        let source = Source {
+            opened: Opened::alone(recovered.file, recovered.snapshot),
+            len: None,
+            own: Some(own),
+            notes: Vec::new(),
+        };
+        let progress = Progress::shown(&self.source);
+        self.install((&self.source, source), (&target, locked), &progress)
+    }
+
+    /// Restores a source that is a damaged data directory, if its state can be recovered exactly.
+    /// Returns `None` for any other source.
+    pub(super) fn run_on_damaged(&self) -> Result<Option<Message>> {
+        let mut options = open::Options {
+            wait: self.wait,
+            wal: self.wal.clone(),
+            ..open::Options::default()
+        };
+        let own = replaced::data_dir_at(&self.source);
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        options.wal.dir.take_if(|_| own.member() != target.member());
+        let is_own_log =
+            |log: &Path| locate_wal(log, &target).is_ok_and(|log| same(log.member(), own.member()));
+        if self.revision.is_some() || !self.log.as_deref().is_none_or(is_own_log) {
+            return Ok(None);
+        }
+        let Some((files, recovered)) = open::recovered(&self.source, &copy::temporary(), &options)?
+        else {
+            return Ok(None);
+        };
+        let shown = self.source.maybe_quote();
+        if !recovered.report.is_exact() {
+            return Err(Failure::new(
+                format!("{shown} is damaged, and its last state cannot be recovered exactly"),
+                format!("See what can be saved: boltfs check {shown}"),
+            ));
+        }
+        let note = format!(
+            "{shown} is damaged; the state comes from {}",
+            recovered.source
+        );
+        let wal = files.read_wal()?;
+        let own = (wal.metadata.member, files.directory.count_v2_keys(&wal));
+        let mut message = self.run_recovered(&files, recovered, own)?;
+        message.notes.insert(0, note);
+        Ok(Some(message))
+    }
+}
+
+/// Refuses a database with data that etcd cannot start from. A restore replaces bucket `members`.
+pub(super) fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
+    let mut first = None;
+    check::check_for_etcd(base, &mut |finding| {
+        if finding.problem.severity() == Severity::EndsEtcd && finding.bucket != b"members" {
+            first.get_or_insert(finding);
+        }
+    });
+    let shown = path.maybe_quote();
+    first.map_or(Ok(()), |finding| {
+        Err(Failure::new(
+            format!(
+                "etcd would not start from {shown}: bucket {}: {}",
+                finding.bucket.escape_ascii(),
+                finding.problem
+            ),
+            format!(
+                "See what to do: boltfs check {shown}. To restore it all the same, add --force."
+            ),
+        ))
+    })
+}
