@@ -54,25 +54,19 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     ("README.md", "scripts/demo", Elsewhere, ""),
     (
         "docs/troubleshooting.md",
-        "boltfs etcd restore DIR DIR",
-        After("boltfs etcd restore db DIR --name control-plane-1"),
-        "test -d DIR/member.old-*; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
-    ),
-    (
-        "docs/troubleshooting.md",
-        "boltfs etcd restore SNAPSHOT DIR --log DIR",
-        After(
-            "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
-             dd if=/dev/zero of=DIR/member/snap/db bs=4096 count=2 conv=notrunc",
-        ),
-        "boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
-    ),
-    (
-        "docs/troubleshooting.md",
-        "boltfs salvage DIR SAVED",
+        "boltfs repair DIR",
         After(
             "boltfs etcd restore db DIR --name control-plane-1
-             dd if=/dev/zero of=DIR/member/snap/db bs=4096 count=2 conv=notrunc",
+             : >\"$(ls DIR/member/wal/*.wal)\"; set +e",
+        ),
+        "set -e; boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
+    ),
+    (
+        "docs/troubleshooting.md",
+        "boltfs repair DIR --from SNAPSHOT",
+        After(
+            "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
+             rm DIR/member/snap/db",
         ),
         "boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
     ),
@@ -142,6 +136,13 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
              mv db SAVED",
         ),
         "boltfs etcd get SAVED /registry/configmaps/shop/app | grep 10.0.0.99",
+    ),
+    (
+        "docs/etcd.md",
+        "boltfs repair /var/lib/etcd",
+        // tests/etcd/no_start/trials.rs runs it on each kind of damage.
+        Elsewhere,
+        "",
     ),
     (
         "docs/etcd.md",

@@ -69,6 +69,7 @@ fn a_learner_does_not_count_for_quorum() {
     assert_healthy(&cluster.case, "m1");
 }
 
+// Proves K43, K44.
 #[test]
 fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     let cluster = Cluster::new(&["--snapshot-count=20"]);
@@ -107,6 +108,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     }
 }
 
+// Proves K40.
 #[test]
 fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {
     for end in [Etcd::stop, Etcd::kill] {

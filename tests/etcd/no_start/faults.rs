@@ -35,6 +35,7 @@ fn assert_cured_exactly(site: &Site, source: &Source) {
     assert_eq!(revision, source.revision);
 }
 
+// Proves K40.
 #[test]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
     let (site, _, d) = small(true);
@@ -124,6 +125,7 @@ fn a_database_without_the_bucket_key_or_meta_is_damaged() {
     }
 }
 
+// Proves K45.
 #[test]
 fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
     let (site, source, _) = small(true);
@@ -135,6 +137,7 @@ fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
     assert_cured_exactly(&site, &source);
 }
 
+// Proves K42.
 #[test]
 fn a_database_from_the_leader_is_used_with_the_wal() {
     let (site, source, d) = small(false);
@@ -150,6 +153,7 @@ fn a_database_from_the_leader_is_used_with_the_wal() {
     assert_cured_exactly(&site, &source);
 }
 
+// Proves K45.
 #[test]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
     let (site, source, d) = small(true);
@@ -209,6 +213,7 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
     }
 }
 
+// Proves K45.
 #[test]
 fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
     for has_whole_wal in [true, false] {
@@ -249,6 +254,7 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
     assert_contains(&old.expect_failure().stderr, "compacted");
 }
 
+// Proves K42.
 #[test]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
     let (site, source, d) = small(true);
@@ -276,6 +282,7 @@ fn fill_segment(gateway: &Gateway, d: &Victim) {
     }
 }
 
+// Proves K43.
 #[test]
 fn several_wal_segments_of_which_etcd_purges_the_first() {
     let (site, _, d) = small(true);

@@ -54,6 +54,7 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
 }
 
 /// The requests include failed and nested transactions, range deletes, leases and compactions.
+// Proves K41.
 #[test]
 fn killed_or_stopped_under_load_and_restarted() {
     seeded(3, |_, rng| {
@@ -283,6 +284,7 @@ fn a_separate_wal_directory() {
 }
 
 /// etcd repairs these faults itself, and loses no acknowledged write.
+// Proves K41.
 #[test]
 fn a_torn_last_record_or_an_unreadable_raft_snapshot() {
     let site = Site::new();

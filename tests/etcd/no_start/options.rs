@@ -23,6 +23,7 @@ pub fn enable_authentication(gateway: &Gateway) {
     call(gateway, "auth/enable", json!({}));
 }
 
+// Proves K42.
 #[test]
 fn a_dry_run_and_an_output_leave_the_directory_alone() {
     let (site, source, d) = small(true);
@@ -54,6 +55,7 @@ fn the_old_member_is_kept_and_a_second_repair_changes_nothing() {
     assert_eq!(fingerprint(&site.case, "d/member"), before);
 }
 
+// Proves K44.
 #[test]
 fn the_directory_of_a_running_etcd_is_refused() {
     let (site, source, d) = small(true);
@@ -68,6 +70,7 @@ fn the_directory_of_a_running_etcd_is_refused() {
     assert_exact(&source.keys, &read(&Gateway::new(&etcd)).0);
 }
 
+// Proves K43, K44.
 #[test]
 fn a_lost_database_with_a_recent_wal_needs_a_snapshot_or_force() {
     let (site, source, d) = small(false);
@@ -151,6 +154,7 @@ fn assert_protected(site: &Site, directory: &str, count: usize) {
     assert_eq!(read(&root).0.len(), count);
 }
 
+// Proves K44.
 #[test]
 fn authentication_stays_enabled_or_the_repair_is_refused() {
     let site = Site::new();

@@ -226,6 +226,7 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     });
 }
 
+// Proves K40, K42, K43.
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded(1, |_, rng| {
@@ -244,6 +245,7 @@ fn cut_power(trial: &Trial<'_>, rng: &mut Rng) {
     }
 }
 
+// Proves K43.
 #[test]
 fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() {
     const CUTS: usize = 40;
