@@ -150,7 +150,8 @@ impl<'w> Recovery<'_, 'w> {
         };
         let mut recovered = self.replay((file, state), "the snapshot")?;
         if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
-            let doubt = "the WAL has no write from before the snapshot, so only the member IDs show that it continues the snapshot";
+            let doubt = "the WAL has no write from before the snapshot, so only the member IDs \
+                 show that it continues the snapshot";
             recovered.report.unproved.push(doubt.to_owned());
         }
         Ok(recovered)
@@ -227,7 +228,8 @@ impl<'w> Recovery<'_, 'w> {
         let lost =
             format!("the end of the WAL is lost, and with it any write after raft index {last}");
         let skipped = format!(
-            "the last {} in the WAL may not have been committed, and are left out (see --include-uncommitted)",
+            "the last {} in the WAL may not have been committed, and are left out (see \
+             --include-uncommitted)",
             plural::count(uncommitted, "request")
         );
         has_lost_end
@@ -237,7 +239,8 @@ impl<'w> Recovery<'_, 'w> {
             .collect()
     }
 
-    /// Rebuilds the state from the pages. `was_tried` says that the newest tree was replayed before.
+    /// Rebuilds the state from the pages. `was_tried` says that the newest tree was replayed
+    /// before.
     fn rebuild(&mut self, files: &'w DirectoryFiles, was_tried: bool) -> Result<Recovered> {
         let tick = self
             .progress
@@ -349,7 +352,10 @@ impl Recovered {
             ));
         }
         lines.extend(report.missing.iter().take(max_keys).map(|(first, last)| {
-            format!("missing: revisions {first} to {last}: a key last written there is lost or has an older value")
+            format!(
+                "missing: revisions {first} to {last}: a key last written there is lost or \
+                 has an older value"
+            )
         }));
         let key = crate::view::visible::key;
         let doubtful = report.doubtful.iter().take(max_keys);
@@ -378,7 +384,11 @@ impl Recovered {
                 .map(|doubt| format!("not proved: {doubt}")),
         );
         if report.has_lost_auth {
-            lines.push("not proved: authentication may have been enabled, and its users and roles are lost".to_owned());
+            lines.push(
+                "not proved: authentication may have been enabled, and its users and \
+                 roles are lost"
+                    .to_owned(),
+            );
         }
         lines
     }

@@ -54,17 +54,20 @@ impl Symptom {
                 format!("etcd will not start from {shown}: {}.", quoted(texts))
             }
             Symptom::MayExit(texts) => format!(
-                "etcd fails to start from {shown}, or serves wrong keys. Its usual messages are {}.",
+                "etcd fails to start from {shown}, or serves wrong keys. Its usual messages are \
+                 {}.",
                 quoted(texts)
             ),
             Symptom::WrongKeys => format!(
                 "etcd will start from {shown} with wrong or missing keys, and print no error."
             ),
             Symptom::NoWrites => format!(
-                "etcd may start from {shown}, but will lose writes or not take new ones: \"etcdserver: request timed out\"."
+                "etcd may start from {shown}, but will lose writes or not take new ones: \
+                 \"etcdserver: request timed out\"."
             ),
             Symptom::NoQuorum => format!(
-                "etcd will have no quorum when it starts from {shown}: \"etcdserver: request timed out\", \"context deadline exceeded\"."
+                "etcd will have no quorum when it starts from {shown}: \"etcdserver: request \
+                 timed out\", \"context deadline exceeded\"."
             ),
             Symptom::Rebuilds => {
                 format!("{shown} has no database. etcd would create one from the WAL.")
@@ -165,7 +168,8 @@ impl Fault {
             Defect::Write(index) => Fault::new(
                 Symptom::WrongKeys,
                 format!(
-                    "The database lacks writes that its consistent_index counts as applied: it does not match WAL entry {index}."
+                    "The database lacks writes that its consistent_index counts as applied: it \
+                     does not match WAL entry {index}."
                 ),
             ),
         }
@@ -236,7 +240,8 @@ pub fn wal_faults(wal: &Wal<'_>, snapshot: u64, applied: u64) -> Vec<Fault> {
     }
     if last < applied {
         let cause = format!(
-            "The WAL ends at raft index {last}, but the database is at {applied}: the WAL was truncated or replaced."
+            "The WAL ends at raft index {last}, but the database is at {applied}: the WAL was \
+             truncated or replaced."
         );
         faults.push(Fault::new(Symptom::NoWrites, cause));
     }

@@ -128,7 +128,8 @@ pub fn recovered_to_read(given: &Path, options: &Options) -> Result<Option<Opene
         return Ok(None);
     };
     log::warn!(
-        "{0} is damaged (see boltfs check {0}). This is the state that `boltfs repair` would write:\n  {1}",
+        "{0} is damaged (see boltfs check {0}). This is the state that `boltfs repair` would \
+         write:\n  {1}",
         given.maybe_quote(),
         recovered.describe(SHOWN_KEYS).join("\n  ")
     );

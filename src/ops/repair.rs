@@ -161,7 +161,8 @@ impl DirectoryRepair {
         if recovered.report.has_lost_auth {
             return Err(Failure::new(
                 format!(
-                    "authentication may have been enabled in {shown}, and its users and roles are lost"
+                    "authentication may have been enabled in {shown}, and its users and roles \
+                     are lost"
                 ),
                 format!(
                     "Nothing was written. Give a snapshot that has them: --from SNAPSHOT. {look}"
@@ -171,26 +172,33 @@ impl DirectoryRepair {
         if recovered.report.has_no_root && !self.force {
             return Err(Failure::new(
                 format!(
-                    "the database of {shown} is lost, and the WAL does not begin with the cluster, so most keys would be missing"
+                    "the database of {shown} is lost, and the WAL does not begin with the \
+                     cluster, so most keys would be missing"
                 ),
                 format!(
-                    "Nothing was written. Give a snapshot that the WAL reaches back to: --from SNAPSHOT; or restore an older one with boltfs etcd restore. To start etcd with the keys that are left, add --force. {look}"
+                    "Nothing was written. Give a snapshot that the WAL reaches back to: --from \
+                     SNAPSHOT; or restore an older one with boltfs etcd restore. To start etcd \
+                     with the keys that are left, add --force. {look}"
                 ),
             ));
         }
         if recovered.other_members() > 0 && !self.force_new_cluster {
             return Err(Failure::new(
                 format!(
-                    "{shown} is one of {} members, and a repair makes it the only member of a new cluster",
+                    "{shown} is one of {} members, and a repair makes it the only member of a \
+                     new cluster",
                     recovered.other_members() + 1
                 ),
-                "Nothing was written. If the others have quorum, replace this member instead: `etcdctl member remove`, then `etcdctl member add`. If they do not, compare the members with `boltfs check DIR1 DIR2 …`, and add --force-new-cluster.",
+                "Nothing was written. If the others have quorum, replace this member instead: \
+                 `etcdctl member remove`, then `etcdctl member add`. If they do not, compare the \
+                 members with `boltfs check DIR1 DIR2 …`, and add --force-new-cluster.",
             ));
         }
         if files.wal.is_none() && !self.force {
             return Err(Failure::new(
                 format!("{shown} has no WAL directory, and etcd's last writes may be only there"),
-                "If etcd runs with --wal-dir, give boltfs the same option. If the WAL is lost, add --force.",
+                "If etcd runs with --wal-dir, give boltfs the same option. If the WAL is lost, \
+                 add --force.",
             ));
         }
         if Cluster::read(&recovered.snapshot)
@@ -201,7 +209,8 @@ impl DirectoryRepair {
             return Err(Failure::new(
                 format!("the name and the peer URL of the member in {shown} are lost"),
                 format!(
-                    "Run: boltfs salvage {shown} saved.db, then boltfs etcd restore saved.db {shown} --name NAME --peer-url URL"
+                    "Run: boltfs salvage {shown} saved.db, then boltfs etcd restore saved.db \
+                     {shown} --name NAME --peer-url URL"
                 ),
             ));
         }
@@ -212,7 +221,9 @@ impl DirectoryRepair {
         match (recovered.report.is_exact(), &self.from) {
             (true, _) => "Nothing is lost: the result is exact.".to_owned(),
             (false, Some(from)) if !recovered.offered.is_empty() => format!(
-                "The result is not provably exact. The keys that only the snapshot has are not merged, because they may have been deleted. Read them with: boltfs etcd get {} KEY",
+                "The result is not provably exact. The keys that only the snapshot has are not \
+                 merged, because they may have been deleted. Read them with: boltfs etcd get {} \
+                 KEY",
                 from.maybe_quote()
             ),
             (false, _) => "The result is not provably exact: see the lines above.".to_owned(),

@@ -59,7 +59,10 @@ impl Verdict {
         let mut advice = recovered.describe(SHOWN_KEYS);
         advice.push(if recovered.other_members() > 0 {
             format!(
-                "This is one of several members. If the others have quorum, replace it: `etcdctl member remove`, then `etcdctl member add`. Otherwise compare the members (boltfs check DIR1 DIR2 …), and on the best one run: {command} --force-new-cluster"
+                "This is one of several members. If the others have quorum, replace it: `etcdctl \
+                 member remove`, then `etcdctl member add`. Otherwise compare the members \
+                 (boltfs check DIR1 DIR2 …), and on the best one run: {command} \
+                 --force-new-cluster"
             )
         } else if report.has_no_root || report.has_lost_auth {
             format!("A backup is needed. Run: {command} --from SNAPSHOT")

@@ -167,7 +167,11 @@ impl<'a> Rebuilder<'a> {
             .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
             .0;
         if !unknown.0.is_empty() && report.missing.is_empty() {
-            report.unproved.push("the B+tree has lost revisions that the WAL does not cover, and free pages cannot prove that they are complete".to_owned());
+            report.unproved.push(
+                "the B+tree has lost revisions that the WAL does not cover, and \
+                 free pages cannot prove that they are complete"
+                    .to_owned(),
+            );
         }
         let revision = Revision::first_of(join.now.estimate.max(pages.compacted)).to_bytes();
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
@@ -210,7 +214,8 @@ impl<'a> Rebuilder<'a> {
         let is_current = is_found && is_continued(applied);
         if !is_current {
             report.unproved.push(format!(
-                "members, users and alarms are known only up to raft index {applied}, and as far as the WAL changes them"
+                "members, users and alarms are known only up to raft index {applied}, and as far \
+                 as the WAL changes them"
             ));
         }
         // While authentication is enabled, every request carries the name of its user.

@@ -175,7 +175,8 @@ impl<'a> Verifier<'a> {
         (!is_nested && !has_range).then_some(branch)
     }
 
-    /// Returns true if the request can have written nothing at `revision`. `leases` certainly exist.
+    /// Returns true if the request can have written nothing at `revision`. `leases` certainly
+    /// exist.
     fn can_be_idle(
         &self,
         txn: &Txn<'a>,
