@@ -1,12 +1,14 @@
 //! Tables of objects, as `kubectl get` prints them.
 
+mod fields;
 mod pod;
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::k8s::node::{Node, Value};
+use self::fields::{cell, is_true, number};
+use crate::k8s::node::Node;
 use crate::k8s::object::{self, built_in_kind};
 use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::full_name;
@@ -140,31 +142,8 @@ pub fn cells(object: &Node, now: Timestamp) -> Vec<String> {
     cells
 }
 
-/// Formats the scalar at `path`, or returns `-` if there is none.
-fn cell(object: &Node, path: &[&str]) -> String {
-    match object.at(path).map(|node| &node.value) {
-        Some(Value::Text(text) | Value::Plain(text) | Value::Number(text)) if !text.is_empty() => {
-            text.clone()
-        }
-        Some(Value::Bool(value)) => value.to_string(),
-        _ => "-".to_owned(),
-    }
-}
-
 fn both(object: &Node, one: &[&str], other: &[&str]) -> Vec<String> {
     vec![cell(object, one), cell(object, other)]
-}
-
-/// Returns the integer at `path`. Kubernetes omits a field that is 0.
-fn number(object: &Node, path: &[&str]) -> i64 {
-    let number: i32 = cell(object, path).parse().unwrap_or(0);
-    number.into()
-}
-
-fn is_true(object: &Node, path: &[&str]) -> bool {
-    object
-        .at(path)
-        .is_some_and(|node| node.value == Value::Bool(true))
 }
 
 /// Counts the entries of a ConfigMap or a Secret.

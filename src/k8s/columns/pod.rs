@@ -6,7 +6,7 @@ use std::collections::HashSet;
 
 use jiff::Timestamp;
 
-use super::{is_true, number};
+use super::fields::{is_true, number};
 use crate::k8s::node::Node;
 
 /// The state of a Pod.
