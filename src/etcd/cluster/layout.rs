@@ -181,6 +181,7 @@ pub fn with_identity<T>(value: &[u8], with: impl FnOnce(&Identity<'_>) -> T) -> 
 }
 
 /// Reports each object in `index` that kube-apiserver does not find at its key, in key order.
+/// An object that lacks its name or namespace is not reported: no other key would be right for it.
 pub fn find_misplaced(
     snapshot: &Snapshot,
     index: &Index,
@@ -194,6 +195,7 @@ pub fn find_misplaced(
         if roots.iter().any(|root| key.starts_with(root))
             && let Ok(value) = index.keys().decrypt(kv.key, kv.value)
             && let Some(Err(misplaced)) = with_identity(&value, |id| layout.check(&key, id))
+            && !matches!(misplaced, Misplaced::Missing(_))
         {
             report(kv.key, misplaced);
         }
