@@ -3,6 +3,7 @@
 //! These tests need the server itself: `scripts/test-kubernetes` fetches several versions of it,
 //! and runs them on each.
 
+mod manifests;
 mod output;
 mod recipes;
 mod repaired;
