@@ -162,16 +162,12 @@ fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
     refused(&case, "boltfs etcd encode f", "no metadata.namespace");
 }
 
-// Proves K37.
-#[test]
-fn objects_that_need_a_server_or_break_a_controller_are_refused() {
-    let template = format!("template: {{metadata: {{labels: {{a: b}}}}, {POD}}}");
-    let workload = |fields: &str| format!("spec: {{{fields} {template}}}");
+/// Returns the kind and content of manifests that are refused, and words of each refusal.
+fn refused_manifests() -> Vec<(&'static str, String, &'static str)> {
     let spec = |fields: &str| format!("spec: {{{fields}}}");
     let address = "clusterIP: 10.0.0.77, ports: [{port: 80}]";
     let claim = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
-    let case = cluster();
-    for (kind, rest, words) in [
+    vec![
         ("v1 Pod", POD.to_owned(), "with kubectl"),
         (
             "v1 Service",
@@ -198,6 +194,35 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
             spec("selector: {a: b}"),
             "containers is required",
         ),
+        ("batch/v1 CronJob", spec(""), "spec.schedule is required"),
+        (
+            "autoscaling/v2 HorizontalPodAutoscaler",
+            spec("maxReplicas: 2"),
+            "scaleTargetRef",
+        ),
+        (
+            "rbac.authorization.k8s.io/v1 RoleBinding",
+            String::new(),
+            "roleRef.kind is required",
+        ),
+        (
+            "certificates.k8s.io/v1 CertificateSigningRequest",
+            spec("request: YQ=="),
+            "spec.username",
+        ),
+        (
+            "other.example/v1 Gadget",
+            String::new(),
+            "CustomResourceDefinition",
+        ),
+    ]
+}
+
+/// Like [`refused_manifests`], for kinds with a pod template.
+fn refused_workloads() -> Vec<(&'static str, String, &'static str)> {
+    let template = format!("template: {{metadata: {{labels: {{a: b}}}}, {POD}}}");
+    let workload = |fields: &str| format!("spec: {{{fields} {template}}}");
+    vec![
         (
             "apps/v1 Deployment",
             workload(""),
@@ -219,34 +244,20 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
             "negative",
         ),
         ("batch/v1 Job", workload(""), "must be Never or OnFailure"),
-        ("batch/v1 CronJob", spec(""), "spec.schedule is required"),
-        (
-            "autoscaling/v2 HorizontalPodAutoscaler",
-            spec("maxReplicas: 2"),
-            "scaleTargetRef",
-        ),
-        (
-            "rbac.authorization.k8s.io/v1 RoleBinding",
-            String::new(),
-            "roleRef.kind is required",
-        ),
-        (
-            "certificates.k8s.io/v1 CertificateSigningRequest",
-            spec("request: YQ=="),
-            "spec.username",
-        ),
         // No other object of these resources is stored.
         (
             "apps/v1beta1 StatefulSet",
             workload("selector: {matchLabels: {a: b}},"),
             "it knows apps/v1",
         ),
-        (
-            "other.example/v1 Gadget",
-            String::new(),
-            "CustomResourceDefinition",
-        ),
-    ] {
+    ]
+}
+
+// Proves K37.
+#[test]
+fn objects_that_need_a_server_or_break_a_controller_are_refused() {
+    let case = cluster();
+    for (kind, rest, words) in [refused_manifests(), refused_workloads()].concat() {
         fs::write(case.join("f"), manifest(kind, "shop/new", &rest)).unwrap();
         refused(&case, "boltfs etcd put db f", words);
     }
