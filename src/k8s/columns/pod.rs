@@ -6,7 +6,7 @@ use std::collections::HashSet;
 
 use jiff::Timestamp;
 
-use super::fields::{is_true, number};
+use super::fields::{cell, is_true, number};
 use crate::k8s::node::Node;
 
 /// The state of a Pod.
@@ -114,7 +114,7 @@ fn phase(pod: &Node) -> String {
         return GATED.to_owned();
     }
     match pod.text_at(&["status", "reason"]) {
-        "" => super::cell(pod, &["status", "phase"]),
+        "" => cell(pod, &["status", "phase"]),
         reason => reason.to_owned(),
     }
 }
