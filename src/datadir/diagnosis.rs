@@ -3,6 +3,7 @@
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
+use crate::etcd::is_etcd;
 use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
 use crate::etcd::rebuild::inspect::inspect;
@@ -59,6 +60,10 @@ impl DirectoryFiles {
             .find(|(index, ..)| can_open && *index == snapshot && own < snapshot);
         let database = match (received, &self.database, opened) {
             (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
+            // A failed start leaves a new, empty database in place of a missing one.
+            (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_etcd(&state) => {
+                Err(Fault::no_database(true, snapshot, wal))
+            }
             (None, Some(file), Ok(state)) => Ok((file.clone(), state)),
             (None, Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
             _ => Err(Fault::no_database(self.database.is_some(), snapshot, wal)),
@@ -81,7 +86,7 @@ impl DirectoryFiles {
                 let committed = wal.hard_state.commit.max(applied);
                 diagnosis.members = raft::membership(&Cluster::read(&state), wal, committed);
                 let behind =
-                    (applied < snapshot).then(|| Fault::behind_snapshot(applied, snapshot));
+                    (applied < snapshot).then(|| Fault::behind_snapshot(applied, snapshot, wal));
                 diagnosis.faults.extend(behind);
                 diagnosis
                     .faults

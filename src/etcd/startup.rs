@@ -177,11 +177,15 @@ impl Fault {
 
     /// Describes a database whose `consistent_index` is below the raft snapshot that etcd starts
     /// from.
-    pub fn behind_snapshot(applied: u64, snapshot: u64) -> Fault {
+    pub fn behind_snapshot(applied: u64, snapshot: u64, wal: &Wal<'_>) -> Fault {
         let cause = format!(
             "The database ends at raft index {applied}, but the newest snapshot is at {snapshot}."
         );
-        Fault::new(Symptom::Exits(NO_SNAPSHOT_DB), cause)
+        // etcd does not see a snapshot record that lies behind damage.
+        match wal.damage.iter().all(|damage| damage.is_torn) {
+            true => Fault::new(Symptom::Exits(NO_SNAPSHOT_DB), cause),
+            false => Fault::new(Symptom::MayExit(NO_SNAPSHOT_DB), cause),
+        }
     }
 
     /// Describes a cluster in which too few voting members have ever started, if that is so.

@@ -80,12 +80,15 @@ impl Verdict {
         }))
     }
 
+    /// Describes the behavior of etcd, if there is a fault.
+    fn prediction(&self, path: &Path) -> Option<String> {
+        let first = self.faults.first()?;
+        Some(first.symptom.describe(&path.maybe_quote()))
+    }
+
     /// Returns the prediction, the causes and the advice.
     pub fn text(&self, path: &Path) -> String {
-        let symptom = self
-            .faults
-            .first()
-            .map(|first| first.symptom.describe(&path.maybe_quote()));
+        let symptom = self.prediction(path);
         let causes = self.faults.iter().take(SHOWN_FAULTS);
         let causes = causes.map(|fault| format!("error: {}", fault.cause));
         let more = self.faults.len().checked_sub(SHOWN_FAULTS + 1);
@@ -114,7 +117,7 @@ impl Verdict {
         }
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),
-            "prediction": self.faults.first().map(|first| first.symptom.describe(&path.maybe_quote())),
+            "prediction": self.prediction(path),
             "repair_is_exact": self.is_exact,
         });
     }

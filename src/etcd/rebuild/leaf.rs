@@ -11,7 +11,8 @@ use crate::etcd::mvcc::record::Record;
 /// The evidence that a value is intact, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
-    /// The value covers an overflow page of zeros, which starts at this offset in the value.
+    /// The value has zeros as a stale overflow page leaves them. That page starts at this offset
+    /// in the value.
     ZeroPage(usize),
     /// The value reaches into overflow pages, and valid bytes follow it.
     Overflow,
@@ -60,7 +61,13 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         };
         let value_end = value_at + element.value.len();
         end = Some(value_end);
-        let trust = trust(page, page_size, &record, value_end);
+        let trust = trust(
+            page,
+            page_size,
+            &record,
+            value_end,
+            index + 1 == page.count(),
+        );
         found.push(Found { record, trust });
     }
     let padding = end.filter(|&end| end > page_size && page.overflow() > 0);
@@ -75,7 +82,13 @@ fn is_record_key(element: &Element<'_>) -> bool {
 }
 
 /// Judges a record whose encoding ends at the offset `end` of the run.
-fn trust(page: &Page<'_>, page_size: usize, record: &Record<'_>, end: usize) -> Trust {
+fn trust(
+    page: &Page<'_>,
+    page_size: usize,
+    record: &Record<'_>,
+    end: usize,
+    is_last: bool,
+) -> Trust {
     let value = record.kv.value;
     if end <= page_size || value.is_empty() {
         return Trust::FirstPage;
@@ -90,7 +103,13 @@ fn trust(page: &Page<'_>, page_size: usize, record: &Record<'_>, end: usize) -> 
             .get(start..start + page_size)
             .is_some_and(is_zeros)
     });
-    zeroed.map_or(Trust::Overflow, |start| Trust::ZeroPage(start - at))
+    // The earlier content of a stale last page is longer, which shows in the padding, or shorter.
+    let last_page = (end - 1) / page_size * page_size;
+    let tail = page.bytes().get(end - 2..end).filter(|_| is_last);
+    let zeroed = zeroed.or(tail.is_some_and(is_zeros).then_some(last_page));
+    zeroed.map_or(Trust::Overflow, |start| {
+        Trust::ZeroPage(start.saturating_sub(at))
+    })
 }
 
 fn is_zeros(bytes: &[u8]) -> bool {

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use super::inspect::inspect_root;
 use super::join::{Context, Join};
 use super::key_state::KeyState;
+use super::leaf::Trust;
 use super::report::{Doubt, Report};
 use super::root::{AUTH_BUCKETS, LEASE_BUCKET, Root, SmallBuckets};
 use super::scan::{PageRecords, Removal, Survey};
@@ -83,6 +84,8 @@ impl<'a> Rebuilder<'a> {
     pub fn new(map: &'a Map, tick: &dyn Fn()) -> Rebuilder<'a> {
         let file = RawFile::new(map);
         let mut survey = Survey::of(&file, tick);
+        // The root of a database that etcd has just created shows nothing of the lost one.
+        survey.roots.retain(|root| root.applied > 0);
         survey.roots.truncate(MAX_ROOTS);
         Rebuilder { file, survey }
     }
@@ -98,12 +101,16 @@ impl<'a> Rebuilder<'a> {
         if inspect_root(&self.file, root, wal, &|| {}).is_some() {
             return None;
         }
-        let mut records = Vec::new();
+        let (mut records, mut is_suspect) = (Vec::new(), false);
         let tree = tree::walk(&self.file, root, &mut |leaf| {
             records.extend(leaf.records.iter().map(|found| found.record));
+            is_suspect |= leaf
+                .records
+                .iter()
+                .any(|found| found.trust < Trust::Overflow);
         });
         let buckets = root.small_buckets(&self.file).0;
-        tree.gaps.is_empty().then_some(Content { records, buckets })
+        (tree.gaps.is_empty() && !is_suspect).then_some(Content { records, buckets })
     }
 
     /// Joins the records of all pages with the entries of `wal` up to the index `last`. The result
@@ -142,7 +149,12 @@ impl<'a> Rebuilder<'a> {
         let has_lease = |kv: &KeyValue<'_>| {
             kv.lease == 0 || leases.as_ref().is_none_or(|ids| ids.contains(&kv.lease))
         };
-        let records = live_records(&join, &has_lease, compacted, &mut report);
+        let records = live_records(
+            &join,
+            &has_lease,
+            (compacted, self.file.page_size()),
+            &mut report,
+        );
         if !has_leases {
             report.unproved.push(format!(
                 "bucket lease is lost: leases that are older than the WAL get a TTL of {LOST_TTL} s"
@@ -321,10 +333,10 @@ fn add_lease(buckets: &mut SmallBuckets, id: i64, ttl: i64) {
 fn live_records<'a>(
     join: &Join<'_, 'a>,
     has_lease: &dyn Fn(&KeyValue<'_>) -> bool,
-    compacted: i64,
+    (compacted, page_size): (i64, usize),
     report: &mut Report,
 ) -> Vec<Record<'a>> {
-    let (mut live, mut estimated) = (Vec::new(), 0);
+    let (mut live, mut estimated, mut unverified) = (Vec::new(), 0, 0);
     // An empty key is the placeholder of a revision bump.
     for (&key, state) in join.keys.iter().filter(|(key, _)| !key.is_empty()) {
         let (kv, doubt) = judge(state, compacted);
@@ -339,11 +351,20 @@ fn live_records<'a>(
                     &mut report.from_pages
                 } += 1;
                 estimated += u64::from(!state.has_exact_counters || !state.has_exact_revision());
+                let is_long = kv.value.len() >= page_size;
+                unverified += u64::from(is_long && !state.is_from_wal && state.highest == 0);
                 live.push(kv);
             }
             None if doubt.is_none() => report.deleted.push(key.to_vec()),
             None => {}
         }
+    }
+    if unverified > 0 {
+        let values = plural::subject(unverified, "value");
+        report.unproved.push(format!(
+            "{values} older than the WAL and longer than a page, so a stale overflow page in the \
+             middle would not show"
+        ));
     }
     if estimated > 0 {
         let keys = plural::count(estimated, "key");
