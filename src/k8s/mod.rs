@@ -19,10 +19,12 @@
 //! | [`server_defaults`], [`apply_form`] | add and remove the fields that kube-apiserver sets |
 //! | [`deletion_mark`] | recognizes and removes the mark of an object that is being deleted |
 //! | [`display`], [`columns`] | a stored value as editable text, and back; `kubectl get` tables |
+//! | [`api`] | selectors and tables of the Kubernetes API |
 //!
 //! Invariant: decode(encode(decode(x))) = decode(x). An object that was not edited is never
 //! re-encoded.
 
+pub mod api;
 pub mod apply_form;
 pub mod columns;
 pub mod convert;

@@ -4,6 +4,7 @@
 pub mod defragment;
 pub mod diff;
 pub mod direct;
+pub mod kube_api;
 pub mod redact;
 pub mod repair;
 pub mod restore;

@@ -26,6 +26,7 @@ mod moved_keys;
 mod no_start;
 mod queries;
 mod salvaged;
+mod shell;
 mod store;
 mod undelete;
 mod wal;

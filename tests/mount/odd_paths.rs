@@ -54,6 +54,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("etcd compact", "boltfs etcd compact $db --output $new; boltfs check $new"),
     ("etcd restore", "for run in 1 2; do boltfs etcd restore $db $new --name control-plane-1; done
                       printf 1 | boltfs put $new cluster/note; edited $new"),
+    ("etcd shell", "boltfs etcd shell $db -- true"),
     ("etcd du", "boltfs etcd du $db; boltfs etcd du --json $db | jq ."),
     ("etcd decode", "boltfs etcd get $db -o raw cm/app -n shop >$new; boltfs etcd decode $new"),
     ("etcd encode", "boltfs etcd get $db cm/app -n shop >$new; boltfs etcd encode $new >$other"),

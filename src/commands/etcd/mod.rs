@@ -11,6 +11,7 @@ pub mod log;
 mod not_found;
 pub mod put;
 pub mod restore;
+pub mod shell;
 pub mod status;
 pub mod undelete;
 
@@ -19,6 +20,7 @@ use super::exit::or_trouble;
 super::table::commands!(EtcdCommand {
     Status(status::StatusArgs) or_trouble,
     Get(get::GetArgs) or_trouble,
+    Shell(shell::ShellArgs),
     Log(log::LogArgs) or_trouble,
     Put(put::PutArgs),
     Undelete(undelete::UndeleteArgs) or_trouble,

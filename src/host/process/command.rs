@@ -1,4 +1,4 @@
-//! Runs the user's command of `boltfs DB -- COMMAND`.
+//! Runs the user's command of `boltfs DB -- COMMAND` and of `boltfs etcd shell`.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -68,20 +68,36 @@ impl Running {
         directory: &Path,
         ended: impl FnOnce(ExitStatus) + Send + 'static,
     ) -> io::Result<Running> {
+        Running::start_with(command, &[(MOUNT, Some(directory.as_os_str()))], ended)
+    }
+
+    /// Starts `command` with these environment variables set, or removed if their value is `None`.
+    /// Calls `ended` when it exits.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub fn start_with(
+        command: &[OsString],
+        environment: &[(&str, Option<&OsStr>)],
+        ended: impl FnOnce(ExitStatus) + Send + 'static,
+    ) -> io::Result<Running> {
         // Started through `execute`: a direct child would inherit our blocked signals.
-        let mut child = Command::new(own_program()?)
-            .arg(EXECUTE)
-            .arg(limits::open_files_before())
-            .args(command)
-            .env(MOUNT, directory)
-            .spawn()?;
+        let mut child = Command::new(own_program()?);
+        child.arg(EXECUTE).arg(limits::open_files_before());
+        for (name, value) in environment {
+            match value {
+                Some(value) => child.env(name, value),
+                None => child.env_remove(name),
+            };
+        }
+        let mut child = child.args(command).spawn()?;
         let pid = Pid::from_raw(child.id().cast_signed());
         let wait = move || ended(child.wait().unwrap_or(ExitStatus::from_raw(0x7f00)));
         let waiting = thread::Builder::new()
             .name("command".to_owned())
             .spawn(wait);
         if let Err(e) = waiting {
-            // The mount is about to be removed, so the command must not continue.
+            // The mount or the server is about to end, so the command must not continue.
             let _ = kill(pid, Signal::SIGKILL);
             let _ = nix::sys::wait::waitpid(pid, None);
             return Err(e);

@@ -118,6 +118,11 @@ const TABLE: &[(&str, &str, Expected)] = &[
         "boltfs rm d .etcd/new/3; boltfs etcd undelete d /new/3",
         Serves("d"),
     ),
+    (
+        "etcd shell",
+        "not boltfs etcd shell d -- true",
+        Prints("at revision 6"),
+    ),
     ("etcd du", "boltfs etcd du d", Prints("/new")),
     (
         "etcd put",

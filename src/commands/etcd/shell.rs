@@ -1,0 +1,177 @@
+//! `boltfs etcd shell DB [-- COMMAND…]`: runs kubectl, Helm or a shell against a read-only
+//! Kubernetes API that serves the database.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use os_display::Quotable;
+use tokio::sync::oneshot;
+
+use super::database_args::{DatabaseArgs, index, open_at};
+use crate::commands::args::KeyFileArgs;
+use crate::commands::exit::FAILURE_WITH_COMMAND;
+use crate::datadir::key_files::read_keys;
+use crate::host::failure::{Failure, Result};
+use crate::host::process::command::{Exit, Running};
+use crate::host::process::signals::{self, Interrupt};
+use crate::host::terminal::logging::say;
+use crate::ops::kube_api::handler::Api;
+use crate::ops::kube_api::http::Server;
+use crate::ops::kube_api::kubeconfig::{self, PrivateDirectory, Secret};
+use crate::ops::kube_api::objects::{Objects, roots};
+
+/// Variables that take precedence over the kubeconfig, and would lead a client to another cluster.
+const OVERRIDES: [&str; 3] = ["HELM_KUBEAPISERVER", "HELM_KUBECONTEXT", "HELM_KUBETOKEN"];
+
+/// The startup file of bash. On a control plane node `~/.bashrc` often sets KUBECONFIG, and kubectl
+/// would then talk to the real cluster.
+const BASHRC: &str = r#"[ ! -f ~/.bashrc ] || . ~/.bashrc
+export KUBECONFIG="$BOLTFS_KUBECONFIG"
+PS1="(boltfs) $PS1"
+"#;
+
+/// Run kubectl, Helm or k9s on the database
+///
+/// Serves the Kubernetes objects as a read-only API on 127.0.0.1, and runs COMMAND, or a shell,
+/// with KUBECONFIG set. Only the holder of that kubeconfig gets an answer. The server ends, and the
+/// kubeconfig is removed, when COMMAND exits. Until then etcd cannot start on the database.
+///
+/// Exit status: that of COMMAND; 125 boltfs failed; 126 COMMAND cannot be run; 127 COMMAND was not
+/// found.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: boltfs etcd shell db -- sh -c 'ls -l \"$KUBECONFIG\"'
+
+With kubectl and Helm:
+    boltfs etcd shell /var/lib/etcd -- kubectl describe pod web-0 -n shop
+    boltfs etcd shell backup.db -- helm get values shop"
+)]
+pub struct ShellArgs {
+    #[command(flatten)]
+    file: DatabaseArgs,
+
+    /// Serve this revision
+    #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
+    revision: Option<i64>,
+
+    /// kube-apiserver's --etcd-prefix, if the database holds several clusters
+    #[arg(long, value_name = "PREFIX", hide_short_help = true)]
+    etcd_prefix: Option<String>,
+
+    #[command(flatten)]
+    encryption: KeyFileArgs,
+
+    /// The command and its arguments (default: $SHELL)
+    #[arg(value_name = "COMMAND", last = true)]
+    command: Vec<OsString>,
+}
+
+impl ShellArgs {
+    /// Serves the database while the command runs. Returns the command's exit status, or 125 after
+    /// printing a failure.
+    ///
+    /// # Errors
+    /// Never: the exit status 1 belongs to the command.
+    pub fn run(self) -> Result<u8> {
+        let status = self.open().and_then(|objects| self.serve(objects));
+        Ok(status.unwrap_or_else(|failure| {
+            say(&failure);
+            FAILURE_WITH_COMMAND
+        }))
+    }
+
+    fn open(&self) -> Result<Objects> {
+        let keys = read_keys(&self.encryption.key_files)?;
+        let (snapshot, rebuilt) = open_at(&self.file, self.revision)?;
+        let index = index(&snapshot, self.revision)?;
+        let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
+        let unnamed = rebuilt.as_ref().and_then(|it| it.unnamed(index.revision()));
+        let objects = Objects {
+            snapshot,
+            index,
+            keys,
+            roots,
+            rebuilt,
+        };
+        // Responses repeat these warnings, but Helm and k9s do not show them.
+        for warning in unnamed.into_iter().chain(objects.warnings("")) {
+            log::warn!("{warning}");
+        }
+        Ok(objects)
+    }
+
+    fn serve(&self, objects: Objects) -> Result<u8> {
+        let failed = |what: &'static str, next: &'static str| {
+            move |e: io::Error| Failure::new(format!("cannot {what}: {e}"), next)
+        };
+        let no_socket = failed("listen on 127.0.0.1", "Bring the loopback interface up.");
+        let no_process = failed("start a process", "Check the limits: ulimit -a");
+        signals::survive_limits();
+        // From here on a signal goes to the command, so that the kubeconfig is always removed.
+        let interrupt = Interrupt::listen().map_err(no_process)?;
+        let server = Server::bind().map_err(no_socket)?;
+        let secret = Secret::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
+        let text = kubeconfig::text(server.address().map_err(no_socket)?, &secret);
+        let directory = PrivateDirectory::create(&std::env::temp_dir()).map_err(no_file)?;
+        let config = directory.write("kubeconfig", &text).map_err(no_file)?;
+        let command = match &self.command[..] {
+            [] => self
+                .shell(&directory, objects.index.revision())
+                .map_err(no_file)?,
+            command => command.to_vec(),
+        };
+        // kubectl names its cache after the server's URL, which has the secret.
+        let cache = directory.path().join("cache");
+        let set = [
+            ("KUBECONFIG", &config),
+            ("BOLTFS_KUBECONFIG", &config),
+            ("KUBECACHEDIR", &cache),
+        ];
+        let set = set.map(|(name, path)| (name, Some(path.as_os_str())));
+        let environment = [&set[..], &OVERRIDES.map(|name| (name, None))].concat();
+        let (exited, exit) = oneshot::channel();
+        let ended = move |status| {
+            let _ = exited.send(status);
+        };
+        let running = Running::start_with(&command, &environment, ended).map_err(no_process)?;
+        interrupt.set_handler(move |signal| running.signal(signal));
+        let exit = server.serve_until(Api::new(objects), secret, exit);
+        Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit, false).status))
+    }
+
+    /// Returns the command line of the user's shell, and prints how to use it.
+    fn shell(&self, directory: &PrivateDirectory, revision: i64) -> io::Result<Vec<OsString>> {
+        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
+        let shell = shell.map_or_else(|| PathBuf::from("/bin/sh"), PathBuf::from);
+        let is_bash = Path::file_name(&shell) == Some(OsStr::new("bash"));
+        let mut command = vec![shell.into_os_string()];
+        if is_bash {
+            command.extend(["--rcfile".into(), directory.write("bashrc", BASHRC)?.into()]);
+        }
+        say(&format!(
+            "in this shell, kubectl, helm and k9s read revision {revision} of {}. Leave it (exit, \
+             Ctrl-D) before you start etcd on that database",
+            self.file.database.maybe_quote()
+        ));
+        if !is_bash {
+            say(
+                &"if your shell's startup files set KUBECONFIG, first run: export \
+                  KUBECONFIG=$BOLTFS_KUBECONFIG",
+            );
+        }
+        Ok(command)
+    }
+}
+
+fn no_file(e: io::Error) -> Failure {
+    let parent = std::env::temp_dir();
+    Failure::new(
+        format!(
+            "cannot create the kubeconfig in {}: {e}",
+            parent.maybe_quote()
+        ),
+        "Set TMPDIR to a writable directory, such as /dev/shm.",
+    )
+}

@@ -1,0 +1,393 @@
+//! The cells of the built-in table columns.
+
+use jiff::Timestamp;
+
+use crate::k8s::columns;
+use crate::k8s::node::{Node, Value};
+
+/// The number of hosts or addresses that a cell lists.
+const MAX_LISTED: usize = 3;
+
+/// An object, or a part of one, and the time up to which ages are counted. Paths are member names
+/// joined by dots.
+#[derive(Clone, Copy)]
+pub struct Row<'a> {
+    pub object: &'a Node,
+    pub now: Timestamp,
+}
+
+impl<'a> Row<'a> {
+    fn at(&self, path: &str) -> Option<&'a Node> {
+        let found = path.split('.').try_fold(self.object, Node::get);
+        found.filter(|node| node.value != Value::Null)
+    }
+
+    /// Returns the items of a list.
+    fn items(&self, path: &str) -> impl Iterator<Item = Row<'a>> + use<'a> {
+        let now = self.now;
+        let items = self.at(path).map_or(&[][..], |list| list.items_at(&[]));
+        items.iter().map(move |object| Row { object, now })
+    }
+
+    /// Returns the items of a list of strings.
+    fn texts(&self, path: &str) -> Vec<String> {
+        let texts = self.items(path).filter_map(|item| item.object.as_text());
+        texts.map(str::to_owned).collect()
+    }
+
+    /// Returns the first item of a list that has this `type`.
+    fn of_type(&self, path: &str, wanted: &str) -> Option<Row<'a>> {
+        self.items(path).find(|item| item.text("type") == wanted)
+    }
+
+    fn has_condition(&self, condition: &str) -> bool {
+        let condition = self.of_type("status.conditions", condition);
+        condition.is_some_and(|condition| condition.text("status") == "True")
+    }
+
+    fn annotation(&self, key: &str) -> Option<&'a str> {
+        self.at("metadata.annotations")?.get(key)?.as_text()
+    }
+
+    fn is_terminating(&self) -> bool {
+        self.at("metadata.deletionTimestamp").is_some()
+    }
+
+    /// Formats a scalar. Returns an empty string if there is none.
+    pub fn text(&self, path: &str) -> String {
+        self.or(path, "")
+    }
+
+    /// Formats a scalar. Returns `fallback` if it is missing or empty.
+    pub fn or(&self, path: &str, fallback: &str) -> String {
+        match self.at(path).map(|node| &node.value) {
+            Some(Value::Text(text) | Value::Number(text)) if !text.is_empty() => text.clone(),
+            Some(Value::Bool(value)) => value.to_string(),
+            _ => fallback.to_owned(),
+        }
+    }
+
+    /// Formats two members of a map as `first/second`.
+    pub fn pair(&self, path: &str, first: &str, second: &str) -> String {
+        let pair = |map: &Node| format!("{}/{}", map.text_at(&[first]), map.text_at(&[second]));
+        self.at(path).map(pair).unwrap_or_default()
+    }
+
+    /// Counts the items of a list or the members of a map.
+    pub fn count(&self, path: &str) -> usize {
+        let members = self.at(path).and_then(Node::members);
+        members.map_or_else(|| self.items(path).count(), <[_]>::len)
+    }
+
+    /// Formats the time since a timestamp.
+    pub fn age(&self, path: &str) -> String {
+        self.first_age(&[path])
+    }
+
+    /// Formats the time since the first of these timestamps that is set.
+    pub fn first_age(&self, paths: &[&str]) -> String {
+        let time = paths.iter().find_map(|path| self.at(path)?.as_text());
+        time.map_or("<unknown>".to_owned(), |time| columns::age(time, self.now))
+    }
+
+    /// Formats a map of labels as `a=b,c=d`.
+    pub fn labels(&self, path: &str) -> String {
+        join_sorted(self.equalities(path))
+    }
+
+    /// Formats a `LabelSelector` in the syntax of `kubectl get -l`.
+    pub fn selector(&self, path: &str) -> String {
+        let mut terms = self.equalities(&format!("{path}.matchLabels"));
+        for expression in self.items(&format!("{path}.matchExpressions")) {
+            let (key, mut values) = (expression.text("key"), expression.texts("values"));
+            values.sort();
+            let term = match &*expression.text("operator").to_lowercase() {
+                "exists" => key.clone(),
+                "doesnotexist" => format!("!{key}"),
+                operator => format!("{key} {operator} ({})", values.join(",")),
+            };
+            terms.push((key, term));
+        }
+        or_none(join_sorted(terms))
+    }
+
+    /// Returns each key of a map with its `key=value`.
+    fn equalities(&self, path: &str) -> Vec<(String, String)> {
+        let members = self.at(path).and_then(Node::members).unwrap_or_default();
+        let terms = members.iter().map(|member| {
+            let term = format!("{}={}", member.name, member.node.text_at(&[]));
+            (member.name.clone(), term)
+        });
+        terms.collect()
+    }
+}
+
+/// Joins terms with commas, in the order of their keys.
+fn join_sorted(mut terms: Vec<(String, String)>) -> String {
+    terms.sort_by(|one, other| one.0.cmp(&other.0));
+    join(terms.into_iter().map(|(_, term)| term), ",")
+}
+
+fn join(texts: impl Iterator<Item = String>, separator: &str) -> String {
+    texts.collect::<Vec<_>>().join(separator)
+}
+
+/// Joins the first few of `count` texts with commas, and counts the rest.
+fn abbreviate(texts: &[String], count: usize) -> String {
+    let listed = join(texts.iter().take(MAX_LISTED).cloned(), ",");
+    match count.saturating_sub(MAX_LISTED) {
+        0 => listed,
+        more => format!("{listed} + {more} more..."),
+    }
+}
+
+/// Replaces an empty text with `<none>`.
+pub fn or_none(text: String) -> String {
+    match text.is_empty() {
+        true => "<none>".to_owned(),
+        false => text,
+    }
+}
+
+/// Lists one field of each container in the pod template of a workload.
+pub fn containers(row: &Row<'_>, field: &str) -> String {
+    let of_job = row.items("spec.jobTemplate.spec.template.spec.containers");
+    let all = row.items("spec.template.spec.containers").chain(of_job);
+    join(all.map(|container| container.text(field)), ",")
+}
+
+/// Returns the cell that `boltfs etcd get -o table` has under `header` for a Pod.
+pub fn pod(row: &Row<'_>, header: &str) -> String {
+    let cells = columns::cells(row.object, row.now);
+    let mut cells = columns::headers("Pod").into_iter().zip(cells);
+    let found = cells.find(|(known, _)| *known == header);
+    found.map(|(_, cell)| cell).unwrap_or_default()
+}
+
+pub fn readiness_gates(row: &Row<'_>) -> String {
+    let gates = row.items("spec.readinessGates");
+    let open = gates.filter(|gate| row.has_condition(&gate.text("conditionType")));
+    match row.count("spec.readinessGates") {
+        0 => "<none>".to_owned(),
+        all => format!("{}/{all}", open.count()),
+    }
+}
+
+pub fn job_status(row: &Row<'_>) -> String {
+    let first = |conditions: &[&'static str]| {
+        let mut conditions = conditions.iter().copied();
+        conditions.find(|condition| row.has_condition(condition))
+    };
+    let status = first(&["Complete", "Failed"])
+        .or(row.is_terminating().then_some("Terminating"))
+        .or(first(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
+    status.unwrap_or("Running").to_owned()
+}
+
+pub fn job_completions(row: &Row<'_>) -> String {
+    let succeeded = row.or("status.succeeded", "0");
+    match (
+        &*row.text("spec.completions"),
+        &*row.text("spec.parallelism"),
+    ) {
+        ("", "" | "0" | "1") => format!("{succeeded}/1"),
+        ("", parallelism) => format!("{succeeded}/1 of {parallelism}"),
+        (completions, _) => format!("{succeeded}/{completions}"),
+    }
+}
+
+pub fn job_duration(row: &Row<'_>) -> String {
+    let end = row.text("status.completionTime").parse().unwrap_or(row.now);
+    let start = row.at("status.startTime").and_then(Node::as_text);
+    start
+        .map(|start| columns::age(start, end))
+        .unwrap_or_default()
+}
+
+/// Returns the addresses of the load balancers of a Service or an Ingress, sorted.
+pub fn load_balancers(row: &Row<'_>) -> Vec<String> {
+    let all = row.items("status.loadBalancer.ingress");
+    let mut addresses: Vec<_> = all.map(|one| one.or("ip", &one.text("hostname"))).collect();
+    addresses.sort();
+    addresses.dedup();
+    addresses
+}
+
+pub fn external_ips(row: &Row<'_>) -> String {
+    let external = row.texts("spec.externalIPs");
+    match &*row.text("spec.type") {
+        "ExternalName" => row.text("spec.externalName"),
+        "LoadBalancer" => match [load_balancers(row), external].concat() {
+            all if all.is_empty() => "<pending>".to_owned(),
+            all => all.join(","),
+        },
+        _ => or_none(external.join(",")),
+    }
+}
+
+pub fn service_ports(row: &Row<'_>) -> String {
+    let ports = row.items("spec.ports").map(|port| {
+        let (number, protocol) = (port.text("port"), port.text("protocol"));
+        match &*port.text("nodePort") {
+            "" => format!("{number}/{protocol}"),
+            node_port => format!("{number}:{node_port}/{protocol}"),
+        }
+    });
+    or_none(join(ports, ","))
+}
+
+pub fn endpoints(row: &Row<'_>) -> String {
+    if row.count("subsets") == 0 {
+        return "<none>".to_owned();
+    }
+    let (mut listed, mut count) = (Vec::new(), 0_usize);
+    for subset in row.items("subsets") {
+        let mut ports: Vec<_> = subset
+            .items("ports")
+            .map(|port| port.text("port"))
+            .collect();
+        if ports.is_empty() {
+            ports.push(String::new());
+        }
+        let ips: Vec<_> = subset
+            .items("addresses")
+            .map(|one| one.text("ip"))
+            .collect();
+        count = count.saturating_add(ports.len().saturating_mul(ips.len()));
+        let pairs = ports
+            .iter()
+            .flat_map(|port| ips.iter().map(move |ip| (ip, port)));
+        let pairs = pairs.take(MAX_LISTED - listed.len());
+        listed.extend(pairs.map(|(ip, port)| match (ip, &**port) {
+            (ip, "") => ip.clone(),
+            (ip, port) if ip.contains(':') => format!("[{ip}]:{port}"),
+            (ip, port) => format!("{ip}:{port}"),
+        }));
+    }
+    abbreviate(&listed, count)
+}
+
+pub fn ingress_hosts(row: &Row<'_>) -> String {
+    let hosts = row.items("spec.rules").map(|rule| rule.text("host"));
+    let hosts: Vec<_> = hosts.filter(|host| !host.is_empty()).collect();
+    match hosts.len() {
+        0 => "*".to_owned(),
+        count => abbreviate(&hosts, count),
+    }
+}
+
+pub fn node_status(row: &Row<'_>) -> String {
+    let status = match row.of_type("status.conditions", "Ready") {
+        Some(_) if row.has_condition("Ready") => "Ready",
+        Some(_) => "NotReady",
+        None => "Unknown",
+    };
+    match &*row.text("spec.unschedulable") {
+        "true" => format!("{status},SchedulingDisabled"),
+        _ => status.to_owned(),
+    }
+}
+
+pub fn node_roles(row: &Row<'_>) -> String {
+    let labels = row.at("metadata.labels").and_then(Node::members);
+    let roles = labels
+        .unwrap_or_default()
+        .iter()
+        .filter_map(|label| match &*label.name {
+            "kubernetes.io/role" => label.node.as_text(),
+            name => name.strip_prefix("node-role.kubernetes.io/"),
+        });
+    let mut roles: Vec<_> = roles.filter(|role| !role.is_empty()).collect();
+    roles.sort_unstable();
+    roles.dedup();
+    or_none(roles.join(","))
+}
+
+pub fn node_address(row: &Row<'_>, address_type: &str) -> String {
+    let address = row.of_type("status.addresses", address_type);
+    or_none(address.map(|one| one.text("address")).unwrap_or_default())
+}
+
+pub fn volume_status(row: &Row<'_>) -> String {
+    match row.is_terminating() {
+        true => "Terminating".to_owned(),
+        false => row.text("status.phase"),
+    }
+}
+
+pub fn claim_capacity(row: &Row<'_>) -> String {
+    match row.at("spec.volumeName") {
+        Some(_) => row.or("status.capacity.storage", "0"),
+        None => String::new(),
+    }
+}
+
+pub fn access_modes(row: &Row<'_>, path: &str) -> String {
+    const SHORT: [(&str, &str); 4] = [
+        ("ReadWriteOnce", "RWO"),
+        ("ReadOnlyMany", "ROX"),
+        ("ReadWriteMany", "RWX"),
+        ("ReadWriteOncePod", "RWOP"),
+    ];
+    let modes = row.texts(path);
+    let short = SHORT
+        .iter()
+        .filter(|(long, _)| modes.iter().any(|mode| mode == long));
+    join(short.map(|(_, short)| (*short).to_owned()), ",")
+}
+
+pub fn storage_class(row: &Row<'_>) -> String {
+    let annotated = row.annotation("volume.beta.kubernetes.io/storage-class");
+    annotated.map_or_else(|| row.text("spec.storageClassName"), str::to_owned)
+}
+
+pub fn storage_class_name(row: &Row<'_>) -> String {
+    let name = row.text("metadata.name");
+    match row.annotation("storageclass.kubernetes.io/is-default-class") {
+        Some("true") => format!("{name} (default)"),
+        _ => name,
+    }
+}
+
+pub fn event_object(row: &Row<'_>) -> String {
+    let kind = row.text("involvedObject.kind").to_lowercase();
+    match &*row.text("involvedObject.name") {
+        "" => kind,
+        name => format!("{kind}/{name}"),
+    }
+}
+
+pub fn event_source(row: &Row<'_>) -> String {
+    let component = row.or("source.component", &row.text("reportingComponent"));
+    match &*row.or("source.host", &row.text("reportingInstance")) {
+        "" => component,
+        instance => format!("{component}, {instance}"),
+    }
+}
+
+/// Lists the subjects of a role binding that have this kind.
+pub fn subjects(row: &Row<'_>, kind: &str) -> String {
+    let subjects = row.items("subjects").filter(|one| one.text("kind") == kind);
+    let names = subjects.map(|one| match kind {
+        "ServiceAccount" => format!("{}/{}", one.text("namespace"), one.text("name")),
+        _ => one.text("name"),
+    });
+    join(names, ", ")
+}
+
+pub fn api_service(row: &Row<'_>) -> String {
+    match row.at("spec.service") {
+        Some(_) => row.pair("spec.service", "namespace", "name"),
+        None => "Local".to_owned(),
+    }
+}
+
+pub fn api_service_availability(row: &Row<'_>) -> String {
+    let Some(condition) = row.of_type("status.conditions", "Available") else {
+        return "Unknown".to_owned();
+    };
+    match (condition.text("status"), condition.text("reason")) {
+        (status, reason) if status == "True" || reason.is_empty() => status,
+        (status, reason) => format!("{status} ({reason})"),
+    }
+}

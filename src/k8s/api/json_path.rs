@@ -1,0 +1,152 @@
+//! The subset of Kubernetes' JSONPath that the printer columns of CRDs use: `.a.b`, `.a\.b`,
+//! `['a']`, `[0]`, `[-1]`, `[-1:]`, `[*]`, `[?(@.type=="Ready")]`, `[?(@.a!=1)]` and `[?(@.a)]`.
+
+use crate::k8s::node::{Node, Value};
+
+/// A parsed path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JsonPath(Vec<Step>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Step {
+    Member(String),
+    /// Every item of a list, or every value of a map.
+    All,
+    /// One item. A negative index counts from the end.
+    Item(i64),
+    /// The items from the first index up to the second.
+    Slice(i64, Option<i64>),
+    /// The items that have the path, and whose value there is (true) or is not (false) the text.
+    Filter(JsonPath, Option<(bool, String)>),
+}
+
+impl JsonPath {
+    /// Parses a path. Returns `None` if it is invalid or outside of the subset.
+    pub fn parse(text: &str) -> Option<JsonPath> {
+        let mut rest = text.trim();
+        let mut steps = Vec::new();
+        while !rest.is_empty() {
+            let step;
+            // A filter ends at the first `)]`, so filters cannot nest and the recursion is bounded.
+            (step, rest) = if let Some(filter) = rest.strip_prefix("[?(") {
+                let (filter, rest) = filter.split_once(")]")?;
+                (Step::filter(filter)?, rest)
+            } else if let Some(subscript) = rest.strip_prefix('[') {
+                let (subscript, rest) = subscript.split_once(']')?;
+                (Step::subscript(subscript.trim())?, rest)
+            } else {
+                Step::member(rest.strip_prefix('.')?)?
+            };
+            steps.push(step);
+        }
+        Some(JsonPath(steps))
+    }
+
+    /// Returns the first value that the path selects, which is the one that a table shows.
+    pub fn first<'n>(&self, object: &'n Node) -> Option<&'n Node> {
+        let mut nodes = vec![object];
+        for step in &self.0 {
+            nodes = nodes
+                .into_iter()
+                .flat_map(|node| step.apply(node))
+                .collect();
+        }
+        nodes.first().copied()
+    }
+}
+
+impl Step {
+    /// Parses the name after a dot. Returns the step and the rest of the path.
+    fn member(text: &str) -> Option<(Step, &str)> {
+        let mut is_escaped = false;
+        let end = text.find(|c| {
+            let is_end = !is_escaped && (c == '.' || c == '[');
+            is_escaped = c == '\\' && !is_escaped;
+            is_end
+        });
+        let (name, rest) = text.split_at(end.unwrap_or(text.len()));
+        let is_operator = |c: char| c.is_whitespace() || "<>=!()]".contains(c);
+        match name {
+            "*" => Some((Step::All, rest)),
+            name if name.is_empty() || name.contains(is_operator) => None,
+            name => Some((Step::Member(name.replace('\\', "")), rest)),
+        }
+    }
+
+    fn subscript(text: &str) -> Option<Step> {
+        if let Some(name) = unquote(text) {
+            return Some(Step::Member(name.replace('\\', "")));
+        }
+        let bound = |text: &str| match text {
+            "" => Some(None),
+            text => text.parse().ok().map(Some),
+        };
+        match text.split_once(':') {
+            Some((from, to)) => Some(Step::Slice(bound(from)?.unwrap_or(0), bound(to)?)),
+            None if text == "*" => Some(Step::All),
+            None => text.parse().ok().map(Step::Item),
+        }
+    }
+
+    fn filter(text: &str) -> Option<Step> {
+        let text = text.trim().strip_prefix('@')?;
+        let comparison = [("==", true), ("!=", false)].into_iter();
+        let mut comparison = comparison.filter_map(|(operator, is_equal)| {
+            let (path, value) = text.split_once(operator)?;
+            let value = unquote(value.trim()).unwrap_or(value.trim());
+            Some((path, Some((is_equal, value.to_owned()))))
+        });
+        let (path, comparison) = comparison.next().unwrap_or((text, None));
+        Some(Step::Filter(JsonPath::parse(path)?, comparison))
+    }
+
+    fn apply<'n>(&self, node: &'n Node) -> Vec<&'n Node> {
+        let items = node.items_at(&[]);
+        let position = |index: i64| {
+            let distance = usize::try_from(index.unsigned_abs()).ok()?;
+            match index < 0 {
+                true => items.len().checked_sub(distance),
+                false => Some(distance),
+            }
+        };
+        match self {
+            Step::Member(name) => node.get(name).into_iter().collect(),
+            Step::All => {
+                let members = node.members().unwrap_or_default();
+                items
+                    .iter()
+                    .chain(members.iter().map(|m| &m.node))
+                    .collect()
+            }
+            Step::Item(index) => position(*index)
+                .and_then(|at| items.get(at))
+                .into_iter()
+                .collect(),
+            Step::Slice(from, to) => {
+                let range = position(*from).zip(to.map_or(Some(items.len()), position));
+                let slice = range.and_then(|(from, to)| items.get(from..to));
+                slice.unwrap_or_default().iter().collect()
+            }
+            Step::Filter(path, comparison) => {
+                let is_selected = |item: &&Node| match (path.first(item), comparison) {
+                    (Some(found), Some((is_equal, text))) => equals(found, text) == *is_equal,
+                    (found, _) => found.is_some(),
+                };
+                items.iter().filter(is_selected).collect()
+            }
+        }
+    }
+}
+
+fn unquote(text: &str) -> Option<&str> {
+    let mut quotes = ['\'', '"'].into_iter();
+    quotes.find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
+}
+
+fn equals(node: &Node, text: &str) -> bool {
+    match &node.value {
+        Value::Text(value) | Value::Plain(value) | Value::Number(value) => value == text,
+        Value::Bool(value) => value.to_string() == text,
+        _ => false,
+    }
+}

@@ -1,0 +1,147 @@
+//! Label selectors, as in `kubectl get -l 'app=web,tier in (a,b),!canary'`.
+
+use crate::k8s::node::Node;
+
+/// The characters that end a label key or value.
+const SYMBOLS: [char; 7] = ['=', '!', '<', '>', '(', ')', ','];
+
+/// A parsed label selector. An object matches if it meets all requirements.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LabelSelector(Vec<(String, Requirement)>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Requirement {
+    Exists,
+    Absent,
+    In(Vec<String>),
+    /// Also met by an object without the label.
+    NotIn(Vec<String>),
+    Greater(i64),
+    Less(i64),
+}
+
+/// A syntax error in a label selector.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid label selector: expected {expected} at {rest:?}")]
+pub struct LabelSelectorError {
+    expected: &'static str,
+    rest: String,
+}
+
+impl LabelSelector {
+    /// Parses a selector. An empty one matches every object.
+    ///
+    /// # Errors
+    /// The text is not a label selector.
+    pub fn parse(text: &str) -> Result<LabelSelector, LabelSelectorError> {
+        let mut parser = Parser(text.trim());
+        let mut requirements = Vec::new();
+        while !parser.0.is_empty() {
+            if !requirements.is_empty() && !parser.consume(",") {
+                return Err(parser.expected("a comma"));
+            }
+            requirements.push(parser.requirement()?);
+        }
+        Ok(LabelSelector(requirements))
+    }
+
+    /// Returns true if the labels of `object` meet all requirements.
+    pub fn matches(&self, object: &Node) -> bool {
+        self.0.iter().all(|(key, requirement)| {
+            let label = object.at(&["metadata", "labels", key]);
+            let label = label.and_then(Node::as_text);
+            let is_in = |values: &[String]| values.iter().any(|value| Some(&**value) == label);
+            let number = || label?.parse::<i64>().ok();
+            match requirement {
+                Requirement::Exists => label.is_some(),
+                Requirement::Absent => label.is_none(),
+                Requirement::In(values) => is_in(values),
+                Requirement::NotIn(values) => !is_in(values),
+                Requirement::Greater(bound) => number().is_some_and(|number| number > *bound),
+                Requirement::Less(bound) => number().is_some_and(|number| number < *bound),
+            }
+        })
+    }
+}
+
+/// The unparsed rest of a selector, without leading white space.
+struct Parser<'a>(&'a str);
+
+impl Parser<'_> {
+    fn requirement(&mut self) -> Result<(String, Requirement), LabelSelectorError> {
+        let is_negated = self.consume("!");
+        let key = self.word()?;
+        if key.is_empty() {
+            return Err(self.expected("a label key"));
+        }
+        let requirement = if is_negated {
+            Requirement::Absent
+        } else if self.0.is_empty() || self.0.starts_with(',') {
+            Requirement::Exists
+        } else if self.consume("==") || self.consume("=") {
+            Requirement::In(vec![self.word()?])
+        } else if self.consume("!=") {
+            Requirement::NotIn(vec![self.word()?])
+        } else if self.consume(">") {
+            Requirement::Greater(self.number()?)
+        } else if self.consume("<") {
+            Requirement::Less(self.number()?)
+        } else if self.consume("in") {
+            Requirement::In(self.set()?)
+        } else if self.consume("notin") {
+            Requirement::NotIn(self.set()?)
+        } else {
+            return Err(self.expected("one of =, !=, in, notin, < and >"));
+        };
+        Ok((key, requirement))
+    }
+
+    /// Parses `(a, b)`. As in Kubernetes, `()` holds the empty value.
+    fn set(&mut self) -> Result<Vec<String>, LabelSelectorError> {
+        if !self.consume("(") {
+            return Err(self.expected("an opening parenthesis"));
+        }
+        let mut values = vec![self.word()?];
+        while self.consume(",") {
+            values.push(self.word()?);
+        }
+        match self.consume(")") {
+            true => Ok(values),
+            false => Err(self.expected("a comma or a closing parenthesis")),
+        }
+    }
+
+    fn number(&mut self) -> Result<i64, LabelSelectorError> {
+        let before = Parser(self.0);
+        let number = self.word()?.parse();
+        number.map_err(|_| before.expected("an integer"))
+    }
+
+    /// Parses a key or a value, which may be empty.
+    fn word(&mut self) -> Result<String, LabelSelectorError> {
+        let end = self
+            .0
+            .find(|c: char| c.is_whitespace() || SYMBOLS.contains(&c));
+        let (word, rest) = self.0.split_at(end.unwrap_or(self.0.len()));
+        if !word
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
+        {
+            return Err(self.expected("letters, digits, '-', '_', '.' or '/'"));
+        }
+        self.0 = rest.trim_start();
+        Ok(word.to_owned())
+    }
+
+    /// Consumes `token` if it comes next, and returns true if it did.
+    fn consume(&mut self, token: &str) -> bool {
+        let rest = self.0.strip_prefix(token);
+        self.0 = rest.map_or(self.0, str::trim_start);
+        rest.is_some()
+    }
+
+    fn expected(&self, expected: &'static str) -> LabelSelectorError {
+        let rest = self.0.to_owned();
+        LabelSelectorError { expected, rest }
+    }
+}

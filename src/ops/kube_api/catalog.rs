@@ -1,0 +1,329 @@
+//! The resources that the API serves, and the versions of each.
+//!
+//! kube-apiserver stores an object in one version and converts it on each read. boltfs converts
+//! only between versions that have the same fields. So a resource is offered in the versions that
+//! the cluster served, except for newer ones to which its objects cannot be converted. kubectl then
+//! picks the stored version.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::objects::Objects;
+use crate::etcd::cluster::discovery::Discovery;
+use crate::k8s::api::table::Columns;
+use crate::k8s::convert::{convert, join, rank, split};
+use crate::k8s::node::{Node, Value};
+use crate::k8s::object;
+use crate::k8s::object_key::ObjectKey;
+use crate::k8s::resources::{Resource, directory_of, full_name};
+use crate::k8s::schema::Schema;
+
+/// The resources of `kubectl get all`.
+const ALL: [&str; 10] = [
+    "pods",
+    "replicationcontrollers",
+    "services",
+    "daemonsets",
+    "deployments",
+    "replicasets",
+    "statefulsets",
+    "horizontalpodautoscalers",
+    "cronjobs",
+    "jobs",
+];
+
+/// The group that serves the core group's Events a second time.
+const EVENTS: &str = "events.k8s.io";
+
+/// The fields of a core Event that have another name in [`EVENTS`].
+const EVENT_FIELDS: [(&str, &str); 7] = [
+    ("involvedObject", "regarding"),
+    ("message", "note"),
+    ("source", "deprecatedSource"),
+    ("firstTimestamp", "deprecatedFirstTimestamp"),
+    ("lastTimestamp", "deprecatedLastTimestamp"),
+    ("count", "deprecatedCount"),
+    ("reportingComponent", "reportingController"),
+];
+
+/// A served resource.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// Its names.
+    pub resource: Resource,
+    pub singular: String,
+    pub list_kind: String,
+    pub categories: Vec<String>,
+    pub is_namespaced: bool,
+    /// The prefix of its keys.
+    pub prefix: String,
+    /// The offered versions, each with its table columns.
+    pub versions: BTreeMap<String, Columns>,
+    conversion: Conversion,
+}
+
+/// The way in which an object gets from one version to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Conversion {
+    /// The schema decides whether the other version has the object's fields.
+    BuiltIn,
+    /// Only `apiVersion` changes.
+    Rename,
+    /// Only a webhook in the cluster could convert the object.
+    Webhook,
+}
+
+/// Returns the built-in resources, the custom resources, and any other resource that has objects.
+pub fn read(objects: &Objects) -> Vec<Entry> {
+    let mut served = Discovery::default();
+    for position in objects.range(&objects.prefix("apiregistration.k8s.io/apiservices")) {
+        if let Ok(kv) = objects.stored(position) {
+            served.add(kv.key, kv.value);
+        }
+    }
+    let mut resources = Resource::built_in().to_vec();
+    let events = Resource::of_kind("v1", "Event").cloned();
+    resources.extend(events.map(|events| Resource {
+        group: EVENTS.to_owned(),
+        ..events
+    }));
+    let resources = resources.into_iter();
+    let mut entries: Vec<Entry> = resources.map(|it| built_in(objects, it, &served)).collect();
+    let definitions = objects.prefix("apiextensions.k8s.io/customresourcedefinitions");
+    for position in objects.range(&definitions) {
+        match objects.read(position) {
+            Ok(definition) => entries.extend(custom(objects, &definition)),
+            Err(e) => log::warn!("a CustomResourceDefinition is skipped: {e}"),
+        }
+    }
+    let others = undeclared(objects, &entries);
+    entries.extend(others);
+    entries.retain(|entry| !entry.versions.is_empty());
+    entries
+}
+
+impl Entry {
+    fn new(resource: Resource, prefix: String, is_namespaced: bool) -> Entry {
+        Entry {
+            singular: resource.kind.to_lowercase(),
+            list_kind: format!("{}List", resource.kind),
+            categories: Vec::new(),
+            is_namespaced,
+            prefix,
+            versions: BTreeMap::new(),
+            conversion: Conversion::BuiltIn,
+            resource,
+        }
+    }
+
+    /// Returns the name with the group, as in `deployments.apps`.
+    pub fn full_name(&self) -> String {
+        full_name(&self.resource.name, &self.resource.group)
+    }
+
+    /// Converts a stored object to `api_version`.
+    ///
+    /// # Errors
+    /// The object cannot be converted. The error holds it unchanged.
+    pub fn convert(&self, mut object: Node, api_version: &str) -> Result<Node, Node> {
+        match self.conversion {
+            _ if object.text_at(&["apiVersion"]) == api_version => return Ok(object),
+            Conversion::Webhook => return Err(object),
+            Conversion::Rename => {}
+            Conversion::BuiltIn if self.resource.group == EVENTS => {
+                for (core, renamed) in EVENT_FIELDS {
+                    let field = object.take(core).filter(|it| it.as_text() != Some(""));
+                    field
+                        .into_iter()
+                        .for_each(|field| object.set(renamed, field));
+                }
+                if object.text_at(&["reportingInstance"]).is_empty() {
+                    object.remove(&["reportingInstance"]);
+                }
+            }
+            Conversion::BuiltIn => {
+                return convert(Schema::get(), &object, api_version).ok_or(object);
+            }
+        }
+        object.set("apiVersion", Node::text(api_version));
+        Ok(object)
+    }
+
+    /// Chooses the versions to offer, from those that the cluster `served` and from `samples`, one
+    /// object for each stored version.
+    fn offered(&self, mut served: Vec<String>, samples: &[Node]) -> Vec<String> {
+        let group = &self.resource.group;
+        let fits = |sample: &Node, version: &str| {
+            self.convert(sample.clone(), &join(group, version)).is_ok()
+        };
+        served.sort_by_key(|version| Reverse(rank(version)));
+        let is_usable = |version: &String| samples.iter().any(|sample| fits(sample, version));
+        let unusable = served.iter().position(is_usable).unwrap_or(served.len());
+        let mut offered = served.split_off(if samples.is_empty() { 0 } else { unusable });
+        for sample in samples {
+            let (of, stored) = split(sample.text_at(&["apiVersion"]));
+            if of == group && !offered.first().is_some_and(|best| fits(sample, best)) {
+                offered.push(stored.to_owned());
+            }
+        }
+        // Objects of another group, such as `extensions`, are still listed as they are stored.
+        match offered.is_empty() {
+            true => served,
+            false => offered,
+        }
+    }
+}
+
+/// Returns one object for each version that is stored below `prefix`. Of the objects that are
+/// encrypted or not protobuf only the first is looked at, because each would have to be decoded.
+fn samples(objects: &Objects, prefix: &str) -> Vec<Node> {
+    let mut seen = BTreeSet::new();
+    let is_new = |&position: &usize| {
+        let value = objects.stored(position).map_or(&[][..], |kv| kv.value);
+        seen.insert(
+            object::open(value)
+                .map(|envelope| envelope.api_version)
+                .ok(),
+        )
+    };
+    let positions = objects.range(prefix).filter(is_new);
+    positions
+        .filter_map(|position| objects.read(position).ok())
+        .collect()
+}
+
+fn built_in(objects: &Objects, resource: Resource, discovery: &Discovery) -> Entry {
+    let prefix = objects.prefix(&resource.directory);
+    let is_namespaced = resource.is_namespaced();
+    let mut entry = Entry::new(resource, prefix, is_namespaced);
+    let Resource {
+        name, group, kind, ..
+    } = &entry.resource;
+    if ALL.contains(&&**name) {
+        entry.categories.push("all".to_owned());
+    }
+    // The schema has only the kinds that are stored as protobuf.
+    let is_json = entry.resource.directory.starts_with(&format!("{group}/"));
+    let has_kind =
+        |version: &&str| is_json || Schema::get().kind(&join(group, version), kind).is_some();
+    let served = discovery.served(group, kind).unwrap_or_else(|| vec!["v1"]);
+    let served = served
+        .into_iter()
+        .filter(has_kind)
+        .map(str::to_owned)
+        .collect();
+    let mut offered = entry.offered(served, &samples(objects, &entry.prefix));
+    // Objects that cannot be read must give an error, not an unknown resource.
+    if offered.is_empty() && !objects.range(&entry.prefix).is_empty() && group != EVENTS {
+        offered.push("v1".to_owned());
+    }
+    let versions = offered.into_iter().map(|it| (it, Columns::built_in(kind)));
+    entry.versions = versions.collect();
+    entry
+}
+
+/// Returns the resource that a CRD defines.
+fn custom(objects: &Objects, definition: &Node) -> Option<Entry> {
+    let definition = convert(Schema::get(), definition, "apiextensions.k8s.io/v1")?;
+    let spec = definition.get("spec")?;
+    let name = |name| spec.text_at(&["names", name]).to_owned();
+    let names = |name| {
+        let items = spec.items_at(&["names", name]).iter();
+        items.filter_map(Node::as_text).map(str::to_owned).collect()
+    };
+    let group = spec.get("group")?.as_text()?;
+    let resource = Resource {
+        name: name("plural"),
+        kind: name("kind"),
+        group: group.to_owned(),
+        short: names("shortNames"),
+        directory: format!("{group}/{}", name("plural")),
+    };
+    let prefix = objects.prefix(&resource.directory);
+    let mut entry = Entry::new(resource, prefix, spec.text_at(&["scope"]) != "Cluster");
+    for (field, value) in [
+        (&mut entry.singular, "singular"),
+        (&mut entry.list_kind, "listKind"),
+    ] {
+        if !name(value).is_empty() {
+            *field = name(value);
+        }
+    }
+    entry.categories = names("categories");
+    entry.conversion = match spec.text_at(&["conversion", "strategy"]) {
+        "Webhook" => Conversion::Webhook,
+        _ => Conversion::Rename,
+    };
+    let versions = spec.items_at(&["versions"]);
+    let version_name = |version: &Node| version.text_at(&["name"]).to_owned();
+    let is_served = |it: &&Node| {
+        it.get("served")
+            .is_some_and(|it| it.value == Value::Bool(true))
+    };
+    let served = versions
+        .iter()
+        .filter(is_served)
+        .map(version_name)
+        .collect();
+    for offered in entry.offered(served, &samples(objects, &entry.prefix)) {
+        let version = versions.iter().find(|it| version_name(it) == offered);
+        let columns = version.map(|it| it.items_at(&["additionalPrinterColumns"]));
+        let columns = Columns::custom(columns.unwrap_or_default());
+        entry.versions.insert(offered, columns);
+    }
+    Some(entry)
+}
+
+/// Returns the resources that have objects but are not among the `declared` ones: OpenShift's own
+/// kinds, and custom resources whose CRD is gone. Each is described by its first object.
+fn undeclared(objects: &Objects, declared: &[Entry]) -> Vec<Entry> {
+    let declared: BTreeSet<&str> = declared.iter().map(|entry| &*entry.prefix).collect();
+    let mut entries = Vec::new();
+    for root in &objects.roots {
+        let mut positions = objects.range(root);
+        while let Some(position) = positions.next() {
+            let below = objects.stored(position).ok();
+            let below = below.and_then(|kv| kv.key.get(root.len()..));
+            // `ObjectKey` expects a root of one segment.
+            let key = [b"/-/", below.unwrap_or_default()].concat();
+            let Some(key) = ObjectKey::of(&key) else {
+                continue;
+            };
+            let prefix = format!("{root}{}/", key.directory);
+            positions.start = positions.start.max(objects.range(&prefix).end);
+            if !declared.contains(&*prefix)
+                && let Ok(object) = objects.read(position)
+            {
+                entries.extend(of_object(&object, &key, prefix));
+            }
+        }
+    }
+    entries
+}
+
+/// Describes the resource of an object. Returns `None` for a built-in kind in another directory,
+/// which kube-apiserver uses for itself.
+fn of_object(object: &Node, key: &ObjectKey<'_>, prefix: String) -> Option<Entry> {
+    let (api_version, kind) = (object.text_at(&["apiVersion"]), object.text_at(&["kind"]));
+    let (group, version) = split(api_version);
+    if group.is_empty() || Resource::of_kind(api_version, kind).is_some() {
+        return None;
+    }
+    let guess = directory_of(api_version, kind);
+    let plural = match key.plural_and_group() {
+        (plural, Some(_)) => plural,
+        _ => guess.rsplit('/').next()?,
+    };
+    let resource = Resource {
+        name: plural.to_owned(),
+        kind: kind.to_owned(),
+        group: group.to_owned(),
+        short: Vec::new(),
+        directory: key.directory.to_owned(),
+    };
+    let mut entry = Entry::new(resource, prefix, key.namespace.is_some());
+    entry
+        .versions
+        .insert(version.to_owned(), Columns::custom(&[]));
+    Some(entry)
+}

@@ -1,0 +1,64 @@
+//! The discovery documents, from which kubectl learns the groups, versions and resources. Clients
+//! that prefer aggregated discovery fall back to these.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::catalog::Entry;
+use crate::k8s::convert::{join, rank};
+
+/// Returns the document at a path, or `None` if there is none.
+pub fn document(entries: &[Arc<Entry>], path: &[&str]) -> Option<Value> {
+    match *path {
+        // etcd does not store the release of Kubernetes.
+        ["version"] => Some(json!({"major": "0", "minor": "0", "gitVersion": "v0.0.0+boltfs"})),
+        ["api"] => Some(json!({"kind": "APIVersions", "versions": ["v1"]})),
+        ["apis"] => {
+            // The order resolves ambiguous names: built-in groups come first.
+            let mut names: Vec<&str> = entries.iter().map(|it| &*it.resource.group).collect();
+            let mut seen = HashSet::from([""]);
+            names.retain(|name| seen.insert(name));
+            let groups: Value = names
+                .iter()
+                .filter_map(|name| group(entries, name))
+                .collect();
+            Some(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
+        }
+        ["apis", name] => group(entries, name),
+        ["api", version] => resources(entries, "", version),
+        ["apis", name, version] => resources(entries, name, version),
+        _ => None,
+    }
+}
+
+fn group(entries: &[Arc<Entry>], name: &str) -> Option<Value> {
+    let entries = entries.iter().filter(|entry| entry.resource.group == name);
+    let mut versions: Vec<&String> = entries.flat_map(|entry| entry.versions.keys()).collect();
+    versions.sort_by_key(|version| (Reverse(rank(version)), *version));
+    versions.dedup();
+    let describe = |version| json!({"groupVersion": join(name, version), "version": version});
+    let versions: Vec<Value> = versions
+        .into_iter()
+        .map(|it| describe(it.as_str()))
+        .collect();
+    Some(json!({"kind": "APIGroup", "apiVersion": "v1", "name": name,
+                "preferredVersion": versions.first()?, "versions": versions}))
+}
+
+fn resources(entries: &[Arc<Entry>], group: &str, version: &str) -> Option<Value> {
+    let is_in = |it: &&Arc<Entry>| it.resource.group == group && it.versions.contains_key(version);
+    let resources = entries.iter().filter(is_in).map(|entry| {
+        json!({"name": entry.resource.name, "singularName": entry.singular,
+               "namespaced": entry.is_namespaced, "kind": entry.resource.kind,
+               "verbs": ["get", "list", "watch"], "shortNames": entry.resource.short,
+               "categories": entry.categories})
+    });
+    let resources: Vec<Value> = resources.collect();
+    (!resources.is_empty()).then(|| {
+        json!({"kind": "APIResourceList", "apiVersion": "v1",
+               "groupVersion": join(group, version), "resources": resources})
+    })
+}

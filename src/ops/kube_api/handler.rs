@@ -1,0 +1,289 @@
+//! Answers one authenticated request.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hyper::header::ACCEPT;
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+
+use super::catalog::{self, Entry};
+use super::discovery;
+use super::listing::{Listing, Shape};
+use super::objects::Objects;
+use super::request::{Query, Target, table_version};
+use super::status::Status;
+use crate::k8s::convert::{join, split};
+use crate::k8s::format::json::write;
+use crate::k8s::object;
+use crate::view::visible;
+
+/// The subresources that a kubelet or a pod would answer.
+const LIVE: [&str; 5] = ["log", "exec", "attach", "portforward", "proxy"];
+
+/// The Kubernetes API of one revision.
+pub struct Api {
+    objects: Arc<Objects>,
+    /// Read at the first request: parsing the CRDs must not delay the start.
+    catalog: OnceLock<Vec<Arc<Entry>>>,
+}
+
+/// A response.
+pub(super) struct Reply {
+    pub code: StatusCode,
+    pub content_type: &'static str,
+    /// Messages for the `Warning` header, which kubectl prints.
+    pub warnings: Vec<String>,
+    /// The body, or its first chunk.
+    pub start: String,
+    /// The source of the other chunks.
+    pub rest: Option<Box<Listing>>,
+    /// For a watch, the time for which the response stays open after the last chunk.
+    pub idle: Option<Duration>,
+}
+
+impl Reply {
+    pub fn new(code: StatusCode, body: impl ToString) -> Reply {
+        Reply {
+            code,
+            content_type: "application/json",
+            warnings: Vec::new(),
+            start: body.to_string(),
+            rest: None,
+            idle: None,
+        }
+    }
+
+    /// Starts the response with the first chunk of `listing`.
+    fn of(mut listing: Listing) -> Result<Reply, Status> {
+        let mut reply = Reply::new(StatusCode::OK, "");
+        reply.start = listing.next_chunk()?;
+        reply
+            .warnings
+            .extend(listing.unconverted.iter().map(|stored| {
+                format!(
+                    "some objects are served as {stored}, as stored: boltfs cannot convert them"
+                )
+            }));
+        reply.rest = (!listing.is_finished()).then(|| Box::new(listing));
+        Ok(reply)
+    }
+}
+
+impl From<Status> for Reply {
+    fn from(status: Status) -> Reply {
+        Reply::new(status.code, status.to_json())
+    }
+}
+
+impl Api {
+    /// Creates the API for these objects.
+    pub fn new(objects: Objects) -> Api {
+        Api {
+            objects: Arc::new(objects),
+            catalog: OnceLock::new(),
+        }
+    }
+
+    fn catalog(&self) -> &[Arc<Entry>] {
+        let read = || {
+            catalog::read(&self.objects)
+                .into_iter()
+                .map(Arc::new)
+                .collect()
+        };
+        self.catalog.get_or_init(read)
+    }
+
+    /// Returns true if the answer to a request depends on its body.
+    pub(super) fn needs_body(request: &Parts) -> bool {
+        let path = request.uri.path();
+        request.method == Method::POST
+            && path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+    }
+
+    /// Answers a request. `body` is empty unless [`needs_body`](Self::needs_body) is true.
+    pub(super) fn answer(&self, request: &Parts, body: &[u8]) -> Result<Reply, Status> {
+        if Api::needs_body(request) {
+            return access_review(body);
+        }
+        let segments = request.uri.path().split('/').filter(|it| !it.is_empty());
+        let segments = segments.map(|it| percent_decode_str(it).decode_utf8_lossy());
+        let segments: Vec<_> = segments.collect();
+        let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
+        let target = Target::of(&path);
+        let subresource = target.and_then(|target| target.subresource);
+        if let Some(live) = subresource.filter(|name| LIVE.contains(name)) {
+            return Err(Status::needs_cluster(live));
+        }
+        if request.method != Method::GET && request.method != Method::HEAD {
+            return Err(Status::read_only());
+        }
+        self.objects.verify_intact()?;
+        let Some(target) = target else {
+            return self.document(&path);
+        };
+        let entry = self.entry(&target).ok_or_else(Status::unknown_path)?;
+        let query = Query::parse(request.uri.query().unwrap_or_default());
+        let accept = request.headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+        let table = table_version(accept.unwrap_or_default())?;
+        let mut key = entry.prefix.clone();
+        key.extend(target.namespace.map(|namespace| format!("{namespace}/")));
+        key.extend(target.name);
+        let reply = match target.name {
+            Some(_) => self.get(entry, &target, &key, &query, table),
+            None => self.list(entry, &target, &key, &query, table),
+        };
+        let mut reply = reply.unwrap_or_else(Reply::from);
+        reply.warnings.extend(self.objects.warnings(&key));
+        Ok(reply)
+    }
+
+    /// Answers a path that names no resource.
+    fn document(&self, path: &[&str]) -> Result<Reply, Status> {
+        match path {
+            ["healthz" | "livez" | "readyz"] => Ok(Reply {
+                content_type: "text/plain",
+                ..Reply::new(StatusCode::OK, "ok")
+            }),
+            // kubectl needs the OpenAPI schema before it sends a manifest. With an empty one it
+            // goes on, and prints the refusal of the write.
+            ["openapi", "v3"] => Ok(Reply::new(StatusCode::OK, json!({"paths": {}}))),
+            ["openapi", "v2"] => Ok(Reply {
+                content_type: "application/octet-stream",
+                ..Reply::new(StatusCode::OK, "")
+            }),
+            _ => {
+                let document = discovery::document(self.catalog(), path);
+                Ok(Reply::new(
+                    StatusCode::OK,
+                    document.ok_or_else(Status::unknown_path)?,
+                ))
+            }
+        }
+    }
+
+    fn entry(&self, target: &Target<'_>) -> Option<&Arc<Entry>> {
+        let entry = self.catalog().iter().find(|entry| {
+            (&*entry.resource.group, &*entry.resource.name) == (target.group, target.plural)
+                && entry.versions.contains_key(target.version)
+        })?;
+        let fits_scope = match target.namespace {
+            Some(_) => entry.is_namespaced,
+            None => !entry.is_namespaced || target.name.is_none(),
+        };
+        (fits_scope && matches!(target.subresource, None | Some("status"))).then_some(entry)
+    }
+
+    /// Answers the request for the one object at `key`.
+    fn get(
+        &self,
+        entry: &Arc<Entry>,
+        target: &Target<'_>,
+        key: &str,
+        query: &Query,
+        table: Option<&'static str>,
+    ) -> Result<Reply, Status> {
+        let objects = &self.objects;
+        let name = target.name.unwrap_or_default();
+        let position = objects.index.find(&objects.snapshot, key.as_bytes());
+        let position = position.map_err(|_| {
+            let message = format!("{} {name:?} not found", entry.full_name());
+            Status::new(StatusCode::NOT_FOUND, message)
+        })?;
+        let stored = objects.read(position)?;
+        if table.is_some() {
+            let (one, form) = (position..position + 1, (Shape::List, table));
+            return Reply::of(Listing::new(
+                (objects, entry),
+                target.version,
+                one,
+                query,
+                form,
+            )?);
+        }
+        // A typed client would read another version as an empty object, so this is an error.
+        let object = entry.convert(stored, &join(target.group, target.version));
+        let object = object.map_err(|stored| {
+            let api_version = stored.text_at(&["apiVersion"]);
+            let (group, version) = split(api_version);
+            let scope = target
+                .namespace
+                .map_or(String::new(), |it| format!(" -n {it}"));
+            let command = match group == target.group && entry.versions.contains_key(version) {
+                true => format!(
+                    "kubectl get {}.{version}.{group} {name}{scope}",
+                    target.plural
+                ),
+                false => format!("boltfs etcd get DB {}", visible::key(key.as_bytes())),
+            };
+            let message = format!(
+                "{name:?} is stored as {api_version}, and boltfs cannot convert it to {}. Read it \
+                 as it is stored: {command}",
+                target.version
+            );
+            Status::new(StatusCode::NOT_ACCEPTABLE, message)
+        })?;
+        objects.verify_intact()?;
+        let mut reply = Reply::new(StatusCode::OK, "");
+        write(&mut reply.start, &object);
+        reply.start.push('\n');
+        Ok(reply)
+    }
+
+    /// Answers a list or a watch of the objects whose keys start with `prefix`.
+    fn list(
+        &self,
+        entry: &Arc<Entry>,
+        target: &Target<'_>,
+        prefix: &str,
+        query: &Query,
+        table: Option<&'static str>,
+    ) -> Result<Reply, Status> {
+        let (revision, asked) = (
+            self.objects.index.revision(),
+            query.number("resourceVersion")?,
+        );
+        if query.text("resourceVersionMatch") == "Exact" && asked != Some(revision) {
+            let message = format!("only revision {revision} is served. For another: --revision");
+            return Err(Status::new(StatusCode::GONE, message));
+        }
+        if query.flag("sendInitialEvents") {
+            // Clients then list and watch, as with a server that lacks this feature.
+            let message = "sendInitialEvents is not supported";
+            return Err(Status::new(StatusCode::UNPROCESSABLE_ENTITY, message));
+        }
+        let (shape, positions) = match (query.flag("watch"), asked) {
+            (false, _) => (Shape::List, self.objects.range(prefix)),
+            // Without a revision to continue from, a watch starts with the existing objects.
+            (true, None | Some(0)) => (Shape::Events, self.objects.range(prefix)),
+            (true, Some(_)) => (Shape::Events, 0..0),
+        };
+        let timeout = query
+            .number("timeoutSeconds")?
+            .filter(|&seconds| seconds > 0);
+        let source = (&self.objects, entry);
+        let listing = Listing::new(source, target.version, positions, query, (shape, table))?;
+        let mut reply = Reply::of(listing)?;
+        if shape == Shape::Events {
+            reply.idle = Some(timeout.map_or(Duration::MAX, Duration::from_secs));
+        }
+        Ok(reply)
+    }
+}
+
+/// Answers a SelfSubjectAccessReview, which k9s and `kubectl auth can-i` send: reads are allowed.
+fn access_review(body: &[u8]) -> Result<Reply, Status> {
+    let invalid = || Status::bad_request("the body is not a SelfSubjectAccessReview");
+    let review = object::read(body).ok_or_else(invalid)?;
+    let attributes = ["resourceAttributes", "nonResourceAttributes"].into_iter();
+    let mut attributes = attributes.filter_map(|name| review.at(&["spec", name]));
+    let attributes = attributes.next().ok_or_else(invalid)?;
+    let is_allowed = matches!(attributes.text_at(&["verb"]), "get" | "list" | "watch")
+        && !LIVE.contains(&attributes.text_at(&["subresource"]));
+    let answer = json!({"kind": "SelfSubjectAccessReview", "apiVersion": "authorization.k8s.io/v1",
+                        "metadata": {}, "spec": {}, "status": {"allowed": is_allowed}});
+    Ok(Reply::new(StatusCode::CREATED, answer))
+}

@@ -1,0 +1,22 @@
+//! A read-only Kubernetes API over one revision of an etcd database, for `boltfs etcd shell`.
+//!
+//! | module | contents |
+//! | --- | --- |
+//! | [`kubeconfig`] | the secret of a run, and the private directory that hands it to clients |
+//! | [`http`] | the listener on loopback: authentication, limits, streamed bodies |
+//! | [`handler`], `request`, `status` | the answer to one request; its URL; errors as `Status` |
+//! | `listing` | lists, tables and watch events, in chunks |
+//! | `catalog`, `discovery` | the resources and their versions; the discovery documents |
+//! | [`objects`] | the stored objects, decrypted and decoded |
+//!
+//! One thread serves all connections, and nothing changes while it runs, so there is no lock.
+
+mod catalog;
+mod discovery;
+pub mod handler;
+pub mod http;
+pub mod kubeconfig;
+mod listing;
+pub mod objects;
+mod request;
+mod status;

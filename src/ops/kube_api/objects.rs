@@ -1,0 +1,142 @@
+//! The Kubernetes objects of one revision, decrypted and decoded on demand. Nothing is cached, so
+//! memory does not grow with the number of objects that are served.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::status::Status;
+use crate::bolt::Snapshot;
+use crate::datadir::history::HistoryRange;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::KeyValue;
+use crate::host::failure::{Failure, Result};
+use crate::k8s::api::read_defaults;
+use crate::k8s::encryption::keyring::EncryptionKeys;
+use crate::k8s::node::{Node, Value};
+use crate::k8s::object;
+use crate::k8s::resources::ROOTS;
+use crate::view::visible;
+
+/// The objects of a cluster.
+pub struct Objects {
+    /// The database.
+    pub snapshot: Snapshot,
+    /// Its live keys at the served revision.
+    pub index: Index,
+    /// The keyring for objects that are encrypted at rest.
+    pub keys: Arc<EncryptionKeys>,
+    /// The key prefixes of the cluster, as [`roots`] returns them.
+    pub roots: Vec<String>,
+    /// The revisions that were rebuilt from the WAL, if the served one is among them.
+    pub rebuilt: Option<Arc<HistoryRange>>,
+}
+
+/// Returns the key prefixes under which kube-apiserver stored its objects, each with a trailing
+/// slash. `given` is kube-apiserver's `--etcd-prefix`.
+///
+/// # Errors
+/// The database has no Kubernetes objects there, or has several clusters and none is `given`.
+pub fn roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<Vec<String>> {
+    let has_keys = |root: &String| !index.range(snapshot, root.as_bytes()).is_empty();
+    let mut roots = match given {
+        Some(given) => vec![format!("/{}/", given.trim_matches('/')).replace("//", "/")],
+        None => ROOTS.map(str::to_owned).to_vec(),
+    };
+    roots.retain(has_keys);
+    if roots.is_empty() && given.is_none() {
+        // Every cluster has this namespace.
+        let found = index.iter(snapshot).filter_map(|kv| {
+            let root = kv.key.strip_suffix(b"/namespaces/kube-system")?;
+            let (_, kind) = object::kind_of(kv.value)?;
+            (kind == "Namespace").then(|| format!("{}/", String::from_utf8_lossy(root)))
+        });
+        roots = found.collect::<BTreeSet<_>>().into_iter().collect();
+        if roots.len() > 1 {
+            return Err(Failure::new(
+                format!("the database holds several clusters: {}", roots.join(", ")),
+                "Choose one with --etcd-prefix.",
+            ));
+        }
+    }
+    if roots.is_empty() {
+        let below = given.map_or(String::new(), |given| format!(" below {given}"));
+        let revision = index.revision();
+        return Err(Failure::new(
+            format!("there are no Kubernetes objects{below} at revision {revision}"),
+            "List the keys: boltfs etcd get DB -o keys",
+        ));
+    }
+    Ok(roots)
+}
+
+impl Objects {
+    /// Returns the key prefix of a resource directory, below the first root that has keys in it.
+    pub(super) fn prefix(&self, directory: &str) -> String {
+        let prefixes = || self.roots.iter().map(|root| format!("{root}{directory}/"));
+        let used = prefixes().find(|prefix| !self.range(prefix).is_empty());
+        used.or_else(|| prefixes().next()).unwrap_or_default()
+    }
+
+    /// Returns the positions of the keys that start with `prefix`.
+    pub(super) fn range(&self, prefix: &str) -> Range<usize> {
+        self.index.range(&self.snapshot, prefix.as_bytes())
+    }
+
+    /// Returns the stored key and value at a position of the index.
+    pub(super) fn stored(&self, position: usize) -> Result<KeyValue<'_>, Status> {
+        self.index.get(&self.snapshot, position).ok_or_else(lost)
+    }
+
+    /// Returns the object at a position, in its stored version and with its `resourceVersion`.
+    pub(super) fn read(&self, position: usize) -> Result<Node, Status> {
+        let kv = self.stored(position)?;
+        let key = || visible::key(kv.key);
+        let plaintext = self.keys.decrypt(kv.key, kv.value).map_err(|e| {
+            let advice = e.advice().unwrap_or_default();
+            Status::unreadable(format!("{} is {e}. {advice}", key()).trim_end())
+        })?;
+        let mut object = object::read(&plaintext).ok_or_else(|| {
+            Status::unreadable(format!(
+                "{0} cannot be decoded. Look at it with: boltfs etcd get DB {0} -o raw.",
+                key()
+            ))
+        })?;
+        if object.get("metadata").and_then(Node::members).is_none() {
+            object.set("metadata", Node::new(Value::Map(Vec::new())));
+        }
+        if let Some(metadata) = object.get_mut("metadata") {
+            metadata.set("resourceVersion", Node::text(kv.mod_revision.to_string()));
+        }
+        read_defaults::apply(&mut object);
+        Ok(object)
+    }
+
+    /// Fails if the file has lost bytes since it was opened: the memory map shows zeros there.
+    pub(super) fn verify_intact(&self) -> Result<(), Status> {
+        match self.snapshot.map().has_lost_since(0) {
+            true => Err(lost()),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the reasons why the keys that start with `prefix` may be incomplete or stale.
+    pub fn warnings(&self, prefix: &str) -> Vec<String> {
+        let damage = (self.index.damaged() > 0).then(|| {
+            "some of etcd's records cannot be read: objects may be missing, or show an earlier \
+             state. See what is damaged: boltfs check DB"
+                .to_owned()
+        });
+        let is_asked = |key: &[u8]| key.starts_with(prefix.as_bytes());
+        let rebuilt = self.rebuilt.as_ref();
+        let unknown = rebuilt.and_then(|range| range.unknown(self.index.revision(), is_asked));
+        damage.into_iter().chain(unknown).collect()
+    }
+}
+
+fn lost() -> Status {
+    Status::unreadable(
+        "the database file was truncated, or its disk has failed, while it was being served. Look \
+         for damage: boltfs check DB",
+    )
+}

@@ -1,0 +1,205 @@
+//! kubectl prints the same through `boltfs etcd shell` as from the kube-apiserver that wrote the
+//! database.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde_json::Value;
+
+use super::server::{ApiServer, await_widgets, start_new};
+use super::{CHANGING, KINDS, OBJECTS, known_to, resources};
+use crate::common::TempDir;
+use crate::common::process::{PATIENCE, wait_until};
+
+/// Objects with labels, events and printer columns.
+const MORE: &str = include_str!("shell.yaml");
+
+const DIAL: &str = r#"
+apiVersion: example.com/v1
+kind: Dial
+metadata: {name: one, namespace: shop, labels: {app.kubernetes.io/name: dial}}
+spec: {size: 3, ratio: 1.5, "on": true, hosts: [a, b], since: "2020-01-01T00:00:00Z"}
+status: {conditions: [{type: Synced, status: "False"}, {type: Ready, status: "True"}]}
+"#;
+
+/// The kinds that have the columns of kube-apiserver 1.34.
+const TABLES: &str = "po,deploy,rs,rc,sts,ds,job,cj,svc,ep,ing,netpol,no,ns,secret,cm,sa,pv,pvc,sc,\
+    ev,rolebinding,clusterrolebinding,validatingwebhookconfiguration,pdb";
+
+/// Arguments of kubectl whose output is the same with every release.
+const COMMANDS: [&str; 14] = [
+    "describe -n shop po,deploy,sts,ds,job,svc,secret,cm,sa,pvc,netpol,quota,rolebinding,dials",
+    "describe ns/shop pv/pv-1 sc/slow clusterrole/reader no/node-1",
+    "get -A dials -o wide --show-labels",
+    "get -n shop dials.v1beta1.example.com one",
+    "get -n shop widgets",
+    "get -A all -o name",
+    "get -A cm -o name -l 'tier in (a,b),app!=db'",
+    "get -A cm -o name -l 'tier,!app'",
+    "get -A cm -o name -l 'rank>5'",
+    "get clusterroles -o name --chunk-size=7",
+    "get -A po -o name --field-selector spec.nodeName=node-1,status.phase!=Running",
+    "get no -o name --field-selector spec.unschedulable=false",
+    "get -n shop cm app -o 'jsonpath={.data}{.metadata.resourceVersion}'",
+    "get -n shop deploy none 2>&1 || echo failed",
+];
+
+/// Commands that must fail through the shell, and words of their message.
+const REFUSED: [(&str, &str); 8] = [
+    ("delete -n shop cm app", "is read-only"),
+    ("label -n shop cm app a=b", "is read-only"),
+    ("create -n shop cm new", "is read-only"),
+    ("apply -f dial.yaml", "is read-only"),
+    ("apply --server-side -f dial.yaml", "is read-only"),
+    ("scale -n shop deploy web --replicas=1", "is read-only"),
+    (
+        "cordon node-1 2>&1 | grep error >&2 && false",
+        "is read-only",
+    ),
+    ("logs -n shop stuck -c c", "needs a running cluster"),
+];
+
+/// Returns the words of each line, with every age (`5s`, `3m20s`, `6y`) replaced.
+fn without_ages(text: &str) -> Vec<String> {
+    let is_age = |word: &str| {
+        let word = word.trim_matches(['(', ')']);
+        word.starts_with(|c: char| c.is_ascii_digit())
+            && word.ends_with(['s', 'm', 'h', 'd', 'y'])
+            && word.chars().all(|c| c.is_ascii_digit() || "smhdy".contains(c))
+            // `500m` is a quantity: no object is that old.
+            && !(word.ends_with("00m"))
+    };
+    let line = |line: &str| {
+        let words = line
+            .split_whitespace()
+            .map(|word| if is_age(word) { "AGE" } else { word });
+        words.collect::<Vec<_>>().join(" ")
+    };
+    text.lines().map(line).collect()
+}
+
+/// Returns the objects of a list by their path, without the fields that depend on the request.
+fn by_path(list: &str) -> BTreeMap<String, Value> {
+    let mut list: Value = serde_json::from_str(list).expect("JSON");
+    let objects = list["items"].as_array_mut().expect("a list").drain(..);
+    let objects = objects.map(|mut object| {
+        // Releases before 1.20 derive it from the URL.
+        object["metadata"]
+            .as_object_mut()
+            .expect("metadata")
+            .remove("selfLink");
+        // The schema has fields of later releases, and an empty struct is never omitted.
+        if object["status"] == serde_json::json!({}) {
+            object.as_object_mut().expect("an object").remove("status");
+        }
+        // A CRD is stored as v1beta1, which spells out the default of v1.
+        if object["spec"]["preserveUnknownFields"] == false {
+            object["spec"]
+                .as_object_mut()
+                .expect("a spec")
+                .remove("preserveUnknownFields");
+        }
+        let metadata = &object["metadata"];
+        (
+            format!(
+                "{}/{}/{}",
+                object["kind"], metadata["namespace"], metadata["name"]
+            ),
+            object,
+        )
+    });
+    objects.collect()
+}
+
+fn fill(server: &ApiServer) {
+    let resources = resources(server);
+    server
+        .with_stream(&["create"], &known_to(&resources, OBJECTS))
+        .expect_success();
+    server.with_stream(&["create"], MORE).expect_success();
+    await_widgets(server);
+    wait_until("the server has dials", PATIENCE, || {
+        server.kubectl(&["get", "dials"]).is_success()
+    });
+    let validate = format!("--validate={}", server.minor >= 34);
+    let kinds = known_to(&resources, KINDS) + "\n---" + DIAL;
+    server
+        .with_stream(&["create", &validate], &kinds)
+        .expect_success();
+    // `describe` finds the events of an object by its UID.
+    let pod = server.object("/api/v1/namespaces/shop/pods/stuck");
+    let event = format!(
+        "{{apiVersion: v1, kind: Event, metadata: {{name: stuck.1, namespace: shop}}, \
+         type: Warning, reason: BackOff, message: it crashes, count: 3, \
+         source: {{component: kubelet, host: a}}, \
+         firstTimestamp: '2020-01-01T00:00:00Z', lastTimestamp: '2020-01-02T00:00:00Z', \
+         involvedObject: {{kind: Pod, namespace: shop, name: stuck, uid: {}}}}}",
+        pod["metadata"]["uid"]
+    );
+    server
+        .with_stream(&["create"], &format!("---\n{event}"))
+        .expect_success();
+}
+
+// Proves K50, K53.
+#[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn kubectl_prints_the_same_through_the_shell() {
+    let dir = TempDir::new("apiserver-shell");
+    let server = start_new(&dir, "real");
+    fill(&server);
+    // With their versions: the database does not record which kinds a version of a group had.
+    let kinds = resources(&server).into_iter();
+    let kinds = kinds.filter(|(_, _, name)| !CHANGING.contains(&&**name));
+    let kinds = kinds.map(|(version, _, name)| match version.split_once('/') {
+        Some((group, version)) => format!("{name}.{version}.{group}"),
+        None => name,
+    });
+    let kinds = kinds.collect::<Vec<_>>().join(",");
+    let everything = format!("get -A -o json --show-managed-fields {kinds}");
+    let mut commands = vec![everything];
+    commands.extend(COMMANDS.map(str::to_owned));
+    if server.minor == 34 {
+        commands.push(format!("get -A -o wide {TABLES}"));
+        commands.push("get -n shop po,deploy,svc".to_owned());
+        commands.push("describe -n shop ing,hpa,cj,pdb".to_owned());
+        commands.push("get -n shop events.events.k8s.io -o yaml".to_owned());
+        commands.push("events -n shop".to_owned());
+    }
+    let lines = commands.iter().enumerate();
+    let lines = lines.map(|(n, command)| format!("{{ kubectl {command}; }} >$1.{n}\n"));
+    fs::write(dir.join("ask"), lines.collect::<String>()).unwrap();
+    let typed = |line: &str| server.typed(dir.path(), line);
+    typed("bash -e ask real && etcdctl snapshot save db").expect_success();
+    typed("boltfs etcd shell db -- bash -e ask shell").expect_success();
+
+    let output = |who: &str, n: usize| fs::read_to_string(dir.join(&format!("{who}.{n}"))).unwrap();
+    let (real, shell) = (by_path(&output("real", 0)), by_path(&output("shell", 0)));
+    assert!(
+        real.keys().eq(shell.keys()) && real.len() > 150,
+        "{:?}",
+        shell.keys()
+    );
+    for (path, object) in &real {
+        assert_eq!(&shell[path], object, "{path}");
+    }
+    println!("{} objects are equal", real.len());
+    for (n, command) in commands.iter().enumerate().skip(1) {
+        let (real, shell) = (
+            without_ages(&output("real", n)),
+            without_ages(&output("shell", n)),
+        );
+        let first = real.iter().zip(&shell).find(|(real, shell)| real != shell);
+        assert!(
+            real == shell && !real.is_empty(),
+            "kubectl {command}: {first:#?}"
+        );
+    }
+    assert!(output("shell", 1).contains("it crashes"));
+
+    fs::write(dir.join("dial.yaml"), DIAL.replace("size: 3", "size: 4")).unwrap();
+    for (command, words) in REFUSED {
+        let refused = typed(&format!("boltfs etcd shell db -- kubectl {command}")).expect_failure();
+        assert!(refused.stderr.contains(words), "{refused}");
+    }
+}

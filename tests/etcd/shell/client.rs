@@ -1,0 +1,213 @@
+//! A running `boltfs etcd shell`, and an HTTP client for it.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::Value;
+
+use crate::common::mount::BOLTFS;
+use crate::common::process::PATIENCE;
+
+/// The `Accept` header of `kubectl get`.
+pub const TABLE: &str = "Accept: application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
+
+/// A shell whose command runs until its standard input is closed.
+pub struct Shell {
+    pub child: Child,
+    pub kubeconfig: PathBuf,
+    /// `127.0.0.1:PORT`
+    pub address: String,
+    /// `USER:PASSWORD`
+    pub credentials: String,
+}
+
+/// A response whose body is still to be read.
+pub struct Response {
+    pub code: u16,
+    /// The header lines, in lower case.
+    pub headers: String,
+    reader: BufReader<TcpStream>,
+}
+
+impl Shell {
+    /// Starts `boltfs etcd shell`, and reads its kubeconfig.
+    #[track_caller]
+    pub fn start(database: &Path, options: &[&str]) -> Shell {
+        let mut child = Command::new(BOLTFS)
+            .args(["etcd", "shell"])
+            .arg(database)
+            .args(options)
+            .args(["--", "sh", "-c", "echo \"$KUBECONFIG\"; exec cat"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("boltfs runs");
+        let mut line = String::new();
+        let stdout = child.stdout.as_mut().expect("a pipe");
+        BufReader::new(stdout).read_line(&mut line).unwrap();
+        assert!(!line.is_empty(), "{:?}", child.wait_with_output());
+        let kubeconfig = PathBuf::from(line.trim_end());
+        let text = fs::read_to_string(&kubeconfig).unwrap();
+        let url = text
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("server: http://"));
+        let (credentials, address) = url.and_then(|url| url.split_once('@')).expect("a URL");
+        Shell {
+            child,
+            address: address.to_owned(),
+            credentials: credentials.to_owned(),
+            kubeconfig,
+        }
+    }
+
+    /// Returns the header that Go's HTTP client derives from the URL.
+    pub fn authorization(&self) -> String {
+        basic(&self.credentials)
+    }
+
+    /// Sends a request with exactly these headers, and reads the head of the response.
+    #[track_caller]
+    pub fn send(&self, request: &str, headers: &[&str], body: &[u8]) -> Response {
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
+        let head = format!("{request} HTTP/1.1\r\nHost: here\r\n{headers}\r\n");
+        // The server may answer and close before it has read everything.
+        let _ = stream.write_all(&[head.as_bytes(), body].concat());
+        let mut reader = BufReader::new(stream);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert!(reader.read_line(&mut head).unwrap() > 0, "{head}");
+        }
+        Response {
+            code: head[9..12].parse().expect("a status"),
+            headers: head.to_lowercase(),
+            reader,
+        }
+    }
+
+    /// Sends an authenticated request with a body.
+    #[track_caller]
+    pub fn write(&self, request: &str, body: &[u8]) -> Response {
+        let length = format!("Content-Length: {}", body.len());
+        self.send(request, &[&self.authorization(), &length], body)
+    }
+
+    /// Sends an authenticated GET with more headers.
+    #[track_caller]
+    pub fn request(&self, path: &str, headers: &[&str]) -> Response {
+        let authorization = self.authorization();
+        self.send(
+            &format!("GET {path}"),
+            &[&[&*authorization], headers].concat(),
+            b"",
+        )
+    }
+
+    /// Returns the document at `path`.
+    #[track_caller]
+    pub fn get(&self, path: &str) -> Value {
+        self.request(path, &[]).expect(200)
+    }
+
+    /// Returns the message of the error that `path` gives.
+    #[track_caller]
+    pub fn error(&self, path: &str, code: u16) -> String {
+        self.request(path, &[]).message(code)
+    }
+
+    /// Returns the names of the objects of a list.
+    #[track_caller]
+    pub fn names(&self, path: &str) -> Vec<String> {
+        names(&self.get(path))
+    }
+
+    /// Ends the command. Returns the exit status and the standard error of boltfs.
+    pub fn end(mut self) -> (Option<i32>, String) {
+        drop(self.child.stdin.take());
+        let mut stderr = String::new();
+        let pipe = self.child.stderr.as_mut().expect("a pipe");
+        pipe.read_to_string(&mut stderr).unwrap();
+        (self.child.wait().unwrap().code(), stderr)
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        // `wait` closes standard input first.
+        let _ = self.child.wait();
+    }
+}
+
+/// Returns the `Authorization` header for `USER:PASSWORD`.
+pub fn basic(credentials: &str) -> String {
+    format!("Authorization: Basic {}", BASE64.encode(credentials))
+}
+
+/// Returns the names of the objects of a list.
+#[track_caller]
+pub fn names(list: &Value) -> Vec<String> {
+    let items = list["items"].as_array().expect("a list").iter();
+    items
+        .map(|item| item["metadata"]["name"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+impl Response {
+    /// Reads one chunk. The last chunk is empty. Returns `None` if the connection ends before it.
+    pub fn chunk(&mut self) -> Option<Vec<u8>> {
+        let mut line = String::new();
+        self.reader.read_line(&mut line).ok()?;
+        let len = usize::from_str_radix(line.trim_end(), 16).ok()?;
+        let mut chunk = vec![0; len + 2];
+        self.reader.read_exact(&mut chunk).ok()?;
+        chunk.truncate(len);
+        Some(chunk)
+    }
+
+    /// Reads the whole body. Returns `None` if the connection ends before it is complete.
+    pub fn body(&mut self) -> Option<Vec<u8>> {
+        let mut lines = self.headers.lines();
+        if let Some(len) = lines.find_map(|line| line.strip_prefix("content-length: ")) {
+            let mut body = vec![0; len.parse().expect("a number")];
+            return self.reader.read_exact(&mut body).ok().map(|()| body);
+        }
+        let mut body = Vec::new();
+        loop {
+            match self.chunk()? {
+                chunk if chunk.is_empty() => return Some(body),
+                chunk => body.extend(chunk),
+            }
+        }
+    }
+
+    /// Returns true if the server closes the connection without sending more.
+    pub fn is_closed(&mut self) -> bool {
+        matches!(self.reader.read(&mut [0]), Ok(0))
+    }
+
+    /// Returns the body as JSON, after checking the HTTP status.
+    #[track_caller]
+    pub fn expect(mut self, code: u16) -> Value {
+        let body = self.body().expect("a complete body");
+        assert_eq!(self.code, code, "{}", String::from_utf8_lossy(&body));
+        serde_json::from_slice(&body).expect("JSON")
+    }
+
+    /// Returns the message of a `Status`, after checking the HTTP status.
+    #[track_caller]
+    pub fn message(self, code: u16) -> String {
+        let status = self.expect(code);
+        assert_eq!(
+            (&status["kind"], &status["code"]),
+            (&"Status".into(), &code.into())
+        );
+        status["message"].as_str().expect("a message").to_owned()
+    }
+}

@@ -1,0 +1,73 @@
+//! `boltfs etcd shell`, with plain HTTP as its client. `apiserver/shell.rs` has the tests with
+//! kubectl.
+
+mod client;
+mod lifecycle;
+mod reads;
+mod selectors;
+mod versions;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use boltfs::k8s::display;
+use boltfs::k8s::object;
+use boltfs::k8s::schema::Schema;
+
+use crate::common::etcd::etcdctl;
+use crate::common::{Etcd, TempDir};
+
+/// Copies the sample database, which a real kube-apiserver has written.
+fn sample(dir: &TempDir) -> PathBuf {
+    let file = dir.join("db");
+    fs::copy(example("cluster.db"), &file).unwrap();
+    file
+}
+
+fn example(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("examples")
+        .join(name)
+}
+
+/// Encodes YAML as kube-apiserver stores the object.
+#[track_caller]
+fn stored(yaml: &str) -> Vec<u8> {
+    object::encode(Schema::get(), &display::read(yaml).unwrap(), None).unwrap()
+}
+
+/// Stores a value in a running etcd.
+#[track_caller]
+fn put(etcd: &Etcd, key: &str, value: &[u8]) {
+    let file = etcd.data.with_extension("value");
+    fs::write(&file, value).unwrap();
+    let mut command = etcdctl();
+    command.args([
+        "--endpoints",
+        etcd.client(),
+        "--command-timeout=60s",
+        "put",
+        key,
+    ]);
+    let output = command.stdin(File::open(&file).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Returns the data directory of a killed etcd that has these keys below `/registry/`.
+#[track_caller]
+fn database(dir: &TempDir, values: &[(&str, Vec<u8>)]) -> PathBuf {
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for (key, value) in values {
+        put(&etcd, &format!("/registry/{key}"), value);
+    }
+    etcd.kill();
+    dir.join("data")
+}
+
+/// Returns a stored ConfigMap of the namespace `shop`.
+fn config_map(name: &str, value: &str) -> Vec<u8> {
+    stored(&format!(
+        "{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, namespace: shop}}, \
+         data: {{a: '{value}'}}}}"
+    ))
+}
