@@ -5,7 +5,9 @@ use crate::k8s::node::{Node, Value};
 /// Adjusts a stored object to what kube-apiserver returns for it.
 pub fn apply(object: &mut Node) -> Option<()> {
     match (object.text_at(&["apiVersion"]), object.text_at(&["kind"])) {
-        ("v1", "PersistentVolumeClaim") if object.text_at(&["status", "phase"]).is_empty() => {
+        ("v1", "PersistentVolume" | "PersistentVolumeClaim")
+            if object.text_at(&["status", "phase"]).is_empty() =>
+        {
             object
                 .get_mut("status")?
                 .set("phase", Node::text("Pending"));

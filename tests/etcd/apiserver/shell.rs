@@ -78,9 +78,22 @@ fn without_ages(text: &str) -> Vec<String> {
     text.lines().map(line).collect()
 }
 
+/// Removes every `creationTimestamp: null`, which releases before 1.34 print in templates.
+fn remove_null_times(value: &mut Value) {
+    match value {
+        Value::Object(members) => {
+            members.retain(|name, value| name != "creationTimestamp" || !value.is_null());
+            members.values_mut().for_each(remove_null_times);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_null_times),
+        _ => {}
+    }
+}
+
 /// Returns the objects of a list by their path, without the fields that depend on the request.
 fn by_path(list: &str) -> BTreeMap<String, Value> {
     let mut list: Value = serde_json::from_str(list).expect("JSON");
+    remove_null_times(&mut list);
     let objects = list["items"].as_array_mut().expect("a list").drain(..);
     let objects = objects.map(|mut object| {
         // Releases before 1.20 derive it from the URL.
@@ -116,7 +129,9 @@ fn fill(server: &ApiServer) {
     server
         .with_stream(&["create"], &known_to(&resources, OBJECTS))
         .expect_success();
-    server.with_stream(&["create"], MORE).expect_success();
+    server
+        .with_stream(&["create", "--validate=false"], MORE)
+        .expect_success();
     await_widgets(server);
     wait_until("the server has dials", PATIENCE, || {
         server.kubectl(&["get", "dials"]).is_success()
@@ -141,7 +156,7 @@ fn fill(server: &ApiServer) {
         .expect_success();
 }
 
-// Proves K50, K53.
+// Proves K40, K43.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn kubectl_prints_the_same_through_the_shell() {
@@ -152,6 +167,8 @@ fn kubectl_prints_the_same_through_the_shell() {
     let kinds = resources(&server).into_iter();
     let kinds = kinds.filter(|(_, _, name)| !CHANGING.contains(&&**name));
     let kinds = kinds.map(|(version, _, name)| match version.split_once('/') {
+        // Older releases store v1, which boltfs does not convert.
+        Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),
         Some((group, version)) => format!("{name}.{version}.{group}"),
         None => name,
     });
