@@ -17,7 +17,7 @@ fn case() -> Case {
     })
 }
 
-// Proves K41.
+// Proves K47.
 #[test]
 fn a_request_without_the_secret_of_this_run_gets_nothing() {
     let dir = TempDir::new("shell-secret");
@@ -69,7 +69,7 @@ fn a_request_without_the_secret_of_this_run_gets_nothing() {
     assert!(!stderr.contains(&secret));
 }
 
-// Proves K41.
+// Proves K47.
 #[test]
 fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     let dir = TempDir::new("shell-limits");
@@ -95,7 +95,7 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     shell.get("/version");
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn every_write_is_refused_and_the_database_stays_as_it_was() {
     let dir = TempDir::new("shell-writes");
@@ -147,7 +147,7 @@ fn every_write_is_refused_and_the_database_stays_as_it_was() {
     assert!(fs::read(&file).unwrap() == before);
 }
 
-// Proves K41.
+// Proves K47.
 #[test]
 fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     let dir = TempDir::new("shell-end");
@@ -171,7 +171,7 @@ fn the_private_kubeconfig_and_open_watches_end_with_the_command() {
     }
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn the_exit_status_is_that_of_the_command_or_125() {
     let case = case();
@@ -211,7 +211,7 @@ fn the_exit_status_is_that_of_the_command_or_125() {
     assert_eq!(shell("db -- flock --nonblock -E 9 db true").code(), Some(9));
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     let case = case();
@@ -231,7 +231,7 @@ fn neither_bashrc_nor_helms_variables_lead_to_the_real_cluster() {
     assert!(output.stderr.contains("read revision"), "{output}");
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
     let case = Case::with(|_| {});

@@ -11,7 +11,7 @@ use crate::store::{served, unpack};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     let dir = TempDir::new("shell-all");
@@ -62,7 +62,7 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
     );
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
     let dir = TempDir::new("shell-pages");
@@ -122,7 +122,7 @@ fn pages_add_up_to_the_list_and_bad_parameters_are_named() {
         .message(406);
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     let dir = TempDir::new("shell-watch");
@@ -151,7 +151,7 @@ fn a_watch_sends_the_existing_objects_unless_it_continues_a_list() {
     assert_eq!(shell.request(&longest, &[]).code, 200);
 }
 
-// Proves K42.
+// Proves K48.
 #[test]
 fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
     let dir = TempDir::new("shell-encrypted");
@@ -173,7 +173,7 @@ fn an_encrypted_secret_needs_the_key_file_and_fails_its_list_without() {
     assert!(shell.get(secret)["data"]["password"].is_string());
 }
 
-// Proves K42.
+// Proves K48.
 #[test]
 fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     let dir = TempDir::new("shell-stream");
@@ -220,7 +220,7 @@ fn a_long_list_is_streamed_and_never_ends_as_if_it_were_complete() {
     );
 }
 
-// Proves K42.
+// Proves K48.
 #[test]
 fn a_file_that_is_truncated_meanwhile_gives_errors_and_no_empty_lists() {
     let dir = TempDir::new("shell-truncated");
@@ -238,7 +238,7 @@ fn a_file_that_is_truncated_meanwhile_gives_errors_and_no_empty_lists() {
     }
 }
 
-// Proves K40.
+// Proves K46.
 #[test]
 fn a_compacted_revision_is_served_from_the_wal_with_etcds_resource_versions() {
     let dir = TempDir::new("shell-revision");

@@ -22,7 +22,7 @@ fn versions(shell: &Shell, group: &str) -> Vec<Value> {
     versions.map(|version| version["version"].clone()).collect()
 }
 
-// Proves K43.
+// Proves K49.
 #[test]
 fn a_built_in_object_is_converted_only_if_no_field_is_lost() {
     let dir = TempDir::new("shell-versions");
@@ -118,7 +118,7 @@ fn custom(kind: &str) -> Vec<u8> {
     ))
 }
 
-// Proves K43.
+// Proves K49.
 #[test]
 fn custom_resources_have_the_names_versions_and_columns_of_their_crd() {
     let dir = TempDir::new("shell-custom");
