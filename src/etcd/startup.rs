@@ -259,6 +259,7 @@ fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
             Symptom::Exits(&["cannot use none as id"])
         }
         FrameError::Empty | FrameError::Zeros if is_in_last => Symptom::NoWrites,
+        _ if is_in_last && damage.looks_torn && damage.at > 0 => Symptom::NoWrites,
         FrameError::Checksum => Symptom::Exits(&["walpb: crc mismatch"]),
         FrameError::Empty | FrameError::Zeros | FrameError::Missing => {
             Symptom::MayExit(&["wal: crc mismatch", "wal: file not found"])

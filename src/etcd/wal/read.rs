@@ -97,7 +97,9 @@ pub struct WalDamage {
     pub flaw: FrameError,
     /// No valid record follows, in this segment or another.
     pub is_last: bool,
-    /// The last record looks like an interrupted write, which etcd removes when it starts.
+    /// etcd takes the record for an interrupted write, and truncates the last segment there.
+    pub looks_torn: bool,
+    /// The record looks torn and nothing follows it, so no acknowledged write is lost.
     pub is_torn: bool,
 }
 
@@ -161,7 +163,9 @@ impl<'a> Wal<'a> {
             self.add_damage(number, at..end, flaw, search.most_entries(at, end));
             if let Some(damage) = self.damage.last_mut() {
                 damage.is_last = is_last;
-                damage.is_torn = is_last && search.is_torn(at);
+                damage.looks_torn = search.looks_torn(at);
+                let ends_segment = frame::extent(file, at).is_none_or(|next| next >= search.end);
+                damage.is_torn = is_last && damage.looks_torn && ends_segment;
             }
             (at, *checksum) = (end, found.map(|(_, checksum)| checksum));
         }
@@ -194,6 +198,7 @@ impl<'a> Wal<'a> {
             lost: bytes.len() as u64,
             flaw,
             is_last: false,
+            looks_torn: false,
             is_torn: false,
         });
         let unread = self.unread.get_or_insert(Unread {

@@ -73,7 +73,7 @@ impl<'a> Search<'a> {
 
     /// Returns true if the record at `at` looks like an interrupted write, by etcd's rule: the file
     /// ends inside the record, or the part of the record in one sector is all zeros.
-    pub fn is_torn(&self, at: usize) -> bool {
+    pub fn looks_torn(&self, at: usize) -> bool {
         let Some(next) = frame::extent(self.file, at) else {
             return self.file.len() < at + UNIT;
         };
@@ -83,7 +83,7 @@ impl<'a> Search<'a> {
         let in_first = (SECTOR - (at + UNIT) % SECTOR).min(record.len());
         let (first, rest) = record.split_at(in_first);
         let mut parts = [first].into_iter().chain(rest.chunks(SECTOR));
-        next >= self.end && parts.any(|part| part.iter().all(|&byte| byte == 0))
+        parts.any(|part| part.iter().all(|&byte| byte == 0))
     }
 }
 
