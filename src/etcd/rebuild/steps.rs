@@ -31,6 +31,9 @@ pub struct Anchor {
     pub has_succeeded: bool,
 }
 
+/// A put: its value if that is known, its step, and true unless it is in a `failure` branch.
+type Attempt<'a> = (Option<&'a [u8]>, usize, bool);
+
 /// The steps of a WAL.
 #[derive(Default)]
 pub struct Steps<'a> {
@@ -41,8 +44,8 @@ pub struct Steps<'a> {
     pub has_refusals: bool,
     /// The number of unreadable entries after the last step.
     pub lost_at_end: i64,
-    /// The puts of each key: the value, the step, and the branch. `None` keeps the value.
-    puts: HashMap<&'a [u8], Vec<(Option<&'a [u8]>, usize, bool)>>,
+    /// The puts of each key.
+    puts: HashMap<&'a [u8], Vec<Attempt<'a>>>,
 }
 
 impl<'a> Steps<'a> {
