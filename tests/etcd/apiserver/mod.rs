@@ -8,6 +8,7 @@ mod output;
 mod recipes;
 mod repaired;
 mod server;
+mod shell;
 mod undelete;
 
 use std::collections::BTreeMap;

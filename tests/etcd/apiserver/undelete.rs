@@ -119,7 +119,7 @@ fn create_and_delete(server: &ApiServer, directory: &Path) -> BTreeMap<String, V
     expected
 }
 
-// Proves K60.
+// Proves K50.
 #[test]
 #[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
 fn a_namespace_comes_back_with_its_volumes_bound() {
