@@ -46,6 +46,12 @@ pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
     if let Some(opened) = crate::open::recovered_to_read(&file.database, &file.options())? {
         return Ok(opened);
     }
+    open_as_recorded(file)
+}
+
+/// Opens like [`open_with_wal`], but never returns a state that was recovered from damage: such a
+/// state has no history, and some of its revisions are estimates.
+pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
     let path = database::find(&file.database, false)?;
     let opened = crate::open::open(&path, Access::Read, WalMode::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;

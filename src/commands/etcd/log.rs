@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use self::format::Change;
 use self::selection::Selection;
-use super::database_args::{DatabaseArgs, index, open_with_wal, with_history};
+use super::database_args::{DatabaseArgs, index, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::{Unapplied, old_member};
 use crate::datadir::key_files::read_keys;
@@ -92,7 +92,7 @@ impl LogArgs {
     /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
         let keys = read_keys(&self.encryption.key_files)?;
-        let opened = open_with_wal(&self.file)?;
+        let opened = open_as_recorded(&self.file)?;
         let database = (opened.file.path(), &opened.snapshot);
         let unapplied =
             Unapplied::open(database, opened.history.is_some(), &self.file.wal.options());
