@@ -49,6 +49,7 @@ fn tables_match_the_server_and_the_printed_advice_works() {
     let server = start_new(&dir, "server");
     a_released_volume_is_bound_again(&server, dir.path());
     a_large_object_is_applied_server_side(&server, dir.path());
+    the_printed_shell_command_runs(&server, dir.path());
     tables_match(&server, dir.path());
 }
 
@@ -141,6 +142,33 @@ fn a_large_object_is_applied_server_side(server: &ApiServer, dir: &Path) {
             dir,
             &format!("{get} {object} | kubectl apply --server-side -f -"),
         );
+    }
+}
+
+/// Types the `boltfs etcd shell` command that `etcd get` prints for a request that needs kubectl.
+fn the_printed_shell_command_runs(server: &ApiServer, dir: &Path) {
+    // The deletion proves that the snapshot answers, not the server.
+    let prepare = "for tier in a b c; do
+            kubectl create -n shop cm tier-$tier --from-literal tier=$tier
+            kubectl label -n shop cm tier-$tier tier=$tier
+        done
+        etcdctl snapshot save 'my db'; kubectl delete -n shop cm -l tier";
+    typed(server, dir, prepare);
+    for (request, expected) in [
+        (
+            "cm -l 'tier in (a, c)' -o keys",
+            "configmap/tier-a\nconfigmap/tier-c\n",
+        ),
+        (
+            "cm -n shop -l 'tier,tier!=a' -o 'jsonpath={.items[*].data.tier}'",
+            "b c",
+        ),
+    ] {
+        let referral = server.typed(dir, &format!("boltfs etcd get 'my db' {request}"));
+        assert_eq!(referral.code(), Some(2), "{referral}");
+        let command = referral.stderr.lines().last().expect("a command");
+        assert!(command.starts_with("  boltfs etcd shell "), "{referral}");
+        assert_eq!(typed(server, dir, command), expected, "{command}");
     }
 }
 
