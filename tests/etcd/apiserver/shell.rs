@@ -166,6 +166,8 @@ fn kubectl_prints_the_same_through_the_shell() {
     // With their versions: the database does not record which kinds a version of a group had.
     let kinds = resources(&server).into_iter();
     let kinds = kinds.filter(|(_, _, name)| !CHANGING.contains(&&**name));
+    // Before 1.22 this group repeats the Ingresses of networking.k8s.io.
+    let kinds = kinds.filter(|(version, ..)| !version.starts_with("extensions/"));
     let kinds = kinds.map(|(version, _, name)| match version.split_once('/') {
         // Older releases store v1, which boltfs does not convert.
         Some(("autoscaling", _)) if server.minor < 34 => format!("{name}.v1.autoscaling"),

@@ -8,6 +8,7 @@ mod faults;
 mod healthy;
 mod load;
 mod options;
+mod pages;
 mod trials;
 
 use std::time::{Duration, Instant};

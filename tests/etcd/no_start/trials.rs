@@ -54,7 +54,14 @@ impl<'a> Trial<'a> {
     /// Repairs `d`, and checks what must hold after every repair.
     #[track_caller]
     fn repair(&self) -> Repaired {
-        let output = boltfs(&self.site.case, "repair d");
+        // A WAL directory that is gone may be a forgotten --wal-dir.
+        let has_wal = self.d.0.join("member/wal").exists();
+        let command = if has_wal {
+            "repair d"
+        } else {
+            "repair d --force"
+        };
+        let output = boltfs(&self.site.case, command);
         assert!(matches!(output.code(), Some(0 | 1)), "{output}");
         // Shown if the test fails.
         println!("{output}");
