@@ -111,7 +111,8 @@ impl CheckArgs {
         let mut advice = advice(path, &snapshot, &report);
         // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
         if report.findings.count(Severity::Error) == 0 {
-            advice.extend(etcd.advice(path));
+            let starts = format!("etcd will start from {}.", path.maybe_quote());
+            advice.extend(etcd.advice(path).or(directory.as_ref().map(|_| starts)));
         }
         print(&match self.json {
             true => {

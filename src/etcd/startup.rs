@@ -134,7 +134,8 @@ impl Fault {
                     "freepages: failed to get all reachable pages",
                     "Page expected to be",
                 ]),
-                "The root bucket of the database is damaged, or lacks the bucket `key` or `meta`.",
+                "The root bucket of the database is damaged, or lacks the bucket `key` or `meta`. \
+                 A failed start leaves such a file in place of a missing database.",
             ),
             Defect::Pages(pages) => Fault::new(
                 Symptom::MayExit(BAD_PAGE),

@@ -40,7 +40,11 @@ impl fmt::Display for Unmet {
                 write!(
                     f,
                     "only a running kube-apiserver can assign {field}: {APPLY}"
-                )
+                )?;
+                match *field == "spec.clusterIP" {
+                    true => f.write_str(", or give a free address of the service IP range"),
+                    false => Ok(()),
+                }
             }
             Unmet::Admission => write!(
                 f,

@@ -109,9 +109,12 @@ impl DirectoryRepair {
             copy::unchanged(file, path, NewFileOption::Backup, &progress)?;
         }
         let own = (wal.metadata.member, files.directory.count_v2_keys(&wal));
-        let message = self
+        let mut message = self
             .restore(is_exact)
             .run_recovered(&files, recovered, own)?;
+        if !self.dry_run {
+            message.text.insert_str(0, "repaired: ");
+        }
         Ok(Some(Repaired {
             account,
             message,

@@ -27,7 +27,31 @@ pub fn apply(object: &mut Node) -> Option<()> {
                 }
             }
         }
+        ("v1", "Service") => complete_service(object.get_mut("spec")?),
         _ => {}
     }
     Some(())
+}
+
+/// Sets the defaults that a Service lacks if it was stored from a manifest.
+fn complete_service(spec: &mut Node) {
+    let set_default = |node: &mut Node, name, text| {
+        if node.text_at(&[name]).is_empty() {
+            node.set(name, Node::text(text));
+        }
+    };
+    set_default(spec, "type", "ClusterIP");
+    set_default(spec, "sessionAffinity", "None");
+    let Some(Value::List(ports)) = spec.get_mut("ports").map(|ports| &mut ports.value) else {
+        return;
+    };
+    for port in ports {
+        set_default(port, "protocol", "TCP");
+        let target = port.get("targetPort").map(|target| &target.value);
+        let is_unset =
+            target.is_none_or(|target| matches!(target, Value::Number(zero) if zero == "0"));
+        if let Some(number) = port.get("port").filter(|_| is_unset).cloned() {
+            port.set("targetPort", number);
+        }
+    }
 }

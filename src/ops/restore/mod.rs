@@ -82,6 +82,8 @@ struct Source {
     len: Option<u64>,
     /// The member that wrote the replayed WAL.
     own: Option<u64>,
+    /// No other voting member has ever started, so no cluster is split.
+    is_alone: bool,
     notes: Vec<String>,
 }
 
@@ -138,7 +140,11 @@ impl Restore {
         }
         // With --initial-cluster the operator rebuilds all members.
         let is_alone = cluster.members().len() == 1;
-        let left_out = if is_alone { old.members.len() } else { 0 };
+        let left_out = if is_alone && !source.is_alone {
+            old.members.len()
+        } else {
+            0
+        };
         notices::warn_of_split(&self.source, left_out);
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster));
@@ -215,6 +221,7 @@ impl Restore {
         let mut source = Source {
             len: snapshot_hash::is_snapshot(base)
                 .then(|| base.file_len() - snapshot_hash::LEN as u64),
+            is_alone: false,
             own: opened.member.as_ref().map(|member| member.id),
             notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
             opened,

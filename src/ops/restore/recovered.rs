@@ -40,6 +40,7 @@ impl Restore {
             replaced::create_like(target.root(), files.directory.member());
         }
         let source = Source {
+            is_alone: recovered.other_members() == 0,
             opened: Opened::alone(recovered.file, recovered.snapshot),
             len: None,
             own: Some(own),

@@ -33,7 +33,7 @@ const COMMANDS: [&str; 14] = [
     "get -A dials -o wide --show-labels",
     "get -n shop dials.v1beta1.example.com one",
     "get -n shop widgets",
-    "get -A all -o name",
+    "get -A all -o name | sort",
     "get -A cm -o name -l 'tier in (a,b),app!=db'",
     "get -A cm -o name -l 'tier,!app'",
     "get -A cm -o name -l 'rank>5'",
@@ -75,7 +75,9 @@ fn without_ages(text: &str) -> Vec<String> {
             .map(|word| if is_age(word) { "AGE" } else { word });
         words.collect::<Vec<_>>().join(" ")
     };
-    text.lines().map(line).collect()
+    // Releases before 1.20 derive the link from the URL.
+    let lines = text.lines().filter(|line| !line.contains("Self Link:"));
+    lines.map(line).collect()
 }
 
 /// Removes every `creationTimestamp: null`, which releases before 1.34 print in templates.
@@ -104,6 +106,11 @@ fn by_path(list: &str) -> BTreeMap<String, Value> {
         // The schema has fields of later releases, and an empty struct is never omitted.
         if object["status"] == serde_json::json!({}) {
             object.as_object_mut().expect("an object").remove("status");
+        }
+        // Nor is this number, which releases before 1.22 do not have.
+        if object["kind"] == "StatefulSet" && object["status"]["availableReplicas"] == 0 {
+            let status = object["status"].as_object_mut().expect("a status");
+            status.remove("availableReplicas");
         }
         // A CRD is stored as v1beta1, which spells out the default of v1.
         if object["spec"]["preserveUnknownFields"] == false {
