@@ -136,6 +136,6 @@ fn still_readable(remaining: &Remaining) -> String {
         }
         text.push('\n');
     }
-    text + "To redact them, remove the copy, and repeat the command with these paths or with --all. \
-            A path replaces every value of its objects, numbers and status too."
+    text + "To redact them, remove the copy, and repeat the command with these paths or with \
+            --all. A path replaces every value of its objects, numbers and status too."
 }

@@ -88,14 +88,14 @@ impl SalvageArgs {
         let options = self.wal.opening(&self.lock);
         if self.meta.is_none()
             && self.root.is_none()
-            && let Some(status) = directory::salvage(
+            && let Some(is_exact) = directory::salvage(
                 &self.database,
                 &self.output,
                 self.report.as_deref(),
                 &options,
             )?
         {
-            return Ok(status);
+            return Ok(if is_exact { COMPLETE } else { INCOMPLETE });
         }
         let path = database::find(&self.database, false)?;
         let place = |file: &Path, what| destination::resolve_new(file, what, &path, None);

@@ -7,7 +7,6 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::json;
 
-use super::{COMPLETE, INCOMPLETE};
 use crate::datadir::recovery::Recovered;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
@@ -17,14 +16,14 @@ use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
 use crate::store::copy;
 
-/// Saves the recovered state as `output`, and returns the exit status. Returns `None` unless
+/// Saves the recovered state as `output`, and returns true if it is exact. Returns `None` unless
 /// `given` is a damaged data directory.
 pub(super) fn salvage(
     given: &Path,
     output: &Path,
     report: Option<&Path>,
     options: &Options,
-) -> Result<Option<u8>> {
+) -> Result<Option<bool>> {
     let Some(directory) = open::whole_directory(given, options) else {
         return Ok(None);
     };
@@ -60,7 +59,7 @@ pub(super) fn salvage(
         }
     ));
     print(&lines.join("\n"))?;
-    Ok(Some(if is_exact { COMPLETE } else { INCOMPLETE }))
+    Ok(Some(is_exact))
 }
 
 fn write_report(

@@ -146,45 +146,7 @@ impl<'a> Survey<'a> {
         let (mut records, holders) = best_copies(copies);
         mark_removed(&mut records, &holders, &spans, max_compacted);
 
-        let revision = root.map_or(1, |root| tree.revision(root));
-        let mut gaps = tree.gaps.clone();
-        let after_last = tree
-            .last
-            .map_or(FIRST_REVISION, |last| last.revision.main.saturating_add(1));
-        gaps.push((
-            if tree.has_end {
-                revision.saturating_add(1)
-            } else {
-                after_last
-            },
-            i64::MAX,
-        ));
-        let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
-        if let Some(first) =
-            first.filter(|first| !tree.gaps.iter().any(|gap| gap.0 < first.revision.main))
-        {
-            // A stale root page of bucket `key` looks like a whole B+tree of fewer records.
-            let earlier = records.partition_point(|one| one.record.key < first);
-            let start = (FIRST_REVISION, first.revision.main - 1);
-            let is_current =
-                records.last().map(|last| last.record.key) == tree.last && tree.has_end;
-            if earlier < in_tree {
-                let earlier = records.iter_mut().take(earlier);
-                for record in earlier.filter(|record| record.removal == Removal::None) {
-                    record.removal = Removal::ByBranch;
-                }
-                covered.push(start);
-            }
-            gaps.extend((earlier >= in_tree || earlier > 0 && !is_current).then_some(start));
-        } else if first.is_none() && !records.is_empty() {
-            gaps.push((FIRST_REVISION, i64::MAX));
-        }
-        PageRecords {
-            records,
-            gaps: Ranges::new(gaps),
-            covered: Ranges::new(covered),
-            compacted: root.map_or(0, |root| root.compacted),
-        }
+        with_coverage(records, (root, &tree), (first, in_tree), &spans)
     }
 
     /// Extends each leaf to the next key of a branch page whose key for it is the leaf's first.
@@ -233,6 +195,54 @@ impl Span {
             self.first.revision.main,
             self.last.revision.main.max(before_next),
         )
+    }
+}
+
+/// Adds the gaps of `tree` and the coverage of `spans` to `records`. The tree has `in_tree`
+/// records, beginning with `first`.
+fn with_coverage<'a>(
+    mut records: Vec<PageRecord<'a>>,
+    (root, tree): (Option<&Root<'a>>, &Tree),
+    (first, in_tree): (Option<RecordKey>, usize),
+    spans: &HashMap<u64, Span>,
+) -> PageRecords<'a> {
+    let revision = root.map_or(1, |root| tree.revision(root));
+    let mut gaps = tree.gaps.clone();
+    let after_last = tree
+        .last
+        .map_or(FIRST_REVISION, |last| last.revision.main.saturating_add(1));
+    gaps.push((
+        if tree.has_end {
+            revision.saturating_add(1)
+        } else {
+            after_last
+        },
+        i64::MAX,
+    ));
+    let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
+    if let Some(first) =
+        first.filter(|first| !tree.gaps.iter().any(|gap| gap.0 < first.revision.main))
+    {
+        // A stale root page of bucket `key` looks like a whole B+tree of fewer records.
+        let earlier = records.partition_point(|one| one.record.key < first);
+        let start = (FIRST_REVISION, first.revision.main - 1);
+        let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
+        if earlier < in_tree {
+            let earlier = records.iter_mut().take(earlier);
+            for record in earlier.filter(|record| record.removal == Removal::None) {
+                record.removal = Removal::ByBranch;
+            }
+            covered.push(start);
+        }
+        gaps.extend((earlier >= in_tree || earlier > 0 && !is_current).then_some(start));
+    } else if first.is_none() && !records.is_empty() {
+        gaps.push((FIRST_REVISION, i64::MAX));
+    }
+    PageRecords {
+        records,
+        gaps: Ranges::new(gaps),
+        covered: Ranges::new(covered),
+        compacted: root.map_or(0, |root| root.compacted),
     }
 }
 

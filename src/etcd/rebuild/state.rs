@@ -163,28 +163,7 @@ impl<'a> Rebuilder<'a> {
         for record in records.iter().filter(|record| record.kv.lease != 0) {
             add_lease(&mut buckets, record.kv.lease, LOST_TTL);
         }
-        let unknown = Ranges::new(join.unknown);
-        // With no anchor the WAL may begin anywhere after the last record.
-        let known = pages
-            .records
-            .last()
-            .map_or(1, |last| last.record.key.revision.main);
-        let end = if anchors.is_empty() {
-            known
-        } else {
-            join.now.estimate
-        };
-        let missing = unknown.without(&pages.covered);
-        report.missing = missing
-            .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
-            .0;
-        if !unknown.0.is_empty() && report.missing.is_empty() {
-            report.unproved.push(
-                "the B+tree has lost revisions that the WAL does not cover, and \
-                 free pages cannot prove that they are complete"
-                    .to_owned(),
-            );
-        }
+        report_missing(&pages, &join, &anchors, &mut report);
         let revision = Revision::first_of(join.now.estimate.max(pages.compacted)).to_bytes();
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
         meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
@@ -260,6 +239,37 @@ impl<'a> Rebuilder<'a> {
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
         meta.insert(CONSISTENT_INDEX.to_vec(), applied.to_be_bytes().to_vec());
         buckets
+    }
+}
+
+/// Reports the revisions that neither the B+tree nor the WAL accounts for.
+fn report_missing(
+    pages: &PageRecords<'_>,
+    join: &Join<'_, '_>,
+    anchors: &[Anchor],
+    report: &mut Report,
+) {
+    let unknown = Ranges::new(join.unknown.clone());
+    // With no anchor the WAL may begin anywhere after the last record.
+    let known = pages
+        .records
+        .last()
+        .map_or(1, |last| last.record.key.revision.main);
+    let end = if anchors.is_empty() {
+        known
+    } else {
+        join.now.estimate
+    };
+    let missing = unknown.without(&pages.covered);
+    report.missing = missing
+        .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
+        .0;
+    if !unknown.0.is_empty() && report.missing.is_empty() {
+        report.unproved.push(
+            "the B+tree has lost revisions that the WAL does not cover, and \
+                 free pages cannot prove that they are complete"
+                .to_owned(),
+        );
     }
 }
 

@@ -1,14 +1,14 @@
-//! A restore from the state that was recovered from a damaged data directory.
+//! Chooses the state to restore: the source as it is, or the state that is recovered from a damaged
+//! data directory.
 
 use std::path::Path;
 
 use os_display::Quotable;
 
-use super::{Restore, Source, locate_wal, replaced, same};
-use crate::bolt::Snapshot;
+use super::replaced;
+use super::steps::{Restore, Source, locate_wal, same};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::recovery::Recovered;
-use crate::etcd::check::{self, Severity};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
@@ -16,6 +16,15 @@ use crate::open::{self, Opened};
 use crate::store::copy;
 
 impl Restore {
+    /// Makes the data directory. Returns the report.
+    ///
+    /// # Errors
+    /// The data directory is unchanged, unless the message says otherwise.
+    pub fn run(&self) -> Result<Message> {
+        self.run_on_damaged()?
+            .map_or_else(|| self.run_on_undamaged(), Ok)
+    }
+
     /// Makes the data directory from `recovered`, the last state of `files`. `own` is the member ID
     /// in their WAL and the number of their v2 keys.
     ///
@@ -52,7 +61,7 @@ impl Restore {
 
     /// Restores a source that is a damaged data directory, if its state can be recovered exactly.
     /// Returns `None` for any other source.
-    pub(super) fn run_on_damaged(&self) -> Result<Option<Message>> {
+    fn run_on_damaged(&self) -> Result<Option<Message>> {
         let mut options = open::Options {
             wait: self.wait,
             wal: self.wal.clone(),
@@ -87,27 +96,4 @@ impl Restore {
         message.notes.insert(0, note);
         Ok(Some(message))
     }
-}
-
-/// Refuses a database with data that etcd cannot start from. A restore replaces bucket `members`.
-pub(super) fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
-    let mut first = None;
-    check::check_for_etcd(base, &mut |finding| {
-        if finding.problem.severity() == Severity::EndsEtcd && finding.bucket != b"members" {
-            first.get_or_insert(finding);
-        }
-    });
-    let shown = path.maybe_quote();
-    first.map_or(Ok(()), |finding| {
-        Err(Failure::new(
-            format!(
-                "etcd would not start from {shown}: bucket {}: {}",
-                finding.bucket.escape_ascii(),
-                finding.problem
-            ),
-            format!(
-                "See what to do: boltfs check {shown}. To restore it all the same, add --force."
-            ),
-        ))
-    })
 }

@@ -1,0 +1,470 @@
+//! The parameters of a restore, and its steps: read the source, then install it as a new `member`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use super::members::{MemberOptions, Restored, refuse_earlier_ids};
+use super::replaced::{self, Created, Replaced};
+use crate::bolt::check::Severity;
+use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
+use crate::datadir::layer::{commit_to, state_of, with_added};
+use crate::datadir::layout::Layout;
+use crate::datadir::member::{Kept, NewMember};
+use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
+use crate::datadir::wal_files::WalFiles;
+use crate::datadir::{notices, state};
+use crate::etcd::check::{self, Severity as Consequence};
+use crate::etcd::directory::DataDir;
+use crate::etcd::membership::new_cluster::NewCluster;
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::message::Message;
+use crate::host::terminal::progress::Progress;
+use crate::keyspace::wal::WalOptions;
+use crate::open::{self, Access, Opened, WalMode, verify_etcd};
+use crate::store::commit::errors::room_for;
+use crate::store::copy::snapshot_hash::{self, SnapshotHash};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
+use crate::store::{copy, database};
+use crate::view::plural;
+
+/// The parameters of `boltfs etcd restore`.
+#[derive(Debug, Clone)]
+pub struct Restore {
+    /// The snapshot, database or data directory, as given.
+    pub source: PathBuf,
+    /// The data directory to make, as given.
+    pub directory: PathBuf,
+    /// The members of the new cluster.
+    pub members: MemberOptions,
+    /// The revision bump.
+    pub bump: Bump,
+    /// Accept a snapshot whose hash is wrong.
+    pub skip_hash_check: bool,
+    /// A WAL to replay on top of the source, or its data directory.
+    pub log: Option<PathBuf>,
+    /// Stop that replay at this revision.
+    pub revision: Option<i64>,
+    /// `dir` is the WAL directory of `directory`; the other options apply to every replay.
+    pub wal: WalOptions,
+    /// Go on although v2 keys are lost, an ID is reused, or the old WAL is not found.
+    pub force: bool,
+    /// Stop before anything is written.
+    pub dry_run: bool,
+    /// How long to wait for the lock of a database.
+    pub wait: Duration,
+}
+
+/// The rule for raising the revision of a restored database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bump {
+    /// Not at all.
+    Keep,
+    /// Beyond every revision that clients can have seen.
+    Automatic,
+    /// By this number.
+    By(i64),
+}
+
+/// The state to restore.
+pub(super) struct Source {
+    pub opened: Opened,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    pub len: Option<u64>,
+    /// The member that wrote the replayed WAL.
+    pub own: Option<u64>,
+    /// No other voting member has ever started, so no cluster is split.
+    pub is_alone: bool,
+    pub notes: Vec<String>,
+}
+
+impl Restore {
+    /// Restores a source that opens in the ordinary way. Returns the report.
+    pub(super) fn run_on_undamaged(&self) -> Result<Message> {
+        let path = database::find(&self.source, false)?;
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        let is_own = target.database() == path;
+        let other = (!is_own && target.database().exists())
+            .then(|| open::to_replace(&target.database(), self.wait))
+            .transpose()?;
+        let progress = Progress::shown(&path);
+        let source = self.read_source(&path, &target, &progress)?;
+        let own = source
+            .opened
+            .original
+            .as_ref()
+            .unwrap_or(&source.opened.file);
+        let locked = other.or_else(|| is_own.then(|| own.clone()));
+        self.install((&path, source), (&target, locked.as_ref()), &progress)
+    }
+
+    /// Makes `target` a data directory with the state `source`, which was read from `path`.
+    /// `locked` is the database that is replaced.
+    pub(super) fn install(
+        &self,
+        (path, mut source): (&Path, Source),
+        (target, locked): (&DataDir, Option<&DbFile>),
+        progress: &Progress,
+    ) -> Result<Message> {
+        let layout = Layout::of(target)?;
+        let replaced = Replaced::read(target);
+        self.refuse_losses(target, replaced.v2_keys)?;
+
+        let state = &source.opened.snapshot;
+        let revision = last_revision(state).map_err(|e| damaged(path, &e))?;
+        let old = Cluster::read(state);
+        let restored = Restored {
+            source: &old,
+            revision,
+            bump: self.bump(&replaced, revision),
+        };
+        let cluster = self.members.new_cluster(path, &restored, source.own)?;
+        if !self.force {
+            let ids = old.members.iter().map(|member| &member.id);
+            refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
+        }
+        // With --initial-cluster the operator rebuilds all members.
+        let is_alone = cluster.members().len() == 1;
+        let left_out = if is_alone && !source.is_alone {
+            old.members.len()
+        } else {
+            0
+        };
+        notices::warn_of_split(&self.source, left_out);
+        let mut notes = std::mem::take(&mut source.notes);
+        notes.extend(notes_on_revision(&restored, &replaced, &cluster));
+        notes.extend(notices::alarms(state));
+        let shown = target.root().maybe_quote();
+        let identity = notices::identity(&cluster);
+        if self.dry_run {
+            let text = format!("dry run: {shown} would be the data directory of {identity}");
+            return Ok(Message { text, notes });
+        }
+
+        let opened = &source.opened;
+        let _created = Created::around(&layout.member, opened.file.file())?;
+        let kept = write(
+            &source,
+            (&layout, locked),
+            &cluster,
+            restored.bump,
+            progress,
+        );
+        let kept = kept.map_err(|e| failed(&e))?;
+        notes.extend(notices::after_replacement(&layout, &kept, left_out));
+        notes.push(next_step(&layout, &kept));
+        let text = format!("{shown} is the data directory of {identity}");
+        Ok(Message { text, notes })
+    }
+
+    /// Opens and checks the source, and replays its own WAL and the WAL that `--log` names.
+    fn read_source(&self, path: &Path, target: &DataDir, progress: &Progress) -> Result<Source> {
+        let is_own = target.database() == path;
+        let log = self.log.as_deref().map(|log| locate_wal(log, target));
+        let log = log.transpose()?;
+        let own = DataDir::of_database(path);
+        // The --wal-dir of a data directory that is restored to another path is still its WAL.
+        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
+        let shares_wal = own.as_ref().is_some_and(|own| is_own || !own.has_wal());
+        let dir = self
+            .wal
+            .dir
+            .clone()
+            .filter(|_| shares_wal && has_segments());
+        let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
+        let is_log = |own: &DataDir, log: &DataDir| !own.has_wal() || same(own.wal(), log.wal());
+        let wal = match (&own, &log) {
+            (Some(own), Some(log)) if is_log(own, log) => WalMode::Given,
+            _ => WalMode::Replay,
+        };
+        let options = open::Options {
+            wait: self.wait,
+            wal: WalOptions {
+                dir,
+                ..self.wal.clone()
+            },
+            // The old `member` is kept.
+            overwrite_lost_commit: true,
+            ..open::Options::default()
+        };
+        let access = if is_own {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let opened = open::open(path, access, wal, &options)?;
+        verify_etcd(path, &opened.snapshot)?;
+        warn_of_edits(path);
+        self.check(path, &opened.snapshot, progress)?;
+        let base = &opened.snapshot;
+        if let Some(member) = &opened.member {
+            self.refuse_v2_keys(&member.directory, member.v2_keys)?;
+        }
+        let skipped = opened
+            .wal
+            .and_then(|wal| notices::skipped_entries(wal.left_out));
+        let mut source = Source {
+            len: snapshot_hash::is_snapshot(base)
+                .then(|| base.file_len() - snapshot_hash::LEN as u64),
+            is_alone: false,
+            own: opened.member.as_ref().map(|member| member.id),
+            notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
+            opened,
+        };
+        if let Some(log) = &log {
+            self.replay(path, &mut source, log)?;
+        }
+        Ok(source)
+    }
+
+    /// Replays the WAL of `log` on top of `source`: point-in-time recovery.
+    fn replay(&self, path: &Path, source: &mut Source, log: &DataDir) -> Result<()> {
+        let (file, base) = (&source.opened.file, &source.opened.snapshot);
+        let files = state::open_wal(log, base)?;
+        let wal = files.read()?;
+        self.refuse_v2_keys(log, log.count_v2_keys(&wal))?;
+        if self.revision.is_none() {
+            state::refuse_gap(log, &wal)?;
+        }
+        let beside = open::peek(&log.database());
+        let beside = beside.filter(|db| state::is_member(db, wal.metadata.member));
+        let options = ReplayOptions {
+            revision: self.revision,
+            include_uncommitted: self.wal.include_uncommitted,
+            revision_beside_wal: beside.as_ref().and_then(|db| last_revision(db).ok()),
+            applied_beside_wal: beside.and_then(|db| Cluster::read(&db).consistent_index),
+        };
+        let index = Index::latest(base).map_err(|e| damaged(path, &e))?;
+        let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
+        let now = with_added(file, base, &replayed, |replayed, _| replayed.edits());
+        let now = now.map_err(|e| copy::failed(path, &e))?;
+        files.verify()?;
+        state::warn_of_damage(&files, &wal, replayed.entries.0);
+        if self.revision.is_none() {
+            state::warn_of_uncommitted(replayed.uncommitted);
+        }
+        let writes = plural::count(replayed.writes() as u64, "write");
+        let (from, to) = replayed.revisions;
+        let note = format!("the WAL added {writes}: revision {from} became {to}");
+        source.notes.push(note);
+        source.own = Some(wal.metadata.member);
+        if source.len.is_some() {
+            source.len = now.1.meta().bytes_in_use().max(source.len);
+        }
+        drop(replayed);
+        source.opened.continue_with(now);
+        Ok(())
+    }
+
+    /// Refuses a source whose hash is wrong, or that is corrupted.
+    pub(in crate::ops) fn check(
+        &self,
+        path: &Path,
+        base: &Snapshot,
+        progress: &Progress,
+    ) -> Result<()> {
+        if !self.skip_hash_check && snapshot_hash::of(base, progress) == SnapshotHash::Wrong {
+            return Err(Failure::new(
+                format!("{}: {}", path.maybe_quote(), snapshot_hash::WRONG_HASH),
+                "It was changed or damaged after it was taken. Take another snapshot, or take this \
+                 one as it is: --skip-hash-check",
+            ));
+        }
+        let report = snapshot_hash::check(base, progress);
+        match report.findings.count(Severity::Error) {
+            0 if self.force => Ok(()),
+            0 => refuse_unusable_records(path, base),
+            count => Err(damaged(path, &plural::count(count, "error"))),
+        }
+    }
+
+    /// Refuses to replace `target` if that would lose data, or be undone by etcd's next start.
+    fn refuse_losses(&self, target: &DataDir, v2_keys: u64) -> Result<()> {
+        self.refuse_v2_keys(target, v2_keys)?;
+        if self.force {
+            return Ok(());
+        }
+        refuse_if_journal_exists(&target.database())?;
+        if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
+            return Err(Failure::new(
+                format!(
+                    "{} has no WAL. If etcd runs with --wal-dir, it would replay the old WAL over \
+                     the restored data",
+                    target.member().maybe_quote()
+                ),
+                "Give boltfs the same --wal-dir DIR. If etcd runs without that option, add \
+                 --force.",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn refuse_v2_keys(&self, directory: &DataDir, count: u64) -> Result<()> {
+        match count == 0 || self.force {
+            true => Ok(()),
+            false => Err(notices::refuse_to_drop_v2_keys(directory.member(), count)),
+        }
+    }
+
+    fn bump(&self, replaced: &Replaced, revision: i64) -> Option<i64> {
+        match self.bump {
+            Bump::Keep => None,
+            Bump::Automatic => Some(replaced.bump_after(revision)),
+            Bump::By(by) => Some(by),
+        }
+    }
+}
+
+/// Finds the WAL that `--log` names: a data directory's WAL, or a directory of segments.
+pub(super) fn locate_wal(given: &Path, target: &DataDir) -> Result<DataDir> {
+    let has_segments = |wal: &Path| WalFiles::open(wal).map(|files| !files.is_empty());
+    let directory = replaced::data_dir_at(given);
+    if same(directory.member(), target.member()) && target.has_wal() || same(given, target.wal()) {
+        return Ok(target.clone());
+    }
+    if directory.has_wal() {
+        return Ok(directory);
+    }
+    if given.join("wal").is_dir() {
+        return Ok(DataDir::of_member(given));
+    }
+    if given.is_dir() && has_segments(given)? {
+        // For `member/wal` itself, the parent is the member.
+        return Ok(DataDir::of_member(&given.join("..")).with_wal_dir(Some(given)));
+    }
+    Err(Failure::new(
+        format!("{} has no WAL", given.maybe_quote()),
+        "Give --log a data directory with member/wal, or the directory with the *.wal files.",
+    ))
+}
+
+pub(super) fn same(one: &Path, other: &Path) -> bool {
+    one.canonicalize()
+        .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+}
+
+/// Writes the new `member`, and exchanges it for the one whose database is `locked`.
+fn write(
+    source: &Source,
+    (layout, locked): (&Layout, Option<&DbFile>),
+    cluster: &NewCluster,
+    bump: Option<i64>,
+    progress: &Progress,
+) -> std::result::Result<Kept, CommitError> {
+    let new = NewMember::start(layout, &source.opened.file, 0, progress)?;
+    let disk = new.database();
+    if let Some(len) = source.len {
+        let cut = disk.set_len(len);
+        cut.map_err(|e| Error::io("cut the hash off the copy", e))?;
+    }
+    if let Some(by) = bump {
+        let base = state_of(disk)?;
+        let record = state::bump_record(&base, by);
+        let record =
+            record.map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
+        commit_to(disk, &base, record.edits())?;
+    }
+    let base = state_of(disk)?;
+    let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
+    new.finish(cluster, &meta, locked)
+}
+
+fn notes_on_revision(
+    restored: &Restored<'_>,
+    replaced: &Replaced,
+    cluster: &NewCluster,
+) -> Vec<String> {
+    let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
+    let mut notes = Vec::new();
+    if restored.bump.is_some() {
+        notes.push(format!(
+            "the revision is raised to {revision}, and older ones are marked as compacted, so that \
+             clients list again"
+        ));
+    }
+    match replaced.revision {
+        Some(seen) if seen > revision => notes.push(format!(
+            "the revision goes back from {seen} to {revision}: restart every client"
+        )),
+        None if replaced.has_run && restored.bump == Some(state::BUMP) => notes.push(format!(
+            "the revision of the replaced database cannot be read. If clients saw revisions above \
+             {revision}, restore again with a greater --bump-revision"
+        )),
+        _ => {}
+    }
+    if cluster.members().len() > 1 {
+        let option = restored.bump.map_or("--keep-revisions".to_owned(), |by| {
+            format!("--bump-revision {by}")
+        });
+        notes.push(format!(
+            "restore the other members from the same source, with {option}: each must print the \
+             same cluster ID. If they print different options, restore all with the greatest"
+        ));
+    }
+    notes
+}
+
+fn next_step(layout: &Layout, kept: &Kept) -> String {
+    let flags = match (&layout.separate_wal, &kept.member) {
+        (None, None) => "without --wal-dir (or restore again, with that option)",
+        _ => "with its usual flags",
+    };
+    format!("start etcd {flags}, then restart kube-apiserver: its watch cache is stale")
+}
+
+fn damaged(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is damaged: {why}"),
+        format!("See where, and what can be saved: boltfs check {shown}"),
+    )
+}
+
+fn failed(e: &CommitError) -> Failure {
+    match e {
+        CommitError::Unknown { why, .. } => Failure::new(
+            why.to_string(),
+            "The restore may not survive a power cut. Check the disk, and run the restore again \
+             before you start etcd.",
+        ),
+        CommitError::NotCommitted(why) => {
+            let room = match why {
+                Error::Io { source, .. } => room_for(source),
+                _ => None,
+            };
+            let next = format!(
+                "The data directory is unchanged. {}",
+                room.unwrap_or_default()
+            );
+            Failure::new(why.to_string(), next.trim_end())
+        }
+        e => Failure::new(e.to_string(), "The data directory is unchanged."),
+    }
+}
+
+/// Refuses a database with data that etcd cannot start from. A restore replaces bucket `members`.
+fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
+    let mut first = None;
+    check::check_for_etcd(base, &mut |finding| {
+        if finding.problem.severity() == Consequence::EndsEtcd && finding.bucket != b"members" {
+            first.get_or_insert(finding);
+        }
+    });
+    let shown = path.maybe_quote();
+    first.map_or(Ok(()), |finding| {
+        Err(Failure::new(
+            format!(
+                "etcd would not start from {shown}: bucket {}: {}",
+                finding.bucket.escape_ascii(),
+                finding.problem
+            ),
+            format!(
+                "See what to do: boltfs check {shown}. To restore it all the same, add --force."
+            ),
+        ))
+    })
+}
