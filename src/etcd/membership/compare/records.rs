@@ -52,7 +52,7 @@ fn read<'a>(
 ) -> Option<(impl Iterator<Item = Record<'a>>, Coverage<'a>)> {
     let database = member
         .database
-        .filter(|_| member.health == Health::Intact)?;
+        .filter(|_| member.health != Health::Lossy)?;
     let coverage = Coverage {
         cluster: &member.cluster,
         revision: last_revision(database).ok()?,
