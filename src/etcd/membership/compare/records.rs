@@ -7,6 +7,7 @@ use super::member::{Health, MemberState};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{Record, Revision};
 
 /// The differences between the MVCC records of two members.
@@ -46,13 +47,15 @@ impl Coverage<'_> {
     }
 }
 
-/// Returns the records of an intact member in revision order, and the revisions that they cover.
+/// Returns the records of a member in revision order, and the revisions that they cover.
 fn read<'a>(
     member: &'a MemberState<'_>,
 ) -> Option<(impl Iterator<Item = Record<'a>>, Coverage<'a>)> {
-    let database = member
-        .database
-        .filter(|_| member.health != Health::Lossy)?;
+    // A damaged member is compared too, unless unreadable records would look like a divergence.
+    let database = member.database.filter(|database| {
+        member.health == Health::Intact
+            || Index::latest_of(database, &mut |_| false).is_ok_and(|index| index.damaged() == 0)
+    })?;
     let coverage = Coverage {
         cluster: &member.cluster,
         revision: last_revision(database).ok()?,
