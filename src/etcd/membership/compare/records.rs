@@ -66,7 +66,7 @@ fn read<'a>(
 }
 
 /// Compares the databases of two members in one pass. Returns `None` if they agree, or if one of
-/// the members is damaged.
+/// the members has unreadable records.
 pub(super) fn compare(members: &[MemberState<'_>], pair: [usize; 2]) -> Option<RecordDivergence> {
     let (left, left_covers) = read(&members[pair[0]])?;
     let (right, right_covers) = read(&members[pair[1]])?;

@@ -158,9 +158,10 @@ fn different_records_are_found(cluster: &Cluster) {
     cluster.sh("cp -a m0 rotten");
     cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
     let (said, report) = cluster.compare("rotten m1 m2", 1);
+    assert_eq!(report["members"][0]["verdict"], "damaged", "{said}");
     assert_says(
         &said,
-        "rotten and m1 have diverged in 1 MVCC record, first at revision 2",
+        "m1 and rotten have diverged in 1 MVCC record, first at revision 2",
     );
     assert_eq!(
         column(&report["differences"], "kind"),
