@@ -49,6 +49,7 @@ pub(crate) mod file;
 pub(crate) mod layer;
 pub(crate) mod layered;
 pub(crate) mod map;
+#[cfg(feature = "cli")]
 pub(crate) mod raw;
 pub(crate) mod snapshot;
 

@@ -36,5 +36,6 @@ mod walk;
 pub use fill::Rule;
 pub use plan::Salvage;
 pub use report::{Found, Kind, Missing, Path, Stray};
+#[cfg(feature = "cli")]
 pub(in crate::bolt) use start::page_size;
 pub use start::{About, Candidate, Doubt, Log, Options, Start};
