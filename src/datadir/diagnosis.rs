@@ -3,9 +3,9 @@
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
-use crate::etcd::is_etcd;
 use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::startup::{Fault, wal_faults};
 use crate::etcd::wal::read::Wal;
@@ -51,6 +51,7 @@ impl DirectoryFiles {
         let snapshot = self.directory.starting_snapshot(wal);
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
         let index = |state: &Snapshot| Cluster::read(state).consistent_index.unwrap_or(0);
+        let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
         let own = opened.as_ref().map_or(0, index);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
@@ -61,7 +62,7 @@ impl DirectoryFiles {
         let database = match (received, &self.database, opened) {
             (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
             // A failed start leaves a new, empty database in place of a missing one.
-            (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_etcd(&state) => {
+            (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
                 Err(Fault::no_database(true, snapshot, wal))
             }
             (None, Some(file), Ok(state)) => Ok((file.clone(), state)),

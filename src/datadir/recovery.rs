@@ -167,6 +167,10 @@ impl<'w> Recovery<'_, 'w> {
         let applied = Cluster::read(base).consistent_index.unwrap_or(0);
         self.wal.select(applied);
         let wal = &*self.wal;
+        // The first entry of a restored cluster was not applied to an empty database.
+        if applied == 0 && wal.is_restored() {
+            return Ok(None);
+        }
         let limit = committed_limit(base, wal, self.replay_options());
         let Some(index) = replay::index(base, wal)
             .ok()

@@ -162,9 +162,15 @@ fn a_log_that_is_cut_or_elsewhere_is_not_passed_over() {
     let dir = TempDir::new("etcd-log-cut");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);
-    etcd.ask(&["put", "/b", "1"]);
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.stop();
+    let database = data.join("member/snap/db");
+    let before = fs::read(&database).unwrap();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    etcd.ask(&["put", "/b", "the-last-write"]);
     etcd.kill();
+    // Only the WAL has the last write.
+    fs::write(&database, before).unwrap();
     let wal = data.join("member/wal");
     let remove = || {
         boltfs()
@@ -182,8 +188,8 @@ fn a_log_that_is_cut_or_elsewhere_is_not_passed_over() {
     // Clients can have seen what the damaged end told.
     let file = wal.join("0000000000000000-0000000000000000.wal");
     let mut bytes = fs::read(&file).unwrap();
-    let last = bytes.iter().rposition(|&byte| byte != 0).unwrap();
-    bytes[last - 2] ^= 0xff;
+    let last = bytes.windows(14).position(|text| text == b"the-last-write");
+    bytes[last.unwrap()] ^= 0xff;
     fs::write(&file, bytes).unwrap();
     remove().expect_success();
     let (keys, revision) = served(&Etcd::start_existing(&data, "one", &peer), None);
