@@ -47,7 +47,7 @@ pub fn command(path: &Path, meta: Option<u8>) -> String {
 /// Exit status: 0 repaired exactly, or nothing to do; 1 refused, failed, or repaired with a result
 /// that is not provably exact.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs repair /var/lib/etcd --dry-run")]
+#[command(after_help = "Example: boltfs repair db --backup db.before")]
 pub struct RepairArgs {
     /// Database file, etcd snapshot or etcd data directory
     #[arg(value_name = "DB")]
