@@ -35,8 +35,9 @@ fn the_example_of_each_command_succeeds() {
             false => "printf note > note.txt; boltfs put db cluster/note note.txt",
         };
         let exported = "cp db db1; cp db db2; [[ $1 != *apply* ]] || boltfs export db files";
+        let quoted = example.replace('\'', r"'\''");
         let output = case.sh(&format!(
-            "set -- '{example}'; {before}; {exported}
+            "set -- '{quoted}'; {before}; {exported}
              status=0; {{ {example}; }} >out || status=$?
              [ ! -e mnt/.boltfs ] || boltfs umount --discard mnt
              exit $status"
