@@ -153,6 +153,7 @@ fn a_secret_is_redacted_under_any_key() {
 
 // Proves U9.
 #[test]
+#[cfg(feature = "mount")]
 fn salvaged_records_and_users_are_redacted() {
     let case = written(
         "object /registry/secrets/shop/a v1 Secret 'data: {p: aGlkZGVu}'; e user add root:pw",

@@ -68,7 +68,7 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
             "boltfs etcd restore db DIR --name control-plane-1; boltfs snapshot DIR SNAPSHOT
              rm DIR/member/snap/db; set +e",
         ),
-        "s=$?; set -e; [ $s = 1 ]; boltfs check DIR; boltfs etcd get DIR cm/app -n shop | grep 0.99",
+        "[ $? = 1 ] && boltfs check DIR && boltfs etcd get DIR cm/app -n shop | grep 10.0.0.99",
     ),
     (
         "docs/troubleshooting.md",

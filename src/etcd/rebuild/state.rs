@@ -109,6 +109,10 @@ impl<'a> Rebuilder<'a> {
                 .iter()
                 .any(|found| found.trust < Trust::Overflow);
         });
+        // Any stale leaf with compacted revisions passes for a whole B+tree of few records.
+        is_suspect |= tree
+            .last
+            .is_none_or(|last| last.revision.main <= root.compacted);
         let buckets = root.small_buckets(&self.file).0;
         (tree.gaps.is_empty() && !is_suspect).then_some(Content { records, buckets })
     }

@@ -95,12 +95,13 @@ impl<'a> Verifier<'a> {
                 .clone()
                 .any(|(_, request)| request.is_ok_and(|request| may_refuse(&request)));
         let (mut leases, mut later) = (applied.leases.clone(), Later::default());
+        let last_compaction = Ok(Request::Compact(applied.compacted));
+        let compaction = requests
+            .clone()
+            .find(|(_, request)| *request == last_compaction);
+        let compaction = compaction.map(|(index, _)| index);
         let mut revisions = BTreeSet::from([applied.revision]);
         for (index, request) in requests {
-            let only = |operation| Txn {
-                success: vec![operation],
-                ..Txn::default()
-            };
             let (txn, revoked) = match request.ok()? {
                 Request::Put(put) => (only(Operation::Put(put)), None),
                 Request::Delete(range) => (only(Operation::Delete(range)), None),
@@ -116,18 +117,18 @@ impl<'a> Verifier<'a> {
                     continue;
                 }
             };
-            let is_followed = revisions.len() < LIMIT
-                && revisions
-                    .first()
-                    .is_some_and(|&lowest| lowest > applied.compacted);
-            if is_followed {
-                let idle = revisions
-                    .iter()
-                    .copied()
-                    .filter(|&at| has_refusals || self.can_be_idle(&txn, revoked, at, &leases));
-                let wrote = revisions
-                    .iter()
-                    .filter(|&&at| self.can_have_created(&txn, revoked, at));
+            // After the request for the last compaction, no entry has created a compacted revision.
+            let is_after_compaction = compaction.is_some_and(|compaction| index > compaction);
+            let lowest = applied
+                .compacted
+                .saturating_add((!is_after_compaction).into());
+            if revisions.len() < LIMIT && revisions.first().is_some_and(|&at| at >= lowest) {
+                let idle = revisions.iter().copied();
+                let idle =
+                    idle.filter(|&at| has_refusals || self.can_be_idle(&txn, revoked, at, &leases));
+                let wrote = revisions.iter().filter(|&&at| {
+                    at > applied.compacted && self.can_have_created(&txn, revoked, at)
+                });
                 revisions = idle.chain(wrote.map(|at| at - 1)).collect();
             }
             if revisions.is_empty() || !has_refusals && self.lacks_last_put(&txn, &later) {
@@ -268,6 +269,14 @@ impl<'a> Verifier<'a> {
             live.is_none() && later.has_revocation && !txn.comparisons.is_empty();
         let writes = matches!(self.branch(txn, i64::MAX), Some([Operation::Put(_)]));
         writes && !may_have_expired && live.is_none_or(|kv| kv.value != put.value)
+    }
+}
+
+/// Returns the Txn that consists of one operation.
+fn only(operation: Operation<'_>) -> Txn<'_> {
+    Txn {
+        success: vec![operation],
+        ..Txn::default()
     }
 }
 

@@ -102,3 +102,45 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
         "{report:?}"
     );
 }
+
+#[test]
+fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
+    let site = Site::new();
+    let etcd = site.start("d", &[]);
+    let lease = etcd.ask(&["lease", "grant", "900"]);
+    let lease = lease.split_whitespace().nth(1).unwrap();
+    // No request shows by itself that its key must still exist.
+    for number in 0..24 {
+        if number == 20 {
+            etcd.ask(&["compact", "--physical", "21"]);
+        }
+        etcd.ask(&[
+            "put",
+            "--lease",
+            lease,
+            &format!("/k{number}"),
+            &"v".repeat(500),
+        ]);
+    }
+    etcd.stop();
+    let d = Victim(site.case.join("d"));
+    let mut database = fs::read(d.db()).unwrap();
+    let state = crate::store::open(&d.db());
+    let root = state
+        .root()
+        .bucket(b"key")
+        .unwrap()
+        .unwrap()
+        .root_page()
+        .unwrap();
+    let (from, to) = (
+        root.child(0).unwrap().pgid as usize * PAGE,
+        root.offset() as usize,
+    );
+    database.copy_within(from + 8..from + PAGE, to + 8);
+    drop(state);
+    fs::write(d.db(), database).unwrap();
+    site.exits(1, "check d");
+    site.exits(0, "repair d");
+    assert_eq!(site.serve("d").0.len(), 24);
+}
