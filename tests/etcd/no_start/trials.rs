@@ -54,14 +54,12 @@ impl<'a> Trial<'a> {
     /// Repairs `d`, and checks what must hold after every repair.
     #[track_caller]
     fn repair(&self) -> Repaired {
-        // A WAL directory that is gone may be a forgotten --wal-dir.
-        let has_wal = self.d.0.join("member/wal").exists();
-        let command = if has_wal {
-            "repair d"
-        } else {
-            "repair d --force"
-        };
-        let output = boltfs(&self.site.case, command);
+        // Without a WAL directory, or without any root page, the operator has to confirm the loss.
+        let mut output = boltfs(&self.site.case, "repair d");
+        if output.stderr.contains("add --force.") {
+            assert_eq!(output.code(), Some(1), "{output}");
+            output = boltfs(&self.site.case, "repair d --force");
+        }
         assert!(matches!(output.code(), Some(0 | 1)), "{output}");
         // Shown if the test fails.
         println!("{output}");
