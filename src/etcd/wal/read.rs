@@ -152,7 +152,11 @@ impl<'a> Wal<'a> {
             // The piece of another WAL in a value must not replace committed entries.
             let committed = *committed.get_or_insert(self.hard_state.commit);
             let term = self.term(committed).unwrap_or(0);
+            // Any number of entries may be missing between two segments.
+            let last = self.runs.last().and_then(|run| run.locations.last());
+            let is_here = last.is_some_and(|last| last.segment as usize == number);
             let highest = self.unread_up_to().or(self.runs.last().map(Run::last));
+            let highest = highest.filter(|_| is_here);
             let highest = highest.map_or(u64::MAX, |last| last.max(self.snapshot));
             let found = search.after(at, |record| {
                 let room = (record.next - at) / UNIT;
