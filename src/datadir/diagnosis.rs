@@ -79,7 +79,7 @@ impl DirectoryFiles {
             }
         });
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(wal, snapshot, applied),
+            faults: wal_faults(wal, (snapshot, self.directory.last_own_snapshot()), applied),
             ..Diagnosis::default()
         };
         match database {

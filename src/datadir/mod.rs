@@ -9,6 +9,7 @@ pub mod layer;
 pub mod layout;
 pub mod member;
 pub mod notices;
+pub mod recovered;
 pub mod recovery;
 pub mod replay;
 mod snap_files;

@@ -7,12 +7,14 @@
 //! 5. the newest B+tree in the file, if only the way to its root is lost, with the WAL;
 //! 6. the records of all pages, joined with the WAL.
 //!
-//! The first five are replayed exactly as etcd would.
+//! The first five are replayed exactly as etcd would. A result counts only if it reaches every
+//! revision that a page shows: the WAL may have lost its end.
 
 use std::path::Path;
 
 use super::diagnosis::{Diagnosis, DirectoryFiles};
 use super::layer::{commit_to, state_of};
+use super::recovered::Recovered;
 use super::replay::{ReplayOptions, committed_limit};
 use super::state::layered;
 use crate::bolt::writer::{Shape, write_whole};
@@ -24,6 +26,7 @@ use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::rebuild::report::Report;
 use crate::etcd::rebuild::{Content, Rebuilder};
 use crate::etcd::wal::continuity::{self, Continuity};
+use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay;
 use crate::host::failure::Result;
@@ -43,28 +46,16 @@ pub struct RecoveryOptions<'o> {
     pub place: Option<&'o Path>,
 }
 
-/// A recovered state.
-pub struct Recovered {
-    /// The file, which has no name or has a layer.
-    pub file: DbFile,
-    /// The state.
-    pub snapshot: Snapshot,
-    /// The source, to complete "from …".
-    pub source: String,
-    /// The state was joined from pages, and has no history.
-    pub is_from_pages: bool,
-    /// The account of the keys, and of everything that is not proved.
-    pub report: Report,
-    /// The live keys of the backup of which the state knows nothing.
-    pub offered: Vec<Vec<u8>>,
-}
-
 struct Recovery<'r, 'w> {
     wal: &'r mut Wal<'w>,
     options: RecoveryOptions<'r>,
     progress: &'r Progress,
     /// The highest `consistent_index` that the database shows.
     applied: u64,
+    /// The highest raft index that a `.snap` file shows to be applied.
+    snapshot: u64,
+    /// The highest revision that a page shows.
+    revision: i64,
 }
 
 /// Recovers the last state of the directory.
@@ -81,15 +72,19 @@ pub fn recover<'w>(
     let applied = own
         .and_then(|own| Cluster::read(&own).consistent_index)
         .unwrap_or(0);
+    let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
+    let rebuilder = Rebuilder::new(&files.map, &tick);
     let mut recovery = Recovery {
         wal,
         options,
         progress,
         applied,
+        snapshot: files.directory.last_own_snapshot(),
+        revision: rebuilder.last_revision(),
     };
     let recovered = match recovery.replay_any(files, diagnosis)? {
         Some(recovered) => recovered,
-        None => recovery.rebuild(files, diagnosis.database.is_some())?,
+        None => recovery.rebuild(&rebuilder, diagnosis.database.is_some())?,
     };
     files
         .wal
@@ -124,8 +119,7 @@ impl<'w> Recovery<'_, 'w> {
         if last < self.applied {
             return Ok(None);
         }
-        let begins_with_cluster = self.wal.runs().next().is_some_and(|(first, _)| first == 1);
-        if begins_with_cluster && !self.wal.is_restored() && self.wal.unread_up_to().is_none() {
+        if self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none() {
             let (file, state) = self.write(&Content::default())?;
             if let Some(mut recovered) = self.replay((&file, &state), "")? {
                 recovered.source =
@@ -157,8 +151,8 @@ impl<'w> Recovery<'_, 'w> {
         Ok(recovered)
     }
 
-    /// Replays the WAL over `base`. Returns `None` if entries are missing in between, or if one
-    /// cannot be replayed exactly.
+    /// Replays the WAL over `base`. Returns `None` if entries are missing in between or at the end,
+    /// or if one cannot be replayed exactly.
     fn replay(
         &mut self,
         (file, base): (&DbFile, &Snapshot),
@@ -181,6 +175,9 @@ impl<'w> Recovery<'_, 'w> {
         let Ok(replayed) = replay::replay(base, &index, wal, limit) else {
             return Ok(None);
         };
+        if replayed.revisions.1 < self.revision && replayed.uncommitted == 0 {
+            return Ok(None);
+        }
         let last = replayed.entries.1;
         let mut report = Report::default();
         report.unproved.extend(
@@ -196,6 +193,7 @@ impl<'w> Recovery<'_, 'w> {
         Ok(Some(Recovered {
             file,
             snapshot,
+            member_id: wal.metadata.member,
             source: match replayed.is_empty() {
                 true => format!("{source}, which has every entry up to raft index {last}"),
                 false => format!("{source} and the WAL, which is complete up to raft index {last}"),
@@ -221,14 +219,15 @@ impl<'w> Recovery<'_, 'w> {
             .last_entry()
             .map_or(0, |entry| entry.index)
             .max(wal.snapshot);
-        let is_torn = wal
-            .damage
-            .last()
-            .is_some_and(|damage| damage.is_torn && damage.at > 0);
-        let has_lost_end = match wal.unread_up_to().filter(|_| !is_torn) {
-            Some(unread) => unread > last,
-            None => end < last.max(1) || end < wal.hard_state.commit,
-        };
+        // etcd preallocates a segment, so an interrupted write does not end the file.
+        let is_torn = wal.damage.last().is_some_and(|damage| {
+            damage.is_torn && damage.at > 0 && damage.flaw != FrameError::Truncated
+        });
+        let has_lost_end = last.max(end) < self.snapshot
+            || match wal.unread_up_to().filter(|_| !is_torn) {
+                Some(unread) => unread > last,
+                None => end < last.max(1) || end < wal.hard_state.commit,
+            };
         let lost =
             format!("the end of the WAL is lost, and with it any write after raft index {last}");
         let skipped = format!(
@@ -243,20 +242,13 @@ impl<'w> Recovery<'_, 'w> {
             .collect()
     }
 
-    /// Rebuilds the state from the pages. `was_tried` says that the newest tree was replayed
-    /// before.
-    fn rebuild(&mut self, files: &'w DirectoryFiles, was_tried: bool) -> Result<Recovered> {
-        let tick = self
-            .progress
-            .each(Phase::Searching, Rebuilder::pages(&files.map));
-        let rebuilder = Rebuilder::new(&files.map, &tick);
-        let is_newest = rebuilder.applied() >= self.applied;
+    /// Rebuilds the state from the pages. `was_tried` says that the B+tree of the meta page was
+    /// replayed before.
+    fn rebuild(&mut self, rebuilder: &Rebuilder<'w>, was_tried: bool) -> Result<Recovered> {
+        let is_newest = rebuilder.applied() >= self.applied.saturating_add(was_tried.into());
         self.applied = self.applied.max(rebuilder.applied());
         self.wal.select(rebuilder.applied());
-        if !was_tried
-            && is_newest
-            && let Some(content) = rebuilder.undamaged_tree(self.wal)
-        {
+        if is_newest && let Some(content) = rebuilder.undamaged_tree(self.wal) {
             let (file, state) = self.write(&content)?;
             if let Some(recovered) =
                 self.replay((&file, &state), "the newest B+tree in the database")?
@@ -289,6 +281,7 @@ impl<'w> Recovery<'_, 'w> {
         Ok(Recovered {
             file,
             snapshot,
+            member_id: wal.metadata.member,
             source: "the records on all pages of the database, joined with the WAL".to_owned(),
             is_from_pages: true,
             report,
@@ -331,69 +324,4 @@ fn offered(backup: &Snapshot, content: &Content<'_>, report: &Report) -> Vec<Vec
     keys.filter(|key| !key.is_empty() && !known.contains(key))
         .map(<[u8]>::to_vec)
         .collect()
-}
-
-impl Recovered {
-    /// Returns the number of other voting members that have ever started.
-    pub fn other_members(&self) -> usize {
-        let members = Cluster::read(&self.snapshot).members;
-        let started = members
-            .iter()
-            .filter(|member| !member.is_learner && !member.name.is_empty());
-        started.count().saturating_sub(1)
-    }
-
-    /// Describes the source, the origin of the keys and everything that is not proved, with at most
-    /// `max_keys` keys in each list.
-    pub fn describe(&self, max_keys: usize) -> Vec<String> {
-        let report = &self.report;
-        let mut lines = vec![format!("The state comes from {}.", self.source)];
-        if self.is_from_pages {
-            lines.push(format!(
-                "{} from the WAL and {} from pages. Older revisions are not kept.",
-                plural::count(report.from_wal, "key"),
-                report.from_pages
-            ));
-        }
-        lines.extend(report.missing.iter().take(max_keys).map(|(first, last)| {
-            format!(
-                "missing: revisions {first} to {last}: a key last written there is lost or \
-                 has an older value"
-            )
-        }));
-        let key = crate::view::visible::key;
-        let doubtful = report.doubtful.iter().take(max_keys);
-        lines.extend(doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", key(name))));
-        let offered = self.offered.iter().take(max_keys);
-        lines.extend(offered.map(|name| format!("only in the snapshot: {}", key(name))));
-        let lists = [
-            report.missing.len(),
-            report.doubtful.len(),
-            self.offered.len(),
-        ];
-        match lists
-            .into_iter()
-            .map(|len| len.saturating_sub(max_keys))
-            .sum()
-        {
-            0usize => {}
-            more => lines.push(format!(
-                "… and {more} more, which `boltfs repair --dry-run` lists"
-            )),
-        }
-        lines.extend(
-            report
-                .unproved
-                .iter()
-                .map(|doubt| format!("not proved: {doubt}")),
-        );
-        if report.has_lost_auth {
-            lines.push(
-                "not proved: authentication may have been enabled, and its users and \
-                 roles are lost"
-                    .to_owned(),
-            );
-        }
-        lines
-    }
 }

@@ -57,6 +57,19 @@ impl DataDir {
         found.unwrap_or(0)
     }
 
+    /// Returns the index of the newest intact raft snapshot that the member has taken itself, or 0.
+    /// The WAL had reached that index. A snapshot from the leader comes with a database.
+    pub fn last_own_snapshot(&self) -> u64 {
+        let received = self.received_databases();
+        let mut files = self.by_index(".snap").into_iter();
+        let found = files.find_map(|(_, path)| {
+            let index = RaftSnapshot::read(&fs::read(path).ok()?)?.index;
+            let is_received = received.iter().any(|(other, _)| *other == index);
+            (!is_received).then_some(index)
+        });
+        found.unwrap_or(0)
+    }
+
     /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.
     pub fn count_v2_keys(&self, wal: &Wal<'_>) -> u64 {
         let newest = self.newest_snap_file();

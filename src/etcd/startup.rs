@@ -206,8 +206,8 @@ impl Fault {
 }
 
 /// Returns the faults of `wal`. etcd starts from the raft snapshot at the index `snapshot`, and the
-/// database has the `consistent_index` `applied`.
-pub fn wal_faults(wal: &Wal<'_>, snapshot: u64, applied: u64) -> Vec<Fault> {
+/// database has the `consistent_index` `applied`. The member took its last snapshot at `taken`.
+pub fn wal_faults(wal: &Wal<'_>, (snapshot, taken): (u64, u64), applied: u64) -> Vec<Fault> {
     let Some(first_file) = wal.files().next() else {
         let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
         return vec![Fault::new(Symptom::NoWrites, cause)];
@@ -249,6 +249,12 @@ pub fn wal_faults(wal: &Wal<'_>, snapshot: u64, applied: u64) -> Vec<Fault> {
              truncated or replaced."
         );
         faults.push(Fault::new(Symptom::NoWrites, cause));
+    } else if last < taken {
+        let cause = format!(
+            "The WAL ends at raft index {last}, but a .snap file is at {taken}: the WAL was \
+             truncated or replaced."
+        );
+        faults.push(Fault::new(Symptom::WrongKeys, cause));
     }
     faults
 }

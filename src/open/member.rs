@@ -1,4 +1,4 @@
-//! Opens one of several data directories for a comparison. A damaged part does not hide the other.
+//! Finds one of several data directories that are compared as the members of a cluster.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -6,23 +6,8 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::data_dir::pending_snap_db;
-use super::options::Options;
-use crate::bolt::{DbFile, OpenOptions, Snapshot};
-use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
-use crate::store::database;
-
-/// The WAL and the database of a data directory, without replay.
-pub struct MemberFiles {
-    /// The segments; `None` if there is no WAL directory.
-    pub wal: Option<WalFiles>,
-    /// The database that etcd would start from; `None` if it is missing or has no valid meta page.
-    pub database: Option<Snapshot>,
-    /// Holds the shared lock of the database.
-    _lock: Option<DbFile>,
-}
 
 /// Finds the data directory at `given`, which may have lost its database or its WAL.
 ///
@@ -55,31 +40,4 @@ pub fn find_member(given: &Path) -> Result<DataDir> {
     let mut candidates = candidates.into_iter();
     let found = candidates.find(|found| may_exist(&found.snap()) || may_exist(found.wal()));
     found.ok_or_else(|| Failure::new(format!("{shown} is not an etcd data directory"), next))
-}
-
-/// Locks and maps the files of `directory`.
-///
-/// # Errors
-/// A file exists, but cannot be opened or is in use.
-pub fn member_files(directory: &DataDir, options: &Options) -> Result<MemberFiles> {
-    let is_missing = |path: &Path| matches!(path.try_exists(), Ok(false));
-    let path = directory.database();
-    let lock = (!is_missing(&path)).then(|| database::lock(&path, false, options.wait));
-    let lock = lock.transpose()?;
-    let wal = (!is_missing(directory.wal())).then(|| WalFiles::open(directory.wal()));
-    let mut wal = wal.transpose()?;
-    if let Some(wal) = &mut wal {
-        wal.snap_file = directory.newest_snap_file();
-    }
-    let state = OpenOptions {
-        meta: None,
-        allow_truncated: true,
-    };
-    let path = pending_snap_db(&path, &options.wal).unwrap_or(path);
-    let map = database::open_file(&path, false).and_then(|file| database::map(&file));
-    Ok(MemberFiles {
-        wal,
-        database: map.ok().and_then(|map| Snapshot::open(map, state).ok()),
-        _lock: lock,
-    })
 }

@@ -19,7 +19,7 @@ pub use copies::{salvage, snapshot};
 pub use damaged::{directory_files, recovered, recovered_to_read, whole_directory};
 pub use data_dir::peek;
 pub use etcd::verify_etcd;
-pub use member::{MemberFiles, find_member, member_files};
+pub use member::find_member;
 pub use opened::{Opened, open, to_check, to_replace};
 pub use options::{Access, Options, WalMode};
 pub use store::transaction;

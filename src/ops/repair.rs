@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::restore::{Bump, MemberOptions, Restore};
+use super::restore::{Bump, MemberOptions, Restore, data_dir_at};
 use crate::datadir::diagnosis::DirectoryFiles;
-use crate::datadir::recovery::{Recovered, RecoveryOptions, recover};
+use crate::datadir::recovered::Recovered;
+use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::meta::Cluster;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
@@ -67,7 +68,7 @@ impl DirectoryRepair {
         if let Some(output) = self
             .output
             .as_ref()
-            .filter(|output| output.join("member").exists() || output.is_file())
+            .filter(|output| data_dir_at(output).member().exists() || output.is_file())
         {
             let what = format!("the output {} exists", output.maybe_quote());
             return Err(Failure::new(what, "Give a new directory."));
@@ -108,10 +109,10 @@ impl DirectoryRepair {
         if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
             copy::unchanged(file, path, NewFileOption::Backup, &progress)?;
         }
-        let own = (wal.metadata.member, files.directory.count_v2_keys(&wal));
+        let v2_keys = files.directory.count_v2_keys(&wal);
         let mut message = self
             .restore(is_exact)
-            .run_recovered(&files, recovered, own)?;
+            .run_recovered(&files, recovered, v2_keys)?;
         if !self.dry_run {
             message.text.insert_str(0, "repaired: ");
         }

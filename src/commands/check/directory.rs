@@ -5,8 +5,11 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
+use crate::bolt::Snapshot;
+use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
+use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
@@ -23,6 +26,8 @@ pub struct Verdict {
     pub faults: Vec<Fault>,
     /// A repair provably loses nothing.
     pub is_exact: bool,
+    /// The database that etcd starts with, if it is undamaged.
+    pub database: Option<Snapshot>,
     /// The description of the state that a repair would write, and the command for it.
     pub advice: Vec<String>,
 }
@@ -38,19 +43,33 @@ impl Verdict {
             return Ok(None);
         };
         let files = open::directory_files(directory, false, options)?;
-        let (mut wal, progress) = (files.read_wal()?, Progress::shown(path));
-        let diagnosis = files.diagnose(&mut wal, &progress);
+        Verdict::of_files(path, (&files, &mut files.read_wal()?), options).map(Some)
+    }
+
+    /// Examines the open `files` of the directory at `path`, and their `wal`.
+    ///
+    /// # Errors
+    /// The files cannot be read.
+    pub fn of_files<'w>(
+        path: &Path,
+        (files, wal): (&'w DirectoryFiles, &mut Wal<'w>),
+        options: &Options,
+    ) -> Result<Verdict> {
+        let progress = Progress::shown(path);
+        let diagnosis = files.diagnose(wal, &progress);
+        let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
         if diagnosis.faults.is_empty() {
-            return Ok(Some(Verdict {
+            return Ok(Verdict {
                 is_exact: true,
+                database,
                 ..Verdict::default()
-            }));
+            });
         }
         let recovery = RecoveryOptions {
             include_uncommitted: options.wal.include_uncommitted,
             ..RecoveryOptions::default()
         };
-        let recovered = recover((&files, &diagnosis), &mut wal, recovery, &progress)?;
+        let recovered = recover((files, &diagnosis), wal, recovery, &progress)?;
         let mut command = format!("boltfs repair {}", path.maybe_quote());
         if let Some(dir) = &options.wal.dir {
             command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
@@ -73,11 +92,12 @@ impl Verdict {
         } else {
             format!("Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}")
         });
-        Ok(Some(Verdict {
+        Ok(Verdict {
             is_exact: report.is_exact(),
+            database,
             faults: diagnosis.faults.clone(),
             advice,
-        }))
+        })
     }
 
     /// Describes the behavior of etcd, if there is a fault.

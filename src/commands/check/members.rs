@@ -5,16 +5,20 @@ mod json;
 mod report;
 mod text;
 
-use std::path::PathBuf;
+use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
 
 use super::directory;
+use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::Comparison;
 use crate::etcd::membership::compare::member::{Health, MemberState};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
-use crate::open::{self, MemberFiles};
+use crate::open;
 use report::{Directory, MembersReport, Verdict};
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
@@ -31,17 +35,13 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     let found = paths.iter().map(|path| open::find_member(path));
     let found = found.collect::<Result<Vec<_>>>()?;
-    // Each diagnosis takes and releases the lock of its database.
-    let diagnosed = Vec::from_iter(
-        paths
-            .iter()
-            .map(|path| directory::Verdict::of(path, options)),
-    );
-    let files = found.iter().map(|found| open::member_files(found, options));
-    let files: Vec<_> = files.collect();
-    let read = diagnosed.into_iter().zip(&files).map(|(diagnosed, files)| {
+    let open = |found: &DataDir| open::directory_files(found.clone(), false, options);
+    let files: Vec<_> = found.iter().map(open).collect();
+    let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
+    let all = paths.iter().zip(&files).zip(&databases);
+    let read = all.map(|((path, files), database)| {
         let read = files.as_ref().map_err(Failure::clone);
-        read.and_then(|files| examine(&diagnosed?.unwrap_or_default(), files))
+        read.and_then(|files| examine(path, (files, database), options))
             .unwrap_or_else(|failure| {
                 let unknown = MemberState::new(None, None, Health::Lossy);
                 (unknown, Verdict::Unchecked(failure))
@@ -75,18 +75,27 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     })
 }
 
-/// Reads one data directory, whose diagnosis is `found`.
+/// Diagnoses one data directory. `database` receives the database that the result refers to.
 fn examine<'a>(
-    found: &directory::Verdict,
-    files: &'a MemberFiles,
+    path: &Path,
+    (files, database): (&'a DirectoryFiles, &'a OnceCell<Option<Snapshot>>),
+    options: &open::Options,
 ) -> Result<(MemberState<'a>, Verdict)> {
-    let wal = files.wal.as_ref().map(|wal| wal.read()).transpose()?;
-    let database = files.database.as_ref().filter(|database| is_etcd(database));
+    let mut wal = files.read_wal()?;
+    let found = directory::Verdict::of_files(path, (files, &mut wal), options)?;
+    wal.select(u64::MAX);
+    let wal = files.wal.is_some().then_some(wal);
+    let state = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    let damaged = || Snapshot::open(files.map.clone(), state).ok();
+    let database = database.get_or_init(|| found.database.or_else(damaged).filter(is_etcd));
     let causes = Vec::from_iter(found.faults.iter().map(|fault| fault.cause.clone()));
     let (health, verdict) = match (causes.is_empty(), found.is_exact) {
         (true, _) => (Health::Intact, Verdict::Sound),
         (false, true) => (Health::Repairable, Verdict::Damaged(causes)),
         (false, false) => (Health::Lossy, Verdict::Damaged(causes)),
     };
-    Ok((MemberState::new(wal, database, health), verdict))
+    Ok((MemberState::new(wal, database.as_ref(), health), verdict))
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::json;
 
-use crate::datadir::recovery::Recovered;
+use crate::datadir::recovered::Recovered;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;

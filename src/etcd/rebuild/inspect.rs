@@ -60,7 +60,7 @@ pub(super) fn inspect_root<'a>(
     if let Some(bucket) = lost.into_iter().next() {
         return Some(Defect::Bucket(bucket));
     }
-    if let Some(key) = find_zeroed_value(file, wal, &zeroed) {
+    if let Some(key) = find_zeroed_value(file, (wal, root.applied), &verifier, &zeroed) {
         return Some(Defect::Value(key.to_vec()));
     }
     let applied = Applied {
@@ -68,7 +68,8 @@ pub(super) fn inspect_root<'a>(
         revision,
         compacted: root.compacted,
         leases: buckets.lease_ids(),
-        has_refusals: buckets.has_refusals(),
+        auth: buckets.auth(),
+        has_alarm: buckets.has_alarm(),
     };
     verifier.first_unreflected(wal, &applied).map(Defect::Write)
 }
@@ -77,13 +78,14 @@ pub(super) fn inspect_root<'a>(
 /// value may really consist of zeros, so the zeros alone prove nothing.
 fn find_zeroed_value<'a>(
     file: &RawFile<'a>,
-    wal: &Wal<'a>,
+    (wal, applied): (&Wal<'a>, u64),
+    verifier: &Verifier<'a>,
     zeroed: &[Found<'a>],
 ) -> Option<&'a [u8]> {
     if zeroed.is_empty() {
         return None;
     }
-    let steps = Steps::read(wal, u64::MAX);
+    let steps = Steps::read(wal, applied);
     let keys: HashSet<_> = zeroed.iter().map(|found| found.record.key).collect();
     let mut copies = Survey::of(file, &|| {}).copies(file, &keys);
     copies.retain(|copy| copy.trust >= Trust::Overflow);
@@ -96,11 +98,12 @@ fn find_zeroed_value<'a>(
         let copy = copy
             .and_then(|at| copies.get(at))
             .map(|copy| copy.record.kv.value);
+        // A value that another record has belongs to a different revision.
+        let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
+        let mut puts = steps.values(kv.key);
         steps.values(kv.key).all(|value| value != kv.value)
-            && steps
-                .values(kv.key)
-                .chain(copy)
-                .any(|value| found.is_zeroed_copy_of(value))
+            && (puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
+                || copy.is_some_and(|copy| found.is_zeroed_copy_of(copy)))
     };
     zeroed
         .iter()

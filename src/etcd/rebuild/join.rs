@@ -14,6 +14,7 @@ use super::steps::{Anchor, Step, Steps};
 use super::tree::Ranges;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::alarms::Alarms;
+use crate::etcd::wal::apply::leases::is_valid_grant;
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::{CompareTarget, KeyRange, Operation, Put, Request, Txn};
 
@@ -38,6 +39,10 @@ pub struct Join<'p, 'a> {
     pub unknown: Vec<(i64, i64)>,
     /// The leases that the WAL grants, with raft index and TTL, or revokes.
     pub leases: HashMap<i64, Option<(u64, i64)>>,
+    /// From this raft index on, no entry is unreadable or may have been refused.
+    pub certain_from: u64,
+    /// A record has a revision that no entry of the WAL can have created.
+    pub has_later_records: bool,
     context: Context,
     gaps: &'p Ranges,
     /// The keys that were ever attached to each lease.
@@ -83,6 +88,8 @@ impl<'p, 'a> Join<'p, 'a> {
             },
             unknown,
             leases: HashMap::new(),
+            certain_from: if context.has_refusals { u64::MAX } else { 0 },
+            has_later_records: false,
             gaps: &pages.gaps,
             attached: HashMap::new(),
             alarms: Alarms::new(&[]),
@@ -134,6 +141,9 @@ impl<'p, 'a> Join<'p, 'a> {
     fn advance(&mut self, step: &Step<'a>, next: Option<(i64, &Step<'a>)>) {
         let limit = next.map_or(UNBOUNDED, |(revision, _)| revision - 1);
         self.skip_lost(step.lost_before, limit);
+        if step.lost_before > 0 {
+            self.certain_from = self.certain_from.max(step.index);
+        }
         let Some((_, anchor)) = next else {
             return;
         };
@@ -156,6 +166,7 @@ impl<'p, 'a> Join<'p, 'a> {
 
     /// Takes in the records after the last request.
     fn finish(&mut self, last_record: i64) {
+        self.has_later_records = last_record > self.now.max;
         let revision = self.now.estimate.max(last_record);
         (self.now.min, self.now.max, self.now.estimate) = (i64::MAX, i64::MAX, revision);
         for state in self.keys.values_mut() {
@@ -183,7 +194,7 @@ impl<'p, 'a> Join<'p, 'a> {
             Request::Delete(range) => self.delete(range, runs),
             Request::Transaction(txn) => self.transaction(&txn, runs, anchored),
             Request::Revoke(lease) => self.revoke(lease, runs),
-            Request::Grant { id, ttl } if runs.holds => {
+            Request::Grant { id, ttl } if runs.holds && is_valid_grant(id, ttl) => {
                 self.leases
                     .entry(id)
                     .or_default()

@@ -8,6 +8,9 @@ use crate::bolt::Element;
 use crate::bolt::page::Page;
 use crate::etcd::mvcc::record::Record;
 
+/// The number of zeros with which a value must start to count as zeroed from its start.
+const MIN_ZEROS: usize = 512;
+
 /// The evidence that a value is intact, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
@@ -33,7 +36,12 @@ impl Found<'_> {
         let (Trust::ZeroPage(at), value) = (self.trust, self.record.kv.value) else {
             return false;
         };
-        value.len() == other.len() && value.get(..at) == other.get(..at) && value != other
+        // Without a common start, any value of the same length would match.
+        let is_related = match at {
+            0 => value.iter().take(MIN_ZEROS).all(|&byte| byte == 0),
+            _ => value.get(..at) == other.get(..at),
+        };
+        value.len() == other.len() && is_related && value != other
     }
 }
 

@@ -8,13 +8,14 @@
 //! | `leaf`, `root`, `tree` | one leaf, one root bucket, and the B+tree of bucket `key` |
 //! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
 //! | `scan` | the records of all pages, used or free |
-//! | `steps`, `key_state`, `join` | the WAL's requests, executed on those records |
+//! | `steps`, `key_state`, `join`, `leases` | the WAL's requests, executed on those records |
 //! | [`report`] | the origin of the keys, and everything that is not proved |
 
 pub mod inspect;
 mod join;
 mod key_state;
 mod leaf;
+mod leases;
 pub mod report;
 mod root;
 mod scan;

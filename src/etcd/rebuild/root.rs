@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, HashSet};
 
 use crate::bolt::Element;
+use crate::bolt::bucket::BucketRef;
 use crate::bolt::page::Page;
 use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
 use crate::etcd::check;
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{KEY_LEN, Revision};
+use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::request::Message;
 
 /// The name of the bucket of leases.
@@ -33,13 +35,22 @@ impl SmallBuckets {
         flag.is_some_and(|flag| flag == &[1])
     }
 
-    /// Returns true if authentication or an alarm can make etcd refuse a request.
-    pub fn has_refusals(&self) -> bool {
-        self.is_auth_enabled()
-            || self
-                .0
-                .get(&b"alarm"[..])
-                .is_some_and(|alarms| !alarms.is_empty())
+    pub fn consistent_index(&self) -> u64 {
+        let meta = self.0.get(META_BUCKET);
+        let stored = meta.and_then(|meta| meta.get(CONSISTENT_INDEX)?.as_slice().try_into().ok());
+        stored.map_or(0, u64::from_be_bytes)
+    }
+
+    pub fn has_alarm(&self) -> bool {
+        let alarms = self.0.get(&b"alarm"[..]);
+        alarms.is_some_and(|alarms| !alarms.is_empty())
+    }
+
+    pub fn auth(&self) -> Auth {
+        Auth::of(|bucket| {
+            let entries = self.0.get(bucket).into_iter().flatten();
+            entries.map(|(key, value)| (&key[..], &value[..]))
+        })
     }
 
     pub fn lease_ids(&self) -> HashSet<i64> {
@@ -75,13 +86,13 @@ impl<'a> Root<'a> {
         let (&records, meta) = named(KEY_BUCKET)
             .zip(named(META_BUCKET))
             .filter(|_| is_whole)?;
-        let meta = entries(file, meta, MAX_ROOT_LEAVES)?;
+        let meta = values(file, meta, MAX_ROOT_LEAVES)?;
+        let get = |name| meta.iter().find(|one| one.key == name).map(|one| one.value);
         let revision = |name| {
-            let stored = meta.get(name).and_then(|value| value.get(..KEY_LEN));
+            let stored = get(name).and_then(|value| value.get(..KEY_LEN));
             stored.and_then(|bytes| Revision::from_bytes(bytes).ok())
         };
-        let applied = meta.get(CONSISTENT_INDEX);
-        let applied = applied.and_then(|bytes| bytes.as_slice().try_into().ok());
+        let applied = get(CONSISTENT_INDEX).and_then(|bytes| bytes.try_into().ok());
         Some(Root {
             applied: applied.map_or(0, u64::from_be_bytes),
             compacted: revision(SCHEDULED)
@@ -100,13 +111,30 @@ impl<'a> Root<'a> {
             .is_ok_and(|first| first == b"alarm" || first == b"auth")
     }
 
+    /// Returns true if users or roles lie on pages of their own, which can be stale.
+    pub fn has_auth_pages(&self) -> bool {
+        let mut auth = self
+            .buckets
+            .iter()
+            .filter(|e| AUTH_BUCKETS.contains(&e.key));
+        auth.any(|bucket| BucketRef::read(bucket, 0).is_ok_and(|bucket| !bucket.is_inline()))
+    }
+
     /// Reads the buckets other than `key`. Returns the names of the damaged ones, too.
     pub fn small_buckets(&self, file: &RawFile<'a>) -> (SmallBuckets, Vec<Vec<u8>>) {
         let (mut read, mut lost) = (SmallBuckets::default(), Vec::new());
         let buckets = self.buckets.iter().filter(|bucket| bucket.is_bucket());
+        // Buckets that share pages would take more memory and time than the file.
+        let mut room = Some(file.pages() as usize * file.page_size());
         for bucket in buckets.filter(|bucket| bucket.key != KEY_BUCKET) {
-            match entries(file, bucket, usize::MAX) {
-                Some(entries) => drop(read.0.insert(bucket.key.to_vec(), entries)),
+            let found = room.and_then(|_| values(file, bucket, usize::MAX));
+            let sizes = found.iter().flatten().map(|e| e.key.len() + e.value.len());
+            room = room.and_then(|room| room.checked_sub(sizes.sum()));
+            match found.filter(|_| room.is_some()) {
+                Some(found) => {
+                    let entries = found.iter().map(|e| (e.key.to_vec(), e.value.to_vec()));
+                    read.0.insert(bucket.key.to_vec(), entries.collect());
+                }
                 None => lost.push(bucket.key.to_vec()),
             }
         }
@@ -131,7 +159,11 @@ fn collect<'a>(part: &Part<'a>, elements: &mut Vec<Element<'a>>) -> bool {
 
 /// Reads a bucket of at most `max_leaves` leaves. Returns `None` if it is damaged, or if its root
 /// page is a stale page of another bucket.
-fn entries<'a>(file: &RawFile<'a>, bucket: &Element<'a>, max_leaves: usize) -> Option<Entries> {
+fn values<'a>(
+    file: &RawFile<'a>,
+    bucket: &Element<'a>,
+    max_leaves: usize,
+) -> Option<Vec<Element<'a>>> {
     let (mut elements, mut leaves, mut is_whole) = (Vec::new(), 0, true);
     file.walk_bucket(bucket, &mut |part| {
         leaves += 1;
@@ -139,8 +171,8 @@ fn entries<'a>(file: &RawFile<'a>, bucket: &Element<'a>, max_leaves: usize) -> O
         is_whole
     });
     let is_whole = is_whole && elements.iter().all(|element| belongs(bucket.key, element));
-    let values = elements.iter().filter(|element| !element.is_bucket());
-    is_whole.then(|| values.map(|e| (e.key.to_vec(), e.value.to_vec())).collect())
+    elements.retain(|element| !element.is_bucket());
+    is_whole.then_some(elements)
 }
 
 /// Returns false if etcd cannot have written `element` to this bucket.

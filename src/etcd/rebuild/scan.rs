@@ -10,6 +10,7 @@ use std::collections::{HashMap, HashSet};
 use super::leaf::{self, Found, Trust};
 use super::root::Root;
 use super::tree::{self, FIRST_REVISION, Ranges, Tree};
+use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
 use crate::etcd::mvcc::record::{Record, RecordKey};
 
@@ -43,6 +44,8 @@ pub struct PageRecord<'a> {
 pub struct Survey<'a> {
     /// The root buckets of all transactions that have left one, newest first.
     pub roots: Vec<Root<'a>>,
+    /// The highest revision that a leaf has a record of, or 0.
+    pub last_revision: i64,
     leaves: Vec<u64>,
     branches: Vec<u64>,
 }
@@ -82,7 +85,7 @@ impl<'a> Survey<'a> {
                 .key(0)
                 .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
             match has_records {
-                true if page.is_leaf() => survey.leaves.push(pgid),
+                true if page.is_leaf() => survey.add_leaf(pgid, &page),
                 true => survey.branches.push(pgid),
                 false if Root::is_candidate(&page) => survey.roots.extend(Root::read(file, pgid)),
                 false => {}
@@ -91,6 +94,20 @@ impl<'a> Survey<'a> {
         let roots = &mut survey.roots;
         roots.sort_by_key(|root| Reverse((root.applied, root.compacted)));
         survey
+    }
+
+    fn add_leaf(&mut self, pgid: u64, page: &Page<'_>) {
+        self.leaves.push(pgid);
+        let last = page
+            .count()
+            .checked_sub(1)
+            .and_then(|last| page.leaf(last).ok());
+        // A record that has its revision twice is not the result of a flipped bit.
+        if let Some(Ok(Record { key, kv })) = last.as_ref().map(Record::read)
+            && (key.is_tombstone || key.revision.main == kv.mod_revision)
+        {
+            self.last_revision = self.last_revision.max(key.revision.main);
+        }
     }
 
     /// Returns the copies of the record `key` that lie in any leaf.

@@ -7,6 +7,7 @@ use super::inspect::inspect_root;
 use super::join::{Context, Join};
 use super::key_state::KeyState;
 use super::leaf::Trust;
+use super::leases::Leases;
 use super::report::{Doubt, Report};
 use super::root::{AUTH_BUCKETS, LEASE_BUCKET, Root, SmallBuckets};
 use super::scan::{PageRecords, Removal, Survey};
@@ -14,7 +15,6 @@ use super::steps::{Anchor, Steps};
 use super::tree::{self, Ranges};
 use crate::bolt::raw::RawFile;
 use crate::bolt::{BucketEdit, Edit, Edits, Map, Snapshot, Source};
-use crate::codec::protobuf::put_number;
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
@@ -24,8 +24,6 @@ use crate::view::plural;
 
 /// The number of roots, newest first, that are tried.
 const MAX_ROOTS: usize = 8;
-/// The TTL in seconds of a lease whose record is lost: that of Kubernetes' events.
-const LOST_TTL: i64 = 3600;
 
 /// The content of a new database.
 #[derive(Debug, Clone, Default)]
@@ -95,6 +93,11 @@ impl<'a> Rebuilder<'a> {
         self.survey.roots.first().map_or(0, |root| root.applied)
     }
 
+    /// Returns the highest revision that a page shows, or 0.
+    pub fn last_revision(&self) -> i64 {
+        self.survey.last_revision
+    }
+
     /// Returns the newest transaction, if only the way to its root is damaged.
     pub fn undamaged_tree(&self, wal: &Wal<'a>) -> Option<Content<'a>> {
         let root = self.survey.roots.first()?;
@@ -132,7 +135,7 @@ impl<'a> Rebuilder<'a> {
         let mut pages = self.survey.records(&self.file, root, compacted);
         let (anchors, unexplained) = steps.anchors(&pages.records);
         drop_corrupted(&mut pages, &steps, &anchors, &unexplained);
-        let starts_empty = wal.runs().next().is_some_and(|run| run.0 == 1) && !wal.is_restored();
+        let starts_empty = wal.begins_with_cluster();
         let mut report = Report {
             has_no_root: root.is_none() && !starts_empty,
             ..Report::default()
@@ -140,32 +143,29 @@ impl<'a> Rebuilder<'a> {
         let mut buckets = self.small_buckets(wal, &steps, (starts_empty, backup), &mut report);
         let context = Context {
             starts_empty,
-            has_refusals: steps.has_refusals || buckets.has_refusals(),
+            has_refusals: steps.has_refusals || buckets.is_auth_enabled() || buckets.has_alarm(),
             leases: buckets.lease_ids(),
         };
         let mut by_key: Vec<_> = pages.records.iter().collect();
         by_key.sort_by_key(|one| one.record.kv.key);
         let join = Join::run((&pages, &by_key), (&steps, &anchors), context);
 
-        let has_leases = buckets.0.contains_key(LEASE_BUCKET) || starts_empty;
-        update_leases(&mut buckets, &join, has_leases);
-        let leases = has_leases.then(|| buckets.lease_ids());
-        let has_lease = |kv: &KeyValue<'_>| {
-            kv.lease == 0 || leases.as_ref().is_none_or(|ids| ids.contains(&kv.lease))
-        };
-        let records = live_records(
-            &join,
-            &has_lease,
-            (compacted, self.file.page_size()),
-            &mut report,
-        );
-        if !has_leases {
-            report.unproved.push(format!(
-                "bucket lease is lost: leases that are older than the WAL get a TTL of {LOST_TTL} s"
-            ));
+        let mut leases = Leases::update(&mut buckets, &join, starts_empty);
+        let page_size = self.file.page_size();
+        let has_lease = |kv: &KeyValue<'_>| leases.may_exist(kv.lease);
+        let records = live_records(&join, &has_lease, (compacted, page_size), &mut report);
+        records
+            .iter()
+            .for_each(|record| leases.require(record.kv.lease));
+        report.unproved.extend(leases.doubt());
+        if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
+            let doubt = "the WAL changes users or roles, and a stale page of theirs would not show";
+            report.unproved.push(doubt.to_owned());
         }
-        for record in records.iter().filter(|record| record.kv.lease != 0) {
-            add_lease(&mut buckets, record.kv.lease, LOST_TTL);
+        if join.has_later_records {
+            let doubt =
+                "the pages have revisions after the end of the WAL, so later writes may be lost";
+            report.unproved.push(doubt.to_owned());
         }
         report_missing(&pages, &join, &anchors, &mut report);
         let revision = Revision::first_of(join.now.estimate.max(pages.compacted)).to_bytes();
@@ -307,40 +307,6 @@ fn drop_corrupted(
         !is_corrupted
     });
     pages.gaps = Ranges::new(gaps);
-}
-
-/// Applies the grants and revocations of the WAL to bucket `lease`.
-fn update_leases(buckets: &mut SmallBuckets, join: &Join<'_, '_>, has_leases: bool) {
-    let meta = buckets
-        .0
-        .get(META_BUCKET)
-        .and_then(|meta| meta.get(CONSISTENT_INDEX));
-    let applied = meta
-        .and_then(|bytes| bytes.as_slice().try_into().ok())
-        .map_or(0, u64::from_be_bytes);
-    for (&id, &state) in &join.leases {
-        match state {
-            Some((index, ttl)) if index > applied || !has_leases => add_lease(buckets, id, ttl),
-            Some(_) => {}
-            None => drop(
-                buckets
-                    .0
-                    .get_mut(LEASE_BUCKET)
-                    .map(|leases| leases.remove(&id.to_be_bytes()[..])),
-            ),
-        }
-    }
-}
-
-/// Adds a `leasepb.Lease`, unless it exists.
-fn add_lease(buckets: &mut SmallBuckets, id: i64, ttl: i64) {
-    let leases = buckets.0.entry(LEASE_BUCKET.to_vec()).or_default();
-    leases.entry(id.to_be_bytes().to_vec()).or_insert_with(|| {
-        let mut lease = Vec::new();
-        put_number(&mut lease, 1, id.cast_unsigned());
-        put_number(&mut lease, 2, ttl.cast_unsigned());
-        lease
-    });
 }
 
 /// Returns the records of the live keys, in revision order, and accounts for each key.

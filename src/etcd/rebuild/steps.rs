@@ -42,6 +42,8 @@ pub struct Steps<'a> {
     pub compacted: i64,
     /// The WAL changes alarms or permissions, so etcd may have refused any request.
     pub has_refusals: bool,
+    /// The WAL changes users, roles or the authentication setting.
+    pub changes_auth: bool,
     /// The number of unreadable entries after the last step.
     pub lost_at_end: i64,
     /// The puts of each key.
@@ -91,8 +93,9 @@ impl<'a> Steps<'a> {
             }
             Ok(Request::Delete(_) | Request::Revoke(_)) => {}
             Ok(Request::Grant { .. }) => return Some(false),
-            Ok(Request::Alarm { .. } | Request::Auth(_)) => {
+            Ok(request @ (Request::Alarm { .. } | Request::Auth(_))) => {
                 self.has_refusals = true;
+                self.changes_auth |= matches!(request, Request::Auth(_));
                 return Some(false);
             }
             Ok(Request::Compact(revision)) => {

@@ -13,7 +13,7 @@
 mod admission;
 pub mod auth;
 pub mod error;
-mod leases;
+pub mod leases;
 pub mod permissions;
 pub mod rules;
 

@@ -15,7 +15,6 @@ use std::fmt;
 
 use super::apply::auth::Auth;
 use super::apply::compares;
-use super::apply::permissions::{Caller, Scope, required};
 use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
 use super::read::Wal;
@@ -295,16 +294,7 @@ impl<'a> Walk<'a> {
         !self.can_refuse_all
             && branch.iter().all(cannot_fail)
             && branch.iter().any(is_put)
-            && self.is_permitted(data)
-    }
-
-    fn is_permitted(&self, data: &[u8]) -> bool {
-        let scope = Scope {
-            whole_transaction: true,
-            reads: true,
-        };
-        let permits = |access| self.auth.permits(&Caller::read(data), access);
-        !self.auth.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
+            && self.auth.permits_request(data)
     }
 
     /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.

@@ -41,6 +41,8 @@ pub struct Wal<'a> {
     selected: usize,
     /// The damage since the last entry.
     unread: Option<Unread>,
+    /// Damage precedes the first election, and may have destroyed the record of a restore.
+    has_damaged_start: bool,
 }
 
 /// Entries with consecutive indexes; at least one.
@@ -150,8 +152,10 @@ impl<'a> Wal<'a> {
                 Err(flaw) => flaw,
             };
             // The piece of another WAL in a value must not replace committed entries.
-            let committed = *committed.get_or_insert(self.hard_state.commit);
-            let term = self.term(committed).unwrap_or(0);
+            let (committed, term) = *committed.get_or_insert_with(|| {
+                let index = self.hard_state.commit;
+                (index, self.term(index).unwrap_or(0))
+            });
             // Any number of entries may be missing between two segments.
             let last = self.runs.last().and_then(|run| run.locations.last());
             let is_here = last.is_some_and(|last| last.segment as usize == number);
@@ -205,6 +209,8 @@ impl<'a> Wal<'a> {
             looks_torn: false,
             is_torn: false,
         });
+        let last = self.runs.last().and_then(|run| run.locations.last());
+        self.has_damaged_start |= last.is_none_or(|last| last.term <= 1);
         let unread = self.unread.get_or_insert(Unread {
             entries: 0,
             commit_before: self.hard_state.commit,
@@ -366,6 +372,12 @@ impl<'a> Wal<'a> {
     /// cluster elects its first leader, and takes snapshots, in later terms.
     pub fn is_restored(&self) -> bool {
         self.snapshots.iter().any(|record| record.term == 1)
+    }
+
+    /// Returns true if the first entry was provably applied to an empty database.
+    pub fn begins_with_cluster(&self) -> bool {
+        let first = self.runs.first().map(|run| run.first);
+        first == Some(1) && !self.is_restored() && !self.has_damaged_start
     }
 
     /// Returns the term of the entry with this index, from a snapshot record or from the entry.

@@ -7,4 +7,5 @@ mod replaced;
 mod steps;
 
 pub use members::MemberOptions;
+pub(super) use replaced::data_dir_at;
 pub use steps::{Bump, Restore};

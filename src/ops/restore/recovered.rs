@@ -8,7 +8,7 @@ use os_display::Quotable;
 use super::replaced;
 use super::steps::{Restore, Source, locate_wal, same};
 use crate::datadir::diagnosis::DirectoryFiles;
-use crate::datadir::recovery::Recovered;
+use crate::datadir::recovered::Recovered;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
@@ -25,8 +25,8 @@ impl Restore {
             .map_or_else(|| self.run_on_undamaged(), Ok)
     }
 
-    /// Makes the data directory from `recovered`, the last state of `files`. `own` is the member ID
-    /// in their WAL and the number of their v2 keys.
+    /// Makes the data directory from `recovered`, the last state of `files`. `v2_keys` is the number
+    /// of their keys in the v2 store.
     ///
     /// # Errors
     /// As [`run`](Self::run).
@@ -34,7 +34,7 @@ impl Restore {
         &self,
         files: &DirectoryFiles,
         recovered: Recovered,
-        (own, v2_keys): (u64, u64),
+        v2_keys: u64,
     ) -> Result<Message> {
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         self.refuse_v2_keys(&files.directory, v2_keys)?;
@@ -50,9 +50,9 @@ impl Restore {
         }
         let source = Source {
             is_alone: recovered.other_members() == 0,
+            own: Some(recovered.member_id),
             opened: Opened::alone(recovered.file, recovered.snapshot),
             len: None,
-            own: Some(own),
             notes: Vec::new(),
         };
         let progress = Progress::shown(&self.source);
@@ -90,9 +90,8 @@ impl Restore {
             "{shown} is damaged; the state comes from {}",
             recovered.source
         );
-        let wal = files.read_wal()?;
-        let own = (wal.metadata.member, files.directory.count_v2_keys(&wal));
-        let mut message = self.run_recovered(&files, recovered, own)?;
+        let v2_keys = files.directory.count_v2_keys(&files.read_wal()?);
+        let mut message = self.run_recovered(&files, recovered, v2_keys)?;
         message.notes.insert(0, note);
         Ok(Some(message))
     }

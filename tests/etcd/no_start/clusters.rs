@@ -67,6 +67,13 @@ fn a_learner_does_not_count_for_quorum() {
     drop((learner, first));
     assert_healthy(&cluster.case, "m0");
     assert_healthy(&cluster.case, "m1");
+
+    // The only voting member is the other one, and may be ahead.
+    Victim(cluster.case.join("m1")).zero_meta_pages();
+    let report = leaves_alone(&cluster.case, "m1", 1, "repair m1");
+    assert_contains(&report, "--force-new-cluster");
+    exits(&cluster.case, 1, "repair m1 --force-new-cluster");
+    put(&Gateway::new(&cluster.start(1)), "/written", "x");
 }
 
 // Proves K43, K44.

@@ -62,6 +62,12 @@ impl Victim {
         long.map(|(at, _)| at).collect()
     }
 
+    /// Returns the offsets of the WAL records of raft snapshots.
+    pub fn snapshot_records(&self) -> Vec<usize> {
+        let found = self.records().into_iter().filter(|r| r.1[9] == 5);
+        found.map(|(at, _)| at).collect()
+    }
+
     /// Returns the offset and the length of the first WAL record that contains `text`.
     pub fn record_with(&self, text: &str) -> (usize, usize) {
         let mut records = self.records().into_iter();

@@ -196,6 +196,24 @@ fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
     });
 }
 
+/// The last record of a leaf with overflow pages ends in zeros, as a stale page would leave it.
+#[test]
+fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
+    let site = Site::new();
+    let etcd = site.start("first", &[]);
+    let gateway = Gateway::new(&etcd);
+    for n in 1..5_u64 {
+        put(&gateway, &format!("large/{n}"), [b'x'; 5000]);
+        put(&gateway, &format!("counter/{n}"), n.to_le_bytes());
+    }
+    save(&etcd, "first.snapshot");
+    etcd.kill();
+    site.restore("first.snapshot", "d");
+    stays_healthy(&site, &[], |_, gateway| {
+        put(gateway, "counter/1", 9_u64.to_le_bytes());
+    });
+}
+
 #[test]
 fn authentication_with_denied_requests() {
     let site = Site::new();

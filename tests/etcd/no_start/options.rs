@@ -31,6 +31,10 @@ fn a_dry_run_and_an_output_leave_the_directory_alone() {
     leaves_alone(&site.case, "d", 0, "repair d --dry-run");
     leaves_alone(&site.case, "d", 0, "repair d --dry-run --output new");
     assert!(!site.case.join("new").exists());
+    for own in ["d", "d/member"] {
+        let report = leaves_alone(&site.case, "d", 1, &format!("repair d --output {own}"));
+        assert_contains(&report, "exists");
+    }
     leaves_alone(&site.case, "d", 0, "repair d --output new");
     assert_healthy(&site.case, "new");
     assert_exact(&source.keys, &site.serve("new").0);

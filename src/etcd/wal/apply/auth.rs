@@ -13,10 +13,10 @@ use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD, STANDARD};
 use sha2::{Digest, Sha256};
 
-use super::permissions::{Access, Caller};
+use super::permissions::{Access, Caller, Scope, required};
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
-use crate::etcd::meta::{elements, value};
+use crate::etcd::meta::elements;
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::{AuthChange, KeyRange, Message};
 
@@ -64,14 +64,23 @@ pub struct Auth {
 
 impl Auth {
     pub fn read(base: &Snapshot) -> Auth {
-        let revision = value(base, AUTH, REVISION).and_then(|bytes| bytes.try_into().ok());
-        let users = elements(base, USERS).map(|e| (e.key.to_vec(), User::read(Message(e.value))));
-        let roles = elements(base, ROLES).map(|e| {
-            let permissions = Message(e.value).repeated(2).map(Message);
-            (e.key.to_vec(), permissions.map(Permission::read).collect())
+        Auth::of(|bucket| elements(base, bucket).map(|e| (e.key, e.value)))
+    }
+
+    /// Reads the auth store from `entries`, which returns the keys and values of a bucket.
+    pub fn of<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Auth
+    where
+        I: Iterator<Item = (&'e [u8], &'e [u8])>,
+    {
+        let setting = |name| entries(AUTH).find_map(|(key, value)| (key == name).then_some(value));
+        let revision = setting(REVISION).and_then(|bytes| bytes.try_into().ok());
+        let users = entries(USERS).map(|(name, user)| (name.to_vec(), User::read(Message(user))));
+        let roles = entries(ROLES).map(|(name, role)| {
+            let permissions = Message(role).repeated(2).map(Message);
+            (name.to_vec(), permissions.map(Permission::read).collect())
         });
         Auth {
-            is_enabled: value(base, AUTH, ENABLED) == Some(&[1]),
+            is_enabled: setting(ENABLED) == Some(&[1]),
             // etcd sets a missing revision to 1 when it starts.
             revision: revision.map_or(0, u64::from_be_bytes).max(1),
             users: users.collect(),
@@ -95,6 +104,16 @@ impl Auth {
         };
         caller.auth_revision >= self.revision
             && (self.is_admin(caller.user) || self.grants(caller.user, kind, span))
+    }
+
+    /// Returns true if every release of etcd permits the request in the entry `data`.
+    pub fn permits_request(&self, data: &[u8]) -> bool {
+        let scope = Scope {
+            whole_transaction: true,
+            reads: true,
+        };
+        let permits = |access| self.permits(&Caller::read(data), access);
+        !self.is_enabled || required(data, scope).is_ok_and(|all| all.into_iter().all(permits))
     }
 
     /// Returns true if the union of the user's permissions covers `span`.

@@ -14,9 +14,14 @@ pub fn exists(id: i64, base: &Snapshot, buckets: &Buckets) -> bool {
     buckets.get(base, LEASE, &id.to_be_bytes()).is_some()
 }
 
+/// Returns true if etcd accepts a grant with these arguments, unless the lease exists.
+pub fn is_valid_grant(id: i64, ttl: i64) -> bool {
+    id != 0 && ttl <= MAX_TTL
+}
+
 /// Creates a lease. Returns false if etcd refuses it.
 pub fn grant(id: i64, ttl: i64, base: &Snapshot, buckets: &mut Buckets) -> bool {
-    if id == 0 || ttl > MAX_TTL || exists(id, base, buckets) {
+    if !is_valid_grant(id, ttl) || exists(id, base, buckets) {
         return false;
     }
     let mut lease = Vec::new();

@@ -1,0 +1,88 @@
+//! Compares the last request on each key and lease with the final state. Unlike the history, that
+//! state survives a compaction.
+
+use std::collections::HashSet;
+
+use super::records::Records;
+use crate::etcd::wal::apply::leases::is_valid_grant;
+use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
+
+/// With this many range deletions, every key counts as changed.
+const MAX_RANGES: usize = 64;
+/// The revision of the final state.
+const FINAL: i64 = i64::MAX;
+
+/// The keys and leases that the entries after the current one may have changed.
+#[derive(Default)]
+pub struct Later<'a> {
+    keys: HashSet<&'a [u8]>,
+    ranges: Vec<KeyRange<'a>>,
+    has_revocation: bool,
+    leases: HashSet<i64>,
+}
+
+impl<'a> Later<'a> {
+    /// Notes the keys of a request.
+    pub fn add(&mut self, txn: &Txn<'a>, is_revocation: bool) {
+        self.has_revocation |= is_revocation;
+        txn.visit(&mut |operation| match operation {
+            Operation::Put(put) => drop(self.keys.insert(put.key)),
+            Operation::Delete(KeyRange { key, end: [] }) => drop(self.keys.insert(key)),
+            Operation::Delete(range) if self.ranges.len() < MAX_RANGES => self.ranges.push(*range),
+            _ => {}
+        });
+    }
+
+    /// Notes the lease of a request. If the request is the last one on the lease, returns the ID,
+    /// and true if the lease must exist.
+    pub fn add_lease(&mut self, request: &Request<'_>) -> Option<(i64, bool)> {
+        let (id, must_exist) = match *request {
+            Request::Grant { id, ttl } if is_valid_grant(id, ttl) => (id, true),
+            Request::Revoke(id) => (id, false),
+            _ => return None,
+        };
+        self.leases.insert(id).then_some((id, must_exist))
+    }
+
+    fn has(&self, key: &[u8]) -> bool {
+        self.keys.contains(key)
+            || self.ranges.len() >= MAX_RANGES
+            || self.ranges.iter().any(|range| range.contains(key))
+    }
+
+    /// Returns true if the final state of `records` rules out that etcd has executed `txn`, or has
+    /// revoked the lease `revoked`.
+    pub fn contradict(&self, records: &Records<'a>, txn: &Txn<'a>, revoked: Option<i64>) -> bool {
+        if let Some(lease) = revoked {
+            return records.attached(lease, FINAL).any(|key| !self.has(key));
+        }
+        let key = match txn.success[..] {
+            [Operation::Put(put)] => put.key,
+            [Operation::Delete(range)] => range.key,
+            _ => return false,
+        };
+        let is_simple = txn.comparisons.iter().all(|one| one.keys.key == key)
+            && txn
+                .failure
+                .iter()
+                .all(|one| matches!(one, Operation::Read(_)));
+        let is_compared = !txn.comparisons.is_empty();
+        // Had the request not written, its compares would have seen the final state.
+        let live = records.state(key, FINAL);
+        let may_have_expired = live.is_none() && self.has_revocation;
+        if !is_simple || is_compared && (self.has(key) || may_have_expired) {
+            return false;
+        }
+        match records.branch(txn, FINAL) {
+            Some([Operation::Put(put)]) => {
+                let can_fail = put.lease != 0 || put.ignore_value || put.ignore_lease;
+                !can_fail && !self.has(key) && live.is_none_or(|kv| kv.value != put.value)
+            }
+            // A range deletion that has succeeded leaves compares that no longer show it.
+            Some([Operation::Delete(range)]) if !is_compared || range.end.is_empty() => {
+                records.live(*range, FINAL).any(|key| !self.has(key))
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Verifies that a database reflects the WAL entries that its `consistent_index` counts as applied.
+//!
+//! The walk goes backwards from the last applied entry. After the last compaction the database has
+//! every state, so an entry either created the current revision, or must have written nothing in
+//! it. Both can be true, so a set of possible revisions is followed; an empty set is a proof of
+//! damage. Before the compaction only the last request on each key and lease can be verified.
+
+mod last_writes;
+mod records;
+
+use std::collections::{BTreeSet, HashSet};
+
+use self::last_writes::Later;
+use self::records::Records;
+use super::apply::auth::Auth;
+use super::entry::{EntryData, RaftEntry};
+use super::read::Wal;
+use super::request::{Operation, Request, Txn};
+use super::touched_keys::TouchedKeys;
+use crate::etcd::mvcc::record::Record;
+
+/// The walk proves nothing more once it follows this many revisions.
+const MAX_REVISIONS: usize = 64;
+
+/// The state of a database.
+pub(in crate::etcd) struct Applied {
+    /// The `consistent_index`.
+    pub index: u64,
+    /// The current revision.
+    pub revision: i64,
+    /// The compact revision, or 0.
+    pub compacted: i64,
+    /// The lease IDs.
+    pub leases: HashSet<i64>,
+    /// The users and roles.
+    pub auth: Auth,
+    /// An alarm is active, so etcd may have refused any request.
+    pub has_alarm: bool,
+}
+
+/// Collects the records of the keys that a WAL names, and compares them with its entries.
+pub(in crate::etcd) struct Verifier<'a> {
+    touched: TouchedKeys<'a>,
+    records: Records<'a>,
+}
+
+impl<'a> Verifier<'a> {
+    /// Prepares the verification of the selected run of `wal`.
+    pub fn new(wal: &Wal<'a>) -> Verifier<'a> {
+        Verifier {
+            touched: TouchedKeys::by(wal, 0),
+            records: Records::default(),
+        }
+    }
+
+    /// Adds the next record of the database.
+    pub fn add(&mut self, record: Record<'a>) {
+        if self.touched.has(&record.kv) {
+            self.records.add(record);
+        }
+    }
+
+    /// Iterates over the stored values of a key that the WAL names.
+    pub fn values(&self, key: &[u8]) -> impl Iterator<Item = &'a [u8]> {
+        self.records.values(key)
+    }
+
+    /// Returns the index of an applied entry that the database contradicts.
+    pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &Applied) -> Option<u64> {
+        // Entries before a snapshot from the leader may never have been committed.
+        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let (first, _) = wal.range().filter(|&(_, last)| applied.index <= last)?;
+        let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();
+        let requests = indexes.filter_map(|index| request_of(wal.entry(index)?));
+        // Before a change of alarms or permissions, etcd may have refused any request.
+        let (mut later, mut may_refuse_all) = (Later::default(), applied.has_alarm);
+        // etcd 3.4 stores such changes, and leases, without advancing its consistent_index.
+        for (_, _, request) in wal
+            .all_entries()
+            .filter(|entry| entry.index > applied.index)
+            .filter_map(request_of)
+        {
+            may_refuse_all |= changes_admission(&request);
+            later.add_lease(&request);
+        }
+        let last_compaction = Request::Compact(applied.compacted);
+        let mut compactions = requests.clone().filter(|(.., one)| *one == last_compaction);
+        let compaction = compactions.next().map(|(index, ..)| index);
+        let mut leases = applied.leases.clone();
+        let mut revisions = BTreeSet::from([applied.revision]);
+        for (index, data, request) in requests {
+            may_refuse_all |= changes_admission(&request);
+            let may_be_refused = may_refuse_all || !applied.auth.permits_request(data);
+            if let Some((id, must_exist)) = later.add_lease(&request)
+                && !may_be_refused
+                && applied.leases.contains(&id) != must_exist
+            {
+                return Some(index);
+            }
+            let (txn, revoked) = match request {
+                Request::Put(put) => (only(Operation::Put(put)), None),
+                Request::Delete(range) => (only(Operation::Delete(range)), None),
+                Request::Transaction(txn) => (txn, None),
+                Request::Revoke(lease) => (Txn::default(), Some(lease)),
+                Request::Grant { id, .. } => {
+                    leases.remove(&id);
+                    continue;
+                }
+                Request::Other(_) => return None,
+                _ => continue,
+            };
+            // After the request for the last compaction, no entry has created a compacted revision.
+            let is_after_compaction = compaction.is_some_and(|compaction| index > compaction);
+            let lowest = applied
+                .compacted
+                .saturating_add((!is_after_compaction).into());
+            let records = &self.records;
+            if revisions.len() < MAX_REVISIONS && revisions.first().is_some_and(|&at| at >= lowest)
+            {
+                let idle = revisions.iter().copied();
+                let idle = idle.filter(|&at| {
+                    may_be_refused || records.can_be_idle(&txn, revoked, at, &leases)
+                });
+                let wrote = revisions.iter().filter(|&&at| {
+                    at > applied.compacted && records.can_have_created(&txn, revoked, at)
+                });
+                revisions = idle.chain(wrote.map(|at| at - 1)).collect();
+            }
+            if revisions.is_empty() || !may_be_refused && later.contradict(records, &txn, revoked) {
+                return Some(index);
+            }
+            later.add(&txn, revoked.is_some());
+        }
+        None
+    }
+}
+
+/// Returns the index, the data and the request of an entry. An unparsable request counts as one of
+/// a later version of etcd.
+fn request_of(entry: RaftEntry<'_>) -> Option<(u64, &[u8], Request<'_>)> {
+    let EntryData::Request(data) = entry.content else {
+        return None;
+    };
+    let request = Request::read(data).unwrap_or(Request::Other(0));
+    Some((entry.index, data, request))
+}
+
+fn changes_admission(request: &Request<'_>) -> bool {
+    matches!(request, Request::Alarm { .. } | Request::Auth(_))
+}
+
+/// Returns the Txn that consists of one operation.
+fn only(operation: Operation<'_>) -> Txn<'_> {
+    Txn {
+        success: vec![operation],
+        ..Txn::default()
+    }
+}
