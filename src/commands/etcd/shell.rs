@@ -25,6 +25,13 @@ use crate::ops::kube_api::objects::{Objects, roots};
 /// Variables that take precedence over the kubeconfig, and would lead a client to another cluster.
 const OVERRIDES: [&str; 3] = ["HELM_KUBEAPISERVER", "HELM_KUBECONTEXT", "HELM_KUBETOKEN"];
 
+/// kubectl's switches for WebSockets, whose library rejects a URL with a password. Without them,
+/// `exec` and `port-forward` reach the server, and print its refusal.
+const WEBSOCKETS: [&str; 2] = [
+    "KUBECTL_REMOTE_COMMAND_WEBSOCKETS",
+    "KUBECTL_PORT_FORWARD_WEBSOCKETS",
+];
+
 /// The startup file of bash. On a control plane node `~/.bashrc` often sets KUBECONFIG, and kubectl
 /// would then talk to the real cluster.
 const BASHRC: &str = r#"[ ! -f ~/.bashrc ] || . ~/.bashrc
@@ -130,7 +137,8 @@ impl ShellArgs {
             ("KUBECACHEDIR", &cache),
         ];
         let set = set.map(|(name, path)| (name, Some(path.as_os_str())));
-        let environment = [&set[..], &OVERRIDES.map(|name| (name, None))].concat();
+        let off = WEBSOCKETS.map(|name| (name, Some(OsStr::new("false"))));
+        let environment = [&set[..], &off, &OVERRIDES.map(|name| (name, None))].concat();
         let (exited, exit) = oneshot::channel();
         let ended = move |status| {
             let _ = exited.send(status);

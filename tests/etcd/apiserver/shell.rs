@@ -45,7 +45,7 @@ const COMMANDS: [&str; 14] = [
 ];
 
 /// Commands that must fail through the shell, and words of their message.
-const REFUSED: [(&str, &str); 8] = [
+const REFUSED: [(&str, &str); 9] = [
     ("delete -n shop cm app", "is read-only"),
     ("label -n shop cm app a=b", "is read-only"),
     ("create -n shop cm new", "is read-only"),
@@ -57,6 +57,7 @@ const REFUSED: [(&str, &str); 8] = [
         "is read-only",
     ),
     ("logs -n shop stuck -c c", "needs a running cluster"),
+    ("exec -n shop stuck -c c -- true", "needs a running cluster"),
 ];
 
 /// Returns the words of each line, with every age (`5s`, `3m20s`, `6y`) replaced.
