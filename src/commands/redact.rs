@@ -31,7 +31,8 @@ use crate::view::visible::line;
 /// Everything else stays readable unless a PATH or --all selects it: env values and arguments of
 /// containers, ConfigMaps, custom resources, labels and annotations. This includes old revisions
 /// and deleted objects that etcd has not compacted; only the file's free pages are left out. The
-/// report lists the PATHs to add.
+/// report lists the PATHs to add. In a selected object, numbers, quantities and times keep their
+/// form, and each of their digits becomes 1. Booleans and field names stay.
 ///
 /// With --encryption-config, encrypted objects are decrypted and redacted, so the recipient needs
 /// no key. Without it, only their names remain.
