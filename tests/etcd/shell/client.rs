@@ -38,7 +38,9 @@ impl Shell {
     /// Starts `boltfs etcd shell`, and reads its kubeconfig.
     #[track_caller]
     pub fn start(database: &Path, options: &[&str]) -> Shell {
-        let mut child = Command::new(BOLTFS)
+        // Under nohup, the command would inherit an ignored SIGHUP.
+        let mut child = Command::new("env")
+            .args(["--default-signal=HUP", BOLTFS])
             .args(["etcd", "shell"])
             .arg(database)
             .args(options)
