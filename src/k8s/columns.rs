@@ -1,4 +1,5 @@
-//! Tables of objects, as `kubectl get` prints them.
+//! The tables of `boltfs etcd get`, which are shorter than those of `kubectl get`. The tables of
+//! `boltfs etcd shell` take the cells that both have from here.
 
 mod fields;
 mod pod;
@@ -10,7 +11,7 @@ use jiff::Timestamp;
 use self::fields::{cell, is_true, number};
 use crate::k8s::node::Node;
 use crate::k8s::object::{self, built_in_kind};
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::{ObjectKey, Roots};
 use crate::k8s::resources::full_name;
 use crate::view::table::left_aligned;
 use crate::view::visible::line;
@@ -81,12 +82,13 @@ struct Table<'a> {
 /// resource directory have no row.
 pub fn rows<'a>(
     found: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
+    roots: &Roots,
     is_one_namespace: bool,
     now: Timestamp,
 ) -> String {
     let mut tables: BTreeMap<&str, Table<'_>> = BTreeMap::new();
     for (key, value) in found {
-        let Some(key) = ObjectKey::split(key) else {
+        let Some(key) = roots.split(key) else {
             continue;
         };
         let table = tables.entry(key.directory).or_default();
@@ -127,14 +129,14 @@ impl Table<'_> {
 }
 
 /// Returns the headers that follow NAME for a result of [`built_in_kind`]. The last one is AGE.
-pub fn headers(kind: &str) -> Vec<&'static str> {
+fn headers(kind: &str) -> Vec<&'static str> {
     let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
     let own = known.into_iter().flat_map(|(_, own, _)| own.split(' '));
     own.chain(["AGE"]).collect()
 }
 
 /// Returns the cells of an object, one for each of its [`headers`].
-pub fn cells(object: &Node, now: Timestamp) -> Vec<String> {
+fn cells(object: &Node, now: Timestamp) -> Vec<String> {
     let kind = built_in_kind(object);
     let known = COLUMNS.iter().find(|(known, ..)| *known == kind);
     let mut cells = known.map_or_else(Vec::new, |(.., fill)| fill(object, now));
@@ -147,7 +149,7 @@ fn both(object: &Node, one: &[&str], other: &[&str]) -> Vec<String> {
 }
 
 /// Counts the entries of a ConfigMap or a Secret.
-fn data(object: &Node) -> String {
+pub fn data(object: &Node) -> String {
     let parts = ["data", "binaryData"].into_iter();
     let entries = parts.filter_map(|part| object.get(part)?.members());
     entries.map(<[_]>::len).sum::<usize>().to_string()
@@ -170,6 +172,13 @@ fn ready(object: &Node) -> String {
 }
 
 fn pod(object: &Node, now: Timestamp) -> Vec<String> {
+    let mut cells = pod_state(object, now).to_vec();
+    cells.push(cell(object, &["spec", "nodeName"]));
+    cells
+}
+
+/// Returns the cells READY, STATUS and RESTARTS of a Pod.
+pub fn pod_state(object: &Node, now: Timestamp) -> [String; 3] {
     let summary = pod::Summary::of(object);
     let restarts = match summary.restarts {
         pod::Restarts {
@@ -178,21 +187,19 @@ fn pod(object: &Node, now: Timestamp) -> Vec<String> {
         } => format!("{count} ({} ago)", since(last, now)),
         restarts => restarts.count.to_string(),
     };
-    vec![
-        format!("{}/{}", summary.ready, summary.containers),
-        summary.status,
-        restarts,
-        cell(object, &["spec", "nodeName"]),
-    ]
+    let ready = format!("{}/{}", summary.ready, summary.containers);
+    [ready, summary.status, restarts]
 }
 
-fn node(object: &Node) -> Vec<String> {
-    let of_type = |path: &[&str], wanted: &str| {
-        let mut items = object.items_at(path).iter();
-        items.find(move |item| item.text_at(&["type"]) == wanted)
-    };
-    let ready =
-        of_type(&["status", "conditions"], "Ready").map(|condition| cell(condition, &["status"]));
+/// Returns the first item of the list `status.LIST` that has this `type`.
+fn of_type<'n>(object: &'n Node, list: &str, wanted: &str) -> Option<&'n Node> {
+    let mut items = object.items_at(&["status", list]).iter();
+    items.find(|item| item.text_at(&["type"]) == wanted)
+}
+
+/// Returns the cell STATUS of a Node.
+pub fn node_status(object: &Node) -> String {
+    let ready = of_type(object, "conditions", "Ready").map(|ready| cell(ready, &["status"]));
     let mut state = match ready.as_deref() {
         Some("True") => "Ready".to_owned(),
         Some(_) => "NotReady".to_owned(),
@@ -201,10 +208,14 @@ fn node(object: &Node) -> Vec<String> {
     if is_true(object, &["spec", "unschedulable"]) {
         state.push_str(",SchedulingDisabled");
     }
-    let address = of_type(&["status", "addresses"], "InternalIP");
+    state
+}
+
+fn node(object: &Node) -> Vec<String> {
+    let address = of_type(object, "addresses", "InternalIP");
     let address = address.map_or("-".to_owned(), |address| cell(address, &["address"]));
     vec![
-        state,
+        node_status(object),
         cell(object, &["status", "nodeInfo", "kubeletVersion"]),
         address,
     ]

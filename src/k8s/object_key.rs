@@ -20,6 +20,8 @@ pub struct ObjectKey<'k> {
     pub known: Option<&'static Resource>,
 }
 
+/// The key of an object that every cluster has, without the cluster's prefix.
+pub const MARKER: &str = "namespaces/kube-system";
 /// Directories that hold several resources, although they are not API groups: `services/specs`.
 const GROUPS: [&str; 2] = ["services", "oauth"];
 /// Resources whose objects have no `metadata.name`, or one that differs from the key.
@@ -27,9 +29,15 @@ const NAMELESS: [&str; 2] = ["ranges", "masterleases"];
 
 impl<'k> ObjectKey<'k> {
     /// Splits any key that lies in a resource directory. The name may be empty or contain slashes.
+    /// The root is the first segment; [`Roots`] knows longer ones.
     pub fn split(key: &'k [u8]) -> Option<ObjectKey<'k>> {
-        let text = std::str::from_utf8(key).ok()?;
-        let (root, below) = text.split_at_checked(text.strip_prefix('/')?.find('/')? + 2)?;
+        let mut rest = key.strip_prefix(b"/")?.iter();
+        ObjectKey::split_at(key, rest.position(|&byte| byte == b'/')? + 2)
+    }
+
+    /// Like [`split`](Self::split), for a root of `root_len` bytes.
+    pub fn split_at(key: &'k [u8], root_len: usize) -> Option<ObjectKey<'k>> {
+        let (root, below) = std::str::from_utf8(key).ok()?.split_at_checked(root_len)?;
         let (first, rest) = below.split_once('/')?;
         // Custom resources are stored below their API group.
         let is_api_group = first.contains('.');
@@ -59,13 +67,16 @@ impl<'k> ObjectKey<'k> {
     /// Like [`split`](Self::split), but accepts only keys that give the `metadata.name` and
     /// `metadata.namespace` of their object.
     pub fn of(key: &'k [u8]) -> Option<ObjectKey<'k>> {
-        ObjectKey::split(key).filter(|key| {
-            !NAMELESS.contains(&key.directory)
-                && !GROUPS.contains(&key.directory)
-                && key.namespace != Some("")
-                && !key.name.is_empty()
-                && !key.name.contains('/')
-        })
+        ObjectKey::split(key).filter(ObjectKey::names_object)
+    }
+
+    /// Returns true if the key gives the `metadata.name` and `metadata.namespace` of its object.
+    pub fn names_object(&self) -> bool {
+        !NAMELESS.contains(&self.directory)
+            && !GROUPS.contains(&self.directory)
+            && self.namespace != Some("")
+            && !self.name.is_empty()
+            && !self.name.contains('/')
     }
 
     /// Returns the plural name of the resource, and its API group if the key determines it.
@@ -82,6 +93,77 @@ impl<'k> ObjectKey<'k> {
     pub fn is_kubernetes(&self) -> bool {
         ROOTS.contains(&self.root)
     }
+}
+
+/// The key prefixes (`--etcd-prefix`) of the clusters in a database, each with a trailing slash. A
+/// key alone does not show where a prefix of several segments ends.
+#[derive(Debug, Clone, Default)]
+pub struct Roots(Vec<String>);
+
+impl Roots {
+    /// Finds the clusters among `keys`.
+    pub fn find<'k>(keys: impl IntoIterator<Item = &'k [u8]>) -> Roots {
+        let roots = keys.into_iter().filter_map(Roots::marked_by);
+        let mut roots: Vec<_> = roots.map(str::to_owned).collect();
+        roots.sort_unstable();
+        roots.dedup();
+        Roots(roots)
+    }
+
+    /// Returns the prefix of the cluster, if `key` is that of its [`MARKER`].
+    pub fn marked_by(key: &[u8]) -> Option<&str> {
+        let root = std::str::from_utf8(key.strip_suffix(MARKER.as_bytes())?).ok()?;
+        may_be_root(root).then_some(root)
+    }
+
+    /// Returns the prefixes, sorted.
+    pub fn all(&self) -> &[String] {
+        &self.0
+    }
+
+    /// Returns the prefix of the cluster that `key` is in.
+    pub fn cluster_of(&self, key: &[u8]) -> Option<&str> {
+        let mut slashes = (0..key.len()).rev().filter(|&at| key[at] == b'/');
+        let find = |prefix| self.0.binary_search_by_key(&prefix, String::as_bytes).ok();
+        Some(&self.0[slashes.find_map(|at| find(&key[..=at]))?])
+    }
+
+    /// Splits a key like [`ObjectKey::split`], below the prefix of its cluster.
+    pub fn split<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        match self.cluster_of(key) {
+            Some(root) => ObjectKey::split_at(key, root.len()),
+            None => ObjectKey::split(key),
+        }
+    }
+
+    /// Splits a key like [`ObjectKey::of`], below the prefix of its cluster.
+    pub fn object<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        self.split(key).filter(ObjectKey::names_object)
+    }
+
+    /// Returns true if `key` has a usual prefix, or that of one of the clusters.
+    pub fn is_kubernetes(&self, key: &ObjectKey<'_>) -> bool {
+        key.is_kubernetes() || self.cluster_of(key.root.as_bytes()).is_some()
+    }
+
+    /// Returns true if `key` is that of the Namespace `namespace`, or of an object in it.
+    pub fn is_in_namespace(&self, key: &[u8], namespace: &str) -> bool {
+        self.object(key).is_some_and(|key| match key.namespace {
+            Some(of_object) => of_object == namespace,
+            None => key.directory == "namespaces" && key.name == namespace,
+        })
+    }
+}
+
+/// Returns false for the directory of an API group, which may have its own resource `namespaces`,
+/// and for that of a built-in resource, which may have a namespace of that name.
+pub fn may_be_root(prefix: &str) -> bool {
+    let is_resource = |below: &str| {
+        let mut built_in = Resource::built_in().iter();
+        below.contains('.') || built_in.any(|it| below.strip_suffix('/') == Some(&it.directory))
+    };
+    let below = ROOTS.iter().find_map(|root| prefix.strip_prefix(root));
+    prefix.ends_with('/') && !below.is_some_and(is_resource)
 }
 
 #[cfg(test)]

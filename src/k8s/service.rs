@@ -1,5 +1,7 @@
 //! The cluster IPs and node ports that kube-apiserver allocates to a Service.
 
+use std::net::IpAddr;
+
 use super::node::{Node, Value};
 
 const ADDRESS_FIELDS: [&str; 4] = ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"];
@@ -53,15 +55,38 @@ pub fn unallocated(service: &Node) -> Option<String> {
     is_missing.then(|| format!("spec.{HEALTH_CHECK_PORT}"))
 }
 
+/// Returns the cluster IPs of a Service. The first one is usually listed twice.
+pub fn addresses(service: &Node) -> impl Iterator<Item = &str> {
+    let listed = service.items_at(&["spec", "clusterIPs"]).iter();
+    let all = listed
+        .filter_map(Node::as_text)
+        .chain([cluster_ip(service)]);
+    all.filter(|address| !matches!(*address, "" | "None"))
+}
+
+/// Returns true if `cidr`, such as `10.96.0.0/12`, is valid and contains `address`.
+pub fn is_in_range(address: IpAddr, cidr: &str) -> bool {
+    let (network, length) = cidr.split_once('/').unwrap_or_default();
+    let common_bits = match (address, network.parse()) {
+        (IpAddr::V4(address), Ok(IpAddr::V4(network))) => {
+            (address.to_bits() ^ network.to_bits()).leading_zeros()
+        }
+        (IpAddr::V6(address), Ok(IpAddr::V6(network))) => {
+            (address.to_bits() ^ network.to_bits()).leading_zeros()
+        }
+        _ => return false,
+    };
+    length
+        .parse()
+        .is_ok_and(|length: u32| length <= common_bits)
+}
+
 /// Returns the cluster IPs and node ports of a Service, as text: `node port 30080`.
 pub fn allocations(service: &Node) -> Vec<String> {
     let Some(spec) = service.get("spec") else {
         return Vec::new();
     };
-    let addresses = spec.items_at(&["clusterIPs"]).iter();
-    let addresses = addresses.filter_map(Node::as_text);
-    let addresses = addresses.chain([cluster_ip(service)]);
-    let addresses = addresses.filter(|address| !matches!(*address, "" | "None"));
+    let addresses = addresses(service);
     let ports = spec.items_at(&["ports"]).iter();
     let ports = ports.filter_map(|port| port_number(port, "nodePort"));
     let ports = ports.chain(port_number(spec, HEALTH_CHECK_PORT));

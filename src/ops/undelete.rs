@@ -12,6 +12,7 @@ use super::direct::{Source, refused};
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member};
 use crate::datadir::key_files::read_keys;
+use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::joined;
 use crate::etcd::cluster::undelete::{Databases, Plan, PlanError, Put, Request};
 use crate::etcd::mvcc::index::Index;
@@ -93,6 +94,7 @@ impl Undelete<'_> {
         let names = joined(live, &index, self.names);
         let names: Vec<_> = names.iter().map(|name| name.as_encoded_bytes()).collect();
         let databases = Databases {
+            roots: &all_roots(live, &index),
             live,
             index: &index,
             past: &past,
@@ -156,6 +158,9 @@ impl Undelete<'_> {
                     .collect();
                 let keys = crate::view::plural::names(&keys);
                 format!("Add -n NAMESPACE, or give one of the keys: {keys}")
+            }
+            PlanError::OtherNamespace(..) => {
+                "Omit -n, or name only keys of that namespace.".to_owned()
             }
             PlanError::NoNamespace(_, name) => {
                 let name = visible::line(name);

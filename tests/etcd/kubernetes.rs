@@ -4,6 +4,7 @@ mod by_hand;
 mod cbor;
 mod custom;
 mod manifests;
+mod prefixes;
 mod redacted;
 mod saved_by_people;
 mod stored;

@@ -25,6 +25,7 @@ use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::k8s::object_key::Roots;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
@@ -68,7 +69,7 @@ impl GetArgs {
             true => self.print_manifests(&selection, &snapshot, &index, output)?,
             false => {
                 let keys = (&selection.positions[..], selection.is_one);
-                self.print(keys, &snapshot, &index, output)?
+                self.print(keys, &selection.roots, &snapshot, &index, output)?
             }
         };
         let is_all = is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
@@ -80,6 +81,7 @@ impl GetArgs {
     fn print(
         &self,
         (positions, is_one): (&[usize], bool),
+        roots: &Roots,
         snapshot: &Snapshot,
         index: &Index,
         output: Output,
@@ -87,7 +89,7 @@ impl GetArgs {
         let found = positions.iter().filter_map(|&at| index.read(snapshot, at));
         let found: Vec<_> = found.collect();
         match output {
-            Output::Table => values::print_table(&found, self.namespace.is_some()),
+            Output::Table => values::print_table(&found, roots, self.namespace.is_some()),
             _ => values::print(index, &found, is_one, output).map(|()| true),
         }
     }
@@ -104,6 +106,7 @@ impl GetArgs {
         let mut only = selection.positions.clone();
         only.sort_unstable();
         let scope = ManifestScope {
+            roots: &selection.roots,
             namespace: self.namespace.as_deref(),
             only: (!self.keys.is_empty()).then_some(&only),
             all: self.all,
@@ -114,13 +117,20 @@ impl GetArgs {
         }
         let is_listing = matches!(output, Output::Keys | Output::Table);
         if is_listing {
-            self.print((&found.positions, false), snapshot, index, output)?;
+            self.print(
+                (&found.positions, false),
+                scope.roots,
+                snapshot,
+                index,
+                output,
+            )?;
         } else {
             manifests::print(&found, snapshot, index, output.form())?;
         }
         let is_whole = manifests::report_omissions(&found);
         if !is_listing {
             manifests::advise(&found);
+            manifests::warn_of_clusters(&found, scope.roots, snapshot, index);
         }
         Ok(is_whole && !found.positions.is_empty())
     }
@@ -133,7 +143,7 @@ fn report_unmatched(get: &GetArgs, selection: &Selection, snapshot: &Snapshot, i
     let past = LazyCell::new(|| Past::open(&get.file, snapshot));
     if is_empty {
         say(&match namespace {
-            Some(namespace) => no_namespace(&past, index, namespace),
+            Some(namespace) => no_namespace(&past, index, &selection.roots, namespace),
             None => format!("there is no key at revision {}", index.revision()),
         });
     }

@@ -12,7 +12,7 @@ use crate::datadir::history::{HistoryRange, old_member};
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::history::{self, Deleted};
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 use crate::view::visible::{self, line};
 
 /// The history that is searched for a missing key.
@@ -137,9 +137,9 @@ pub(super) fn missing(
 }
 
 /// Explains why a namespace has no objects.
-pub(super) fn no_namespace(past: &Past, index: &Index, namespace: &str) -> String {
+pub(super) fn no_namespace(past: &Past, index: &Index, roots: &Roots, namespace: &str) -> String {
     let is_namespace = |key: &[u8]| {
-        let place = ObjectKey::of(key);
+        let place = roots.object(key);
         place.is_some_and(|place| {
             place.resource.ends_with(b"/namespaces/") && place.name == namespace
         })

@@ -12,7 +12,6 @@ use crate::commands::source_args::{EditArgs, SourceArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::Result;
 use crate::ops::direct::objects::{Manifest, Target, put_objects};
-use crate::store::commit::destination::Destination;
 
 /// Store Kubernetes objects from manifest files
 ///
@@ -22,7 +21,11 @@ use crate::store::commit::destination::Destination;
 /// boltfs runs no validation, admission or allocation: a Pod, or a new Service without a cluster
 /// IP, is refused and must be applied with kubectl. Exit status: 0 done; 1 nothing was changed.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd put db f")]
+#[command(
+    after_help = "Example: boltfs etcd get db cm/app -n shop >f; boltfs etcd put db f",
+    // -n selects a namespace, as in kubectl.
+    mut_arg("dry_run", |arg| arg.short(None))
+)]
 pub struct PutArgs {
     #[command(flatten)]
     file: DatabaseArgs,
@@ -32,7 +35,7 @@ pub struct PutArgs {
     manifests: Vec<PathBuf>,
 
     /// The namespace of objects that name none
-    #[arg(long, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME", value_parser = namespace)]
     namespace: Option<String>,
 
     /// kube-apiserver's key prefix, if the database holds several clusters
@@ -55,14 +58,7 @@ impl PutArgs {
         // Read before locking: the objects may come from a command that holds the database's lock.
         let mut manifests = Vec::new();
         for path in &self.manifests {
-            // kubectl's `-n shop` is a dry run with a file `shop` here.
-            let next = match self.edit.destination() {
-                Destination::DryRun => {
-                    "Check the path. -n means --dry-run; give a namespace with --namespace."
-                }
-                _ => "Check the path.",
-            };
-            let content = read_manifest(path, next)?;
+            let content = read_manifest(path, "Check the path.")?;
             let shown = path.maybe_quote().to_string();
             manifests.extend(Manifest::parse_all(&shown, &content)?);
         }
@@ -83,5 +79,14 @@ impl PutArgs {
         self.edit.run(&source, |store| {
             put_objects(store, manifests, &target, &keys)
         })
+    }
+}
+
+/// Accepts the name of a namespace. In `boltfs put`, -n is a dry run, so a file name may follow it.
+fn namespace(name: &str) -> std::result::Result<String, &'static str> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    match name.chars().all(is_allowed) && !name.starts_with('-') {
+        true => Ok(name.to_owned()),
+        false => Err("this is not the name of a namespace; for a dry run, use --dry-run"),
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the cluster IPs and node ports that a written Service shares with another Service.
+//! Finds the cluster IPs and node ports that a written Service shares with another Service, and
+//! the cluster IPs that are outside of the service IP ranges.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,32 +9,61 @@ use crate::etcd::mvcc::index::Index;
 use crate::k8s::node::Node;
 use crate::k8s::{object, service};
 
-/// The keys of the Services that use each cluster IP and node port of one cluster.
-pub struct Allocations(HashMap<String, Vec<Vec<u8>>>);
+/// The cluster IPs and node ports of one cluster.
+pub struct Allocations {
+    /// The keys of the Services that use each cluster IP and node port.
+    users: HashMap<String, Vec<Vec<u8>>>,
+    /// The ranges of the ServiceCIDRs. Empty if there are none, or if one cannot be read.
+    pub ranges: Vec<String>,
+}
 
 impl Allocations {
-    /// Reads the Services below the key prefix `root`, as they are after `changes`.
+    /// Reads the Services and ServiceCIDRs below the prefix `root`, as they are after `changes`.
     pub fn read(
         snapshot: &Snapshot,
         index: &Index,
         changes: &BTreeMap<Vec<u8>, KeyChange<'_>>,
         root: &str,
     ) -> Allocations {
-        let prefix = format!("{root}services/specs/").into_bytes();
-        let stored = index.range(snapshot, &prefix);
-        let stored = stored.filter_map(|position| index.read(snapshot, position));
-        let stored = stored.filter(|kv| !changes.contains_key(kv.key));
-        let written = changes.iter().filter_map(|(key, change)| match change {
-            KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
-            _ => None,
-        });
+        let objects = |directory: &str| {
+            let prefix = format!("{root}{directory}/").into_bytes();
+            let stored = index.range(snapshot, &prefix);
+            let stored = stored.filter_map(|position| index.read(snapshot, position));
+            let stored = stored.filter(|kv| !changes.contains_key(kv.key));
+            let written = changes
+                .iter()
+                .filter_map(move |(key, change)| match change {
+                    KeyChange::Put(value) if key.starts_with(&prefix) => Some((&key[..], *value)),
+                    _ => None,
+                });
+            let all = stored.map(|kv| (kv.key, kv.value)).chain(written);
+            all.map(|(key, value)| (key, object::read(value)))
+        };
         let mut users: HashMap<_, Vec<_>> = HashMap::new();
-        for (key, value) in stored.map(|kv| (kv.key, kv.value)).chain(written) {
-            for allocation in object::read(value).iter().flat_map(service::allocations) {
+        for (key, object) in objects("services/specs") {
+            for allocation in object.iter().flat_map(service::allocations) {
                 users.entry(allocation).or_default().push(key.to_vec());
             }
         }
-        Allocations(users)
+        let ranges: Option<Vec<_>> = objects("servicecidrs").map(|(_, object)| object).collect();
+        let ranges = ranges.iter().flatten();
+        let ranges = ranges.flat_map(|object| object.items_at(&["spec", "cidrs"]));
+        let ranges = ranges
+            .filter_map(Node::as_text)
+            .map(str::to_owned)
+            .collect();
+        Allocations { users, ranges }
+    }
+
+    /// Returns a new cluster IP of `written` that none of the ranges contains, if there are ranges.
+    /// `before` is the Service that is replaced.
+    pub fn out_of_range<'n>(&self, written: &'n Node, before: Option<&Node>) -> Option<&'n str> {
+        let had: Vec<_> = before.into_iter().flat_map(service::addresses).collect();
+        let is_inside = |ip| self.ranges.iter().any(|it| service::is_in_range(ip, it));
+        let mut new = service::addresses(written).filter(|address| !had.contains(address));
+        new.find(|address| {
+            !self.ranges.is_empty() && address.parse().is_ok_and(|ip| !is_inside(ip))
+        })
     }
 
     /// Returns a new allocation of the Service at `key` that another Service uses too, and the key
@@ -47,7 +77,7 @@ impl Allocations {
         let had = before.map(service::allocations).unwrap_or_default();
         let all = service::allocations(written).into_iter();
         all.filter(|new| !had.contains(new)).find_map(|new| {
-            let other = self.0.get(&new)?.iter().find(|user| *user != key)?;
+            let other = self.users.get(&new)?.iter().find(|user| *user != key)?;
             Some((new, &other[..]))
         })
     }

@@ -45,6 +45,13 @@ pub enum Concern {
         /// True if a server has stored the written Service, which is then being restored.
         is_restored: bool,
     },
+    /// No ServiceCIDR contains a cluster IP of the Service.
+    OutOfRange {
+        /// The cluster IP.
+        address: String,
+        /// The ranges of all ServiceCIDRs.
+        ranges: Vec<String>,
+    },
     /// A new object in a namespace that does not exist.
     NoNamespace(String),
     /// The object has lost its name or UID.
@@ -70,6 +77,7 @@ impl Concern {
                 | Concern::OtherVersion { .. }
                 | Concern::Misplaced(_)
                 | Concern::Unmet(_)
+                | Concern::OutOfRange { .. }
                 | Concern::Allocated {
                     is_restored: false,
                     ..
@@ -112,6 +120,11 @@ impl fmt::Display for Concern {
             Concern::Allocated { what, other, .. } => write!(
                 f,
                 "the Service {other} has the same {what}: choose another, or remove that Service"
+            ),
+            Concern::OutOfRange { address, ranges } => write!(
+                f,
+                "the cluster IP {address} is in no ServiceCIDR: choose a free address in {}",
+                ranges.join(", ")
             ),
             Concern::NoNamespace(name) => write!(
                 f,

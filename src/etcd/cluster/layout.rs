@@ -8,11 +8,10 @@ use crate::bolt::Snapshot;
 use crate::codec::protobuf::Fields;
 use crate::etcd::mvcc::index::Index;
 use crate::k8s::object;
+use crate::k8s::object_key::{MARKER, Roots, may_be_root};
 use crate::k8s::placement::{self, Identity, Location, Misplaced};
 use crate::k8s::resources::{ROOTS, group_of};
 
-/// The key of an object that every cluster has, without the cluster's prefix.
-const MARKER: &str = "namespaces/kube-system";
 /// The prefix of the resources that OpenShift's own API servers store.
 const OPENSHIFT: &str = "/openshift.io/";
 
@@ -23,7 +22,7 @@ pub struct Layout<'a> {
     /// The keys and values that are being written, in key order.
     written: Vec<(&'a [u8], &'a [u8])>,
     /// The prefixes of the clusters.
-    roots: Option<Vec<String>>,
+    roots: Option<Roots>,
     /// The APIs of each cluster, by its prefix.
     apis: HashMap<String, Discovery>,
 }
@@ -54,19 +53,11 @@ impl<'a> Layout<'a> {
     /// Returns the key prefixes of the clusters in the database, usually just `/registry/`. Reads
     /// all keys.
     pub fn roots(&mut self) -> &[String] {
-        self.roots.get_or_insert_with(|| {
+        let roots = self.roots.get_or_insert_with(|| {
             let stored = self.index.iter(self.snapshot).map(|kv| kv.key);
-            let keys = stored.chain(self.written.iter().map(|(key, _)| *key));
-            let roots = keys.filter_map(|key| key.strip_suffix(MARKER.as_bytes()));
-            let roots = roots.filter_map(|root| std::str::from_utf8(root).ok());
-            let mut roots: Vec<_> = roots
-                .filter(|root| may_be_root(root))
-                .map(str::to_owned)
-                .collect();
-            roots.sort_unstable();
-            roots.dedup();
-            roots
-        })
+            Roots::find(stored.chain(self.written.iter().map(|(key, _)| *key)))
+        });
+        roots.all()
     }
 
     /// Returns the prefix of the cluster that `key` is in.
@@ -153,10 +144,21 @@ impl<'a> Layout<'a> {
     }
 }
 
-/// Returns false for the directory of an API group, which may have its own resource `namespaces`.
-fn may_be_root(prefix: &str) -> bool {
-    let below = ROOTS.iter().find_map(|root| prefix.strip_prefix(root));
-    prefix.ends_with('/') && !below.is_some_and(|below| below.contains('.'))
+/// Returns the prefixes of all clusters in `index`. Reads all keys.
+pub fn all_roots(snapshot: &Snapshot, index: &Index) -> Roots {
+    Roots::find(index.iter(snapshot).map(|kv| kv.key))
+}
+
+/// Returns the prefixes of the clusters that are meant if the user names none: those with a usual
+/// prefix, or else all.
+pub fn default_roots(snapshot: &Snapshot, index: &Index) -> Roots {
+    let markers = ROOTS.map(|root| format!("{root}{MARKER}"));
+    let markers = markers.iter().map(String::as_bytes);
+    let usual = Roots::find(markers.filter(|key| index.find(snapshot, key).is_ok()));
+    match usual.all() {
+        [] => all_roots(snapshot, index),
+        _ => usual,
+    }
 }
 
 /// Calls `with` on the identity of a stored object. Returns `None` for any other value. Only the

@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::discovery::Discovery;
-use super::selector::is_in_namespace;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
@@ -16,11 +15,13 @@ use crate::k8s::apply_form::{self, NotApplicable};
 use crate::k8s::convert::split;
 use crate::k8s::node::{Node, Value};
 use crate::k8s::object::{self, ENCRYPTED, built_in_kind};
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 
 /// The objects to export.
 #[derive(Debug, Clone, Copy)]
 pub struct ManifestScope<'a> {
+    /// The prefixes of the clusters.
+    pub roots: &'a Roots,
     /// Only this namespace and its objects; `None` for the whole cluster.
     pub namespace: Option<&'a str>,
     /// Only the keys at these positions of the index, which are sorted.
@@ -117,12 +118,14 @@ impl Manifests {
                 continue;
             };
             api.add(kv.key, kv.value);
-            if is_in_scope(&kv, wanted.namespace) {
+            if is_in_scope(&kv, wanted.roots, wanted.namespace) {
                 relations.add(kv.value);
             }
             let is_wanted = match wanted.only {
-                Some(only) => only.binary_search(&position).is_ok() && is_in_scope(&kv, None),
-                None => is_in_scope(&kv, wanted.namespace),
+                Some(only) => {
+                    only.binary_search(&position).is_ok() && is_in_scope(&kv, wanted.roots, None)
+                }
+                None => is_in_scope(&kv, wanted.roots, wanted.namespace),
             };
             if is_wanted {
                 in_scope.push(position);
@@ -140,7 +143,7 @@ impl Manifests {
             match manifests.classify(&kv, &relations, wanted) {
                 Ok(rank) => found.push((rank, position)),
                 Err(why) => {
-                    let left_out = manifests.left_out.entry((why, kind(&kv)));
+                    let left_out = manifests.left_out.entry((why, kind(&kv, wanted.roots)));
                     left_out.or_default().push(kv.key.to_vec());
                 }
             }
@@ -241,18 +244,18 @@ impl Manifests {
 }
 
 /// Returns true if the key belongs to `namespace`, or without one, to Kubernetes.
-fn is_in_scope(kv: &KeyValue<'_>, namespace: Option<&str>) -> bool {
-    match (namespace, ObjectKey::of(kv.key)) {
-        (Some(namespace), _) => is_in_namespace(kv.key, namespace),
+fn is_in_scope(kv: &KeyValue<'_>, roots: &Roots, namespace: Option<&str>) -> bool {
+    match (namespace, roots.object(kv.key)) {
+        (Some(namespace), _) => roots.is_in_namespace(kv.key, namespace),
         (None, Some(object_key)) => object_key.resource.len() > object_key.root.len(),
         (None, None) => object::kind_of(kv.value).is_some(),
     }
 }
 
 /// Returns the kind of a value, or else its resource, for messages.
-fn kind(kv: &KeyValue<'_>) -> String {
+fn kind(kv: &KeyValue<'_>, roots: &Roots) -> String {
     let resource = || {
-        let resource = ObjectKey::of(kv.key)?.resource;
+        let resource = roots.object(kv.key)?.resource;
         let mut parts = resource.rsplit(|&byte| byte == b'/').skip(1);
         Some(String::from_utf8_lossy(parts.next()?).into_owned())
     };

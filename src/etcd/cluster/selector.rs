@@ -6,9 +6,10 @@ use std::os::unix::ffi::OsStrExt;
 
 use serde_json::Value;
 
+use super::layout::default_roots;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 use crate::k8s::resources::{ROOTS, Resource};
 
 /// The directory of the CustomResourceDefinitions (CRDs).
@@ -20,6 +21,7 @@ const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 pub struct ResourceSelector<'a> {
     /// The key prefixes of the selected resources, each with a trailing slash.
     directories: Vec<String>,
+    roots: Roots,
     name: Option<&'a str>,
     namespace: Option<&'a str>,
 }
@@ -37,6 +39,14 @@ impl<'a> ResourceSelector<'a> {
             Some((kinds, name)) => (kinds, Some(name)),
             None => (asked, None),
         };
+        // A key is no kind, and finding the clusters may read all keys.
+        if kinds.is_empty() {
+            return None;
+        }
+        let roots = default_roots(snapshot, index);
+        let others = roots.all().iter().map(String::as_str);
+        let others = others.filter(|root| !ROOTS.contains(root));
+        let prefixes: Vec<&str> = ROOTS.into_iter().chain(others).collect();
         let mut custom = None;
         let mut directories = Vec::new();
         for kind in kinds.split(',') {
@@ -46,7 +56,8 @@ impl<'a> ResourceSelector<'a> {
             let mut found: Vec<Cow<'_, Resource>> = built_in.map(Cow::Borrowed).collect();
             // A built-in resource takes precedence over a custom resource with the same name.
             if found.is_empty() {
-                let custom = custom.get_or_insert_with(|| custom_resources(snapshot, index));
+                let custom =
+                    custom.get_or_insert_with(|| custom_resources(snapshot, index, &prefixes));
                 let called = custom.iter().filter(|known| known.is_called(kind)).cloned();
                 found.extend(called.map(Cow::Owned));
             }
@@ -58,10 +69,11 @@ impl<'a> ResourceSelector<'a> {
                     .iter()
                     .map(move |known| format!("{root}{}/", known.directory))
             };
-            directories.extend(ROOTS.iter().flat_map(of));
+            directories.extend(prefixes.iter().flat_map(of));
         }
         Some(ResourceSelector {
             directories,
+            roots,
             name,
             namespace,
         })
@@ -84,20 +96,12 @@ impl<'a> ResourceSelector<'a> {
     /// Returns true if `key` matches the selector.
     pub fn means(&self, key: &[u8]) -> bool {
         let mut directories = self.directories.iter();
-        let names = ObjectKey::split(key).map(|object_key| (object_key.namespace, object_key.name));
+        let names = self.roots.split(key).map(|key| (key.namespace, key.name));
         names.is_some_and(|(in_namespace, is_called)| {
             let is_of = |wanted| in_namespace.is_none_or(|in_namespace| in_namespace == wanted);
             self.namespace.is_none_or(is_of) && self.name.is_none_or(|name| name == is_called)
         }) && directories.any(|directory| key.starts_with(directory.as_bytes()))
     }
-}
-
-/// Returns true if `key` is that of the Namespace `namespace`, or of an object in it.
-pub fn is_in_namespace(key: &[u8], namespace: &str) -> bool {
-    ObjectKey::of(key).is_some_and(|key| match key.namespace {
-        Some(of_object) => of_object == namespace,
-        None => key.directory == "namespaces" && key.name == namespace,
-    })
 }
 
 /// Rewrites the arguments `pod web` to `pod/web`. As in kubectl, all words after a kind are names,
@@ -135,9 +139,9 @@ pub fn is_key(snapshot: &Snapshot, index: &Index, word: &[u8]) -> bool {
 }
 
 /// Returns the resources that the cluster's CRDs define.
-fn custom_resources(snapshot: &Snapshot, index: &Index) -> Vec<Resource> {
-    let ranges = ROOTS.map(|root| index.range(snapshot, format!("{root}{DEFINITIONS}").as_bytes()));
-    let definitions = ranges.into_iter().flatten();
+fn custom_resources(snapshot: &Snapshot, index: &Index, roots: &[&str]) -> Vec<Resource> {
+    let range = |root| index.range(snapshot, format!("{root}{DEFINITIONS}").as_bytes());
+    let definitions = roots.iter().flat_map(range);
     definitions
         .filter_map(|position| resource_of_crd(index.read(snapshot, position)?.value))
         .collect()

@@ -133,7 +133,9 @@ impl Validator<'_> {
         will_encrypt: bool,
     ) -> Vec<Concern> {
         let was_encrypted = before.is_some_and(|value| value.starts_with(ENCRYPTED));
-        let siblings = self.siblings.of(key);
+        let text = String::from_utf8_lossy(key);
+        let root = self.layout.cluster_of(&text);
+        let siblings = self.siblings.of(key, root);
         if (was_encrypted || matches!(siblings, SiblingValues::Encrypted)) && !will_encrypt {
             return vec![Concern::NotEncrypted];
         }
@@ -142,8 +144,6 @@ impl Validator<'_> {
             (None, SiblingValues::Objects(others)) => Some(others.clone()),
             _ => None,
         };
-        let text = String::from_utf8_lossy(key);
-        let root = self.layout.cluster_of(&text);
         // The first object of a resource has no siblings.
         let is_object_key = root.is_some_and(|root| text.rfind('/') > Some(root.len()));
         let must_be_object = others.is_some() || (is_object_key && before.is_none());
@@ -188,7 +188,7 @@ impl Validator<'_> {
         (was.as_ref() != Some(&misplaced)).then_some(Concern::Misplaced(misplaced))
     }
 
-    /// Reports a cluster IP or node port that another Service has.
+    /// Reports a cluster IP that is out of range, or a cluster IP or node port of another Service.
     fn allocated(
         &mut self,
         root: &str,
@@ -204,6 +204,10 @@ impl Validator<'_> {
         } = self.siblings;
         let read = || Allocations::read(snapshot, index, self.changes, root);
         let allocations = self.allocations.entry(root.to_owned()).or_insert_with(read);
+        if let Some(address) = allocations.out_of_range(node, before) {
+            let (address, ranges) = (address.to_owned(), allocations.ranges.clone());
+            return Some(Concern::OutOfRange { address, ranges });
+        }
         let (what, other) = allocations.conflict(key, node, before)?;
         Some(Concern::Allocated {
             what,
@@ -228,7 +232,7 @@ impl Validator<'_> {
         (api_version, kind): (&str, &str),
         before: Option<&[u8]>,
     ) -> Option<Concern> {
-        let object_key = ObjectKey::of(key);
+        let object_key = object_key(key, root);
         let root = root.or(object_key.map(|object_key| object_key.root))?;
         if before
             .and_then(object::kind_of)
@@ -265,6 +269,14 @@ impl Validator<'_> {
             says: api_version.to_owned(),
             served: served.iter().map(|version| join(group, version)).collect(),
         })
+    }
+}
+
+/// Splits the key of an object. `root` is the prefix of its cluster, if that is known.
+fn object_key<'k>(key: &'k [u8], root: Option<&str>) -> Option<ObjectKey<'k>> {
+    match root {
+        Some(root) => ObjectKey::split_at(key, root.len()).filter(ObjectKey::names_object),
+        None => ObjectKey::of(key),
     }
 }
 
@@ -338,8 +350,8 @@ struct Siblings<'a> {
 }
 
 impl Siblings<'_> {
-    fn of(&mut self, key: &[u8]) -> &SiblingValues {
-        match self.nearest_directory(key) {
+    fn of(&mut self, key: &[u8], root: Option<&str>) -> &SiblingValues {
+        match self.nearest_directory(key, root) {
             None => &SiblingValues::Mixed,
             Some((prefix, range)) => {
                 let summary = || summarize(self.snapshot, self.index, range);
@@ -350,10 +362,14 @@ impl Siblings<'_> {
 
     /// Returns the nearest directory above `key` (its namespace or its resource) that has other
     /// keys, and their positions in the index.
-    fn nearest_directory<'k>(&self, key: &'k [u8]) -> Option<(&'k [u8], Range<usize>)> {
+    fn nearest_directory<'k>(
+        &self,
+        key: &'k [u8],
+        root: Option<&str>,
+    ) -> Option<(&'k [u8], Range<usize>)> {
         let mut directory = key;
         // Directories above the resource hold other kinds.
-        let resource = ObjectKey::of(key).map_or(0, |object_key| object_key.resource.len());
+        let resource = object_key(key, root).map_or(0, |object_key| object_key.resource.len());
         while let Some(slash) = directory.iter().rposition(|&byte| byte == b'/') {
             let prefix = key.get(..=slash).unwrap_or_default();
             directory = key.get(..slash).unwrap_or_default();

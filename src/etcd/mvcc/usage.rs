@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use super::record::{KeyValue, Record};
 use crate::bolt::{Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 
 /// Counts and sizes of MVCC records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -96,6 +96,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
     let mut usage = Usage::default();
     // Keys are identified by a hash, because they are scattered over the file.
     let (hasher, mut keys) = (RandomState::new(), HashMap::new());
+    let mut markers = Vec::new();
     let records = bucket(snapshot, KEY_BUCKET)?;
     for element in records.iter().flat_map(|bucket| bucket.iter()) {
         let record = element
@@ -107,13 +108,14 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
             continue;
         };
         let key = record.kv.key;
+        markers.extend(Roots::marked_by(key).map(|_| key));
         if key.is_empty() || !key.starts_with(prefix) {
             continue;
         }
         let known = keys.entry(hasher.hash_one(key));
         known.or_insert_with(Records::none).add(element, &record);
     }
-    let mut groups = BTreeMap::new();
+    let (roots, mut groups) = (Roots::find(markers), BTreeMap::new());
     for records in keys.values() {
         let Some(kv) = read(snapshot, records.last) else {
             usage.damaged += 1;
@@ -121,7 +123,7 @@ pub fn usage(snapshot: &Snapshot, prefix: &[u8], most: usize) -> Result<Usage> {
         };
         let amount = records.amount();
         usage.total.add(&amount);
-        let group: &mut Amount = groups.entry(group_of(kv.key)).or_default();
+        let group: &mut Amount = groups.entry(group_of(kv.key, &roots)).or_default();
         group.add(&amount);
     }
     usage.groups =
@@ -173,9 +175,9 @@ fn read(snapshot: &Snapshot, offset: u64) -> Option<KeyValue<'_>> {
 
 /// Returns the directory and namespace under which `key` is counted. A key outside Kubernetes
 /// counts under its parent directory, at most two levels deep.
-fn group_of(key: &[u8]) -> (String, Option<String>) {
-    if let Some(place) = ObjectKey::split(key)
-        && place.is_kubernetes()
+fn group_of(key: &[u8], roots: &Roots) -> (String, Option<String>) {
+    if let Some(place) = roots.split(key)
+        && roots.is_kubernetes(&place)
     {
         let directory = format!("{}{}", place.root, place.directory);
         return (directory, place.namespace.map(str::to_owned));

@@ -1,6 +1,7 @@
 //! The table columns of the common built-in kinds, as kube-apiserver 1.34 defines them.
 
 use super::cells::{self, Row, or_none};
+use crate::k8s::columns;
 
 /// The header of a column, and the function that returns its cell.
 pub type Column = (&'static str, fn(&Row<'_>) -> String);
@@ -32,9 +33,9 @@ const VOLUME_MODE: Column = ("VolumeMode+", |row| row.or("spec.volumeMode", "<un
 #[rustfmt::skip]
 const KINDS: &[(&[&str], &[Column])] = &[
     (&["Pod"], &[
-        ("Ready", |row| cells::pod(row, "READY")),
-        ("Status", |row| cells::pod(row, "STATUS")),
-        ("Restarts", |row| cells::pod(row, "RESTARTS")),
+        ("Ready", cells::pod::<0>),
+        ("Status", cells::pod::<1>),
+        ("Restarts", cells::pod::<2>),
         AGE,
         ("IP+", |row| row.or("status.podIP", "<none>")),
         ("Node+", |row| row.or("spec.nodeName", "<none>")),
@@ -95,7 +96,7 @@ const KINDS: &[(&[&str], &[Column])] = &[
     ]),
     (&["NetworkPolicy"], &[("Pod-Selector", |row| row.selector("spec.podSelector")), AGE]),
     (&["Node"], &[
-        ("Status", cells::node_status),
+        ("Status", |row| columns::node_status(row.object)),
         ("Roles", cells::node_roles),
         AGE,
         ("Version", |row| row.text("status.nodeInfo.kubeletVersion")),
@@ -110,13 +111,10 @@ const KINDS: &[(&[&str], &[Column])] = &[
     (&["Namespace"], &[("Status", |row| row.text("status.phase")), AGE]),
     (&["Secret"], &[
         ("Type", |row| row.text("type")),
-        ("Data", |row| row.count("data").to_string()),
+        ("Data", |row| columns::data(row.object)),
         AGE,
     ]),
-    (&["ConfigMap"], &[
-        ("Data", |row| (row.count("data") + row.count("binaryData")).to_string()),
-        AGE,
-    ]),
+    (&["ConfigMap"], &[("Data", |row| columns::data(row.object)), AGE]),
     (&["ServiceAccount"], &[("Secrets", |row| row.count("secrets").to_string()), AGE]),
     (&["PersistentVolume"], &[
         ("Capacity", |row| row.or("spec.capacity.storage", "0")),

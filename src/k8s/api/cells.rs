@@ -156,12 +156,9 @@ pub fn containers(row: &Row<'_>, field: &str) -> String {
     join(all.map(|container| container.text(field)), ",")
 }
 
-/// Returns the cell that `boltfs etcd get -o table` has under `header` for a Pod.
-pub fn pod(row: &Row<'_>, header: &str) -> String {
-    let cells = columns::cells(row.object, row.now);
-    let mut cells = columns::headers("Pod").into_iter().zip(cells);
-    let found = cells.find(|(known, _)| *known == header);
-    found.map(|(_, cell)| cell).unwrap_or_default()
+/// Returns the cell Ready (0), Status (1) or Restarts (2) of a Pod.
+pub fn pod<const CELL: usize>(row: &Row<'_>) -> String {
+    std::mem::take(&mut columns::pod_state(row.object, row.now)[CELL])
 }
 
 pub fn readiness_gates(row: &Row<'_>) -> String {
@@ -273,18 +270,6 @@ pub fn ingress_hosts(row: &Row<'_>) -> String {
     match hosts.len() {
         0 => "*".to_owned(),
         count => abbreviate(&hosts, count),
-    }
-}
-
-pub fn node_status(row: &Row<'_>) -> String {
-    let status = match row.of_type("status.conditions", "Ready") {
-        Some(_) if row.has_condition("Ready") => "Ready",
-        Some(_) => "NotReady",
-        None => "Unknown",
-    };
-    match &*row.text("spec.unschedulable") {
-        "true" => format!("{status},SchedulingDisabled"),
-        _ => status.to_owned(),
     }
 }
 

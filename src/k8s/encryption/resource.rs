@@ -5,6 +5,7 @@ use super::provider_config::{EncryptionKey, ResourceConfig};
 use crate::k8s::apply_form;
 use crate::k8s::node::Node;
 use crate::k8s::object_key::ObjectKey;
+use crate::k8s::placement::{Identity, KeyParts};
 use crate::k8s::resources::{directory_of, full_name, group_of};
 
 /// Returns the entry of a key file that applies to the object `plaintext` at `etcd_key`.
@@ -13,7 +14,7 @@ pub(super) fn entry<'a>(
     etcd_key: &[u8],
     plaintext: &[u8],
 ) -> Option<&'a ResourceConfig> {
-    let (name, group) = ObjectKey::split(etcd_key)?.plural_and_group();
+    let (name, group) = split(etcd_key, plaintext)?.plural_and_group();
     let group = match group {
         Some(group) => group.to_owned(),
         None => group_of(&member(&apply_form::read(plaintext)?, "apiVersion")?).to_owned(),
@@ -28,6 +29,19 @@ pub(super) fn entry<'a>(
         let lists = |entry: &&ResourceConfig| entry.resources.contains(wanted);
         entries.iter().find(lists)
     })
+}
+
+/// Splits the key of the object `plaintext`, whose kind shows where an unusual prefix ends.
+fn split<'k>(etcd_key: &'k [u8], plaintext: &[u8]) -> Option<ObjectKey<'k>> {
+    let usual = ObjectKey::split(etcd_key);
+    if usual.is_some_and(|key| key.is_kubernetes() && key.known.is_some()) {
+        return usual;
+    }
+    let object = apply_form::read(plaintext);
+    match object.and_then(|object| KeyParts::of(etcd_key, &Identity::of(&object))) {
+        Some(parts) => ObjectKey::split_at(etcd_key, parts.root.len()),
+        None => usual,
+    }
 }
 
 fn member(node: &Node, name: &str) -> Option<String> {

@@ -92,6 +92,7 @@ pub fn put_objects(
         .with_keys(snapshot, keys);
     let mut layout = Layout::new(snapshot, &index, Vec::new());
     let root = root(&mut layout, target.prefix)?;
+    verify_cluster(&mut layout, &root, &manifests)?;
     // A custom resource may precede its definition.
     for Manifest { object, value, .. } in &manifests {
         if object::built_in_kind(object) == "CustomResourceDefinition"
@@ -133,6 +134,22 @@ fn root(layout: &mut Layout<'_>, prefix: Option<&str>) -> Result<String> {
             "Nothing was changed. Choose one with --etcd-prefix.",
         )),
     }
+}
+
+/// Fails if the database has clusters, but `root` is neither one of them nor about to become one.
+fn verify_cluster(layout: &mut Layout<'_>, root: &str, manifests: &[Manifest]) -> Result<()> {
+    let is_marker = |manifest: &Manifest| {
+        let Identity { kind, name, .. } = Identity::of(&manifest.object);
+        (kind, name) == ("Namespace", "kube-system")
+    };
+    if layout.is_cluster(root) || manifests.iter().any(is_marker) || layout.roots().is_empty() {
+        return Ok(());
+    }
+    let known = layout.roots().join(", ");
+    Err(Failure::new(
+        format!("there is no cluster below {}", line(root)),
+        format!("Nothing was changed. The prefixes are: {}", line(&known)),
+    ))
 }
 
 /// Returns the key of an object, and removes the namespace from a cluster-scoped object.

@@ -1,13 +1,13 @@
 //! The Kubernetes objects of one revision, decrypted and decoded on demand. Nothing is cached, so
 //! memory does not grow with the number of objects that are served.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::status::Status;
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
+use crate::etcd::cluster::layout::{all_roots, default_roots};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
 use crate::host::failure::{Failure, Result};
@@ -40,25 +40,24 @@ pub struct Objects {
 pub fn roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<Vec<String>> {
     let has_keys = |root: &String| !index.range(snapshot, root.as_bytes()).is_empty();
     let mut roots = match given {
-        Some(given) => vec![format!("/{}/", given.trim_matches('/')).replace("//", "/")],
-        None => ROOTS.map(str::to_owned).to_vec(),
+        Some(given) => {
+            let root = format!("/{}/", given.trim_matches('/')).replace("//", "/");
+            verify_is_cluster(&root, all_roots(snapshot, index).all())?;
+            vec![root]
+        }
+        None => match default_roots(snapshot, index).all() {
+            found if found.iter().all(|root| ROOTS.contains(&&**root)) => {
+                ROOTS.map(str::to_owned).to_vec()
+            }
+            [root] => vec![root.clone()],
+            found => {
+                let found = visible::line(&found.join(", ")).into_owned();
+                let what = format!("the database holds several clusters: {found}");
+                return Err(Failure::new(what, "Choose one with --etcd-prefix."));
+            }
+        },
     };
     roots.retain(has_keys);
-    if roots.is_empty() && given.is_none() {
-        // Every cluster has this namespace.
-        let found = index.iter(snapshot).filter_map(|kv| {
-            let root = kv.key.strip_suffix(b"/namespaces/kube-system")?;
-            let (_, kind) = object::kind_of(kv.value)?;
-            (kind == "Namespace").then(|| format!("{}/", String::from_utf8_lossy(root)))
-        });
-        roots = found.collect::<BTreeSet<_>>().into_iter().collect();
-        if roots.len() > 1 {
-            return Err(Failure::new(
-                format!("the database holds several clusters: {}", roots.join(", ")),
-                "Choose one with --etcd-prefix.",
-            ));
-        }
-    }
     if roots.is_empty() {
         let below = given.map_or(String::new(), |given| format!(" below {given}"));
         let revision = index.revision();
@@ -68,6 +67,18 @@ pub fn roots(snapshot: &Snapshot, index: &Index, given: Option<&str>) -> Result<
         ));
     }
     Ok(roots)
+}
+
+/// Fails if `root` is only the start of a cluster's prefix: every list would be empty.
+fn verify_is_cluster(root: &str, clusters: &[String]) -> Result<()> {
+    // The clusters are sorted, so `root` itself would come first.
+    match clusters.iter().find(|cluster| cluster.starts_with(root)) {
+        Some(cluster) if cluster != root => Err(Failure::new(
+            format!("{} is not the prefix of a cluster", visible::line(root)),
+            format!("Give the whole prefix, such as {}", visible::line(cluster)),
+        )),
+        _ => Ok(()),
+    }
 }
 
 impl Objects {

@@ -165,7 +165,7 @@ fn an_object_at_the_wrong_key_is_refused_with_its_key_and_found_by_check() {
 /// Returns the kind and content of manifests that are refused, and words of each refusal.
 fn refused_manifests() -> Vec<(&'static str, String, &'static str)> {
     let spec = |fields: &str| format!("spec: {{{fields}}}");
-    let address = "clusterIP: 10.0.0.77, ports: [{port: 80}]";
+    let address = "clusterIP: 10.96.0.77, ports: [{port: 80}]";
     let claim = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}";
     vec![
         ("v1 Pod", POD.to_owned(), "with kubectl"),
@@ -267,6 +267,33 @@ fn objects_that_need_a_server_or_break_a_controller_are_refused() {
     refused(&case, write, "a second document");
 }
 
+// Proves K37.
+#[test]
+fn a_new_cluster_ip_must_be_in_a_service_cidr_if_there_are_any() {
+    let case = cluster();
+    let service = |name: &str, addresses: &str| {
+        let spec = format!("spec: {{{addresses}, ports: [{{port: 80}}]}}\n---");
+        manifest("v1 Service", &format!("shop/{name}"), &spec)
+    };
+    let range = |cidrs: &str| {
+        let spec = format!("spec: {{cidrs: [{cidrs}]}}");
+        manifest("networking.k8s.io/v1 ServiceCIDR", "more", &spec)
+    };
+    let dual = "clusterIP: 10.96.0.9, clusterIPs: [10.96.0.9, 'fd00::9']";
+    for (addresses, outside) in [(dual, "fd00::9"), ("clusterIP: 10.1.0.9", "10.1.0.9")] {
+        fs::write(case.join("f"), service("a", addresses)).unwrap();
+        let words = format!("{outside} is in no ServiceCIDR");
+        refused(&case, "boltfs etcd put db f", &words);
+    }
+    case.sh("boltfs etcd put db f --force").expect_success();
+    // The Service keeps its address, and can still be edited.
+    put(&case, &service("a", "selector: {a: b}"));
+    put(&case, &(service("b", dual) + &range("'fd00::/112'")));
+    case.sh("boltfs rm -r db /registry/servicecidrs")
+        .expect_success();
+    put(&case, &service("c", "clusterIP: 10.2.0.9"));
+}
+
 // Proves K27, K37.
 #[test]
 fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
@@ -276,18 +303,18 @@ fn a_manifest_keeps_the_assigned_fields_and_an_edit_may_remove_them() {
     let ports = "ports: [{name: a, port: 80, nodePort: 30080}]";
     put(
         &case,
-        &service(&format!("type: NodePort, clusterIP: 10.0.0.7, {ports}")),
+        &service(&format!("type: NodePort, clusterIP: 10.96.0.7, {ports}")),
     );
     put(
         &case,
         &service("type: NodePort, ports: [{name: a, port: 81}]"),
     );
     let spec = &get(&case, key)["spec"];
-    assert_eq!(spec["clusterIP"], "10.0.0.7");
+    assert_eq!(spec["clusterIP"], "10.96.0.7");
     assert_eq!(spec["ports"][0]["nodePort"], 30080);
     assert_eq!(spec["ports"][0]["port"], 81);
     for (edit, words) in [
-        ("s/10.0.0.7/10.0.0.8/", "spec.clusterIP is immutable"),
+        ("s/10.96.0.7/10.96.0.8/", "spec.clusterIP is immutable"),
         ("s/name: a/name: b/; /nodePort/d", "spec.ports[0].nodePort"),
     ] {
         let lines = format!("boltfs cat db {key} | sed '{edit}' | boltfs put db {key}");
@@ -380,14 +407,14 @@ fn etcd_put_derives_the_keys_of_documents_and_lists() {
         "boltfs etcd put db a b b --namespace shop",
         "already defined",
     );
-    refused(&case, "boltfs etcd put db b -n shop", "--namespace");
+    refused(&case, "boltfs etcd put db -n a.yaml b", "use --dry-run");
     refused(&case, "boltfs etcd put db /dev/null", "there is no object");
     refused(
         &case,
         "echo '{\"a\" 1}' | boltfs etcd put db -",
         "this is not JSON",
     );
-    let changes = case.sh("cp db before; boltfs etcd put db a - --namespace shop <b
+    let changes = case.sh("cp db before; boltfs etcd put db a - -n shop <b
         diff <(boltfs etcd get before -o keys) <(boltfs etcd get db -o keys) |
             grep '^[<>]' || true");
     let keys = [

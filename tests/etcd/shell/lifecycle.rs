@@ -76,7 +76,8 @@ fn requests_are_limited_in_size_and_a_stalled_client_blocks_no_other() {
     let shell = Shell::start(&sample(&dir), &[]);
     let _stalled = TcpStream::connect(&shell.address).unwrap();
     let authorization = shell.authorization();
-    let long = format!("Long: {}", "a".repeat(200 << 10));
+    // hyper checks the limit between reads, and one read can fill a buffer of four times that size.
+    let long = format!("Long: {}", "a".repeat(1 << 20));
     assert_eq!(shell.send("GET /version", &[&long], b"").code, 431);
     for request in [REVIEW, "PUT /api/v1/namespaces/shop/configmaps/app"] {
         let headers = [&*authorization, "Content-Length: 1000000000000"];
@@ -259,4 +260,16 @@ fn a_cluster_is_found_under_any_prefix_and_several_need_a_choice() {
         let shell = Shell::start(&case.join("data"), &options);
         assert_eq!(shell.names("/api/v1/configmaps"), [name]);
     }
+}
+
+// Proves K46.
+#[test]
+fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
+    let case = case();
+    case.sh("boltfs rm -r db /registry/secrets; boltfs mv db /registry .etcd/kubernetes.io/one")
+        .expect_success();
+    let shell = Shell::start(&case.db(), &[]);
+    assert_eq!(shell.names("/api/v1/namespaces/shop/configmaps"), ["app"]);
+    let above = case.sh("boltfs etcd shell db --etcd-prefix /kubernetes.io -- true");
+    assert_failed(&above, 125, "/kubernetes.io/one/");
 }

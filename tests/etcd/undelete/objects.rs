@@ -193,6 +193,11 @@ fn objects_are_named_as_in_kubectl_and_checked_against_the_cluster() {
         ("cm/app -n shop --revision 2", "did not exist at revision 2"),
         ("cm/app -n shop --revision 999", "no revision 999"),
         ("cm/app -n shop --from d", "Omit --from"),
+        ("/registry/configmaps -n shop", "not in namespace shop"),
+        (
+            "/registry/configmaps/ci/app -n shop",
+            "not in namespace shop",
+        ),
         ("cm/app cm/nothing -n shop", "there is no cm/nothing"),
     ] {
         assert_has(&cluster.undelete(2, arguments), &[words]);

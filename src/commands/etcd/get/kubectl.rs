@@ -9,17 +9,20 @@ use os_display::Quotable;
 
 use super::args::{Format, GetArgs, Output};
 use crate::bolt::Snapshot;
+use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::{ResourceSelector, is_key, joined};
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Failure;
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 use crate::k8s::resources::{ROOTS, full_name};
 
 /// Returns the message with the command to run instead, if the request needs kubectl.
 pub(super) fn referral(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Option<Failure> {
     let has_root = |root: &&str| !index.range(snapshot, root.as_bytes()).is_empty();
+    let has_cluster = || ROOTS.iter().any(has_root) || !all_roots(snapshot, index).all().is_empty();
     let first = get.keys.first().filter(|first| {
-        !get.prefix && !is_key(snapshot, index, first.as_bytes()) && ROOTS.iter().any(has_root)
+        let first = first.as_bytes();
+        !get.prefix && !first.starts_with(b"/") && !is_key(snapshot, index, first) && has_cluster()
     });
     let first = first.and_then(|first| first.to_str()).unwrap_or_default();
     let feature = match &get.output {
@@ -94,11 +97,12 @@ fn format(get: &GetArgs) -> Option<&str> {
 /// Returns kubectl's arguments for the selected objects and their namespace. Without `-n`, boltfs
 /// reads all namespaces, but kubectl only `default`; and kubectl does not accept a name with `-A`.
 fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index) -> Vec<OsString> {
+    let roots = all_roots(snapshot, index);
     let mut namespaces = BTreeSet::new();
     let (mut kinds, mut names) = (Vec::new(), Vec::new());
     for word in joined(snapshot, index, words) {
         let word = match word.as_bytes().starts_with(b"/") {
-            true => from_key(word.as_bytes(), snapshot, index, &mut namespaces),
+            true => from_key(word.as_bytes(), &roots, snapshot, index, &mut namespaces),
             false => word.into_owned(),
         };
         match word.as_bytes().contains(&b'/') {
@@ -110,7 +114,7 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
         let named = names.iter().map(|name| name.as_bytes());
         let named = named.filter_map(|name| ResourceSelector::read(snapshot, index, name, None));
         let found = named.flat_map(|selector| selector.positions(snapshot, index));
-        let keys = found.filter_map(|position| ObjectKey::of(index.get(snapshot, position)?.key));
+        let keys = found.filter_map(|position| roots.object(index.get(snapshot, position)?.key));
         namespaces.extend(keys.filter_map(|key| Some(key.namespace?.to_owned())));
     }
     let namespace = get.namespace.as_ref().or(namespaces.first());
@@ -134,13 +138,14 @@ fn objects(get: &GetArgs, words: &[OsString], snapshot: &Snapshot, index: &Index
 /// Adds the namespace in the key to `namespaces`.
 fn from_key(
     key: &[u8],
+    roots: &Roots,
     snapshot: &Snapshot,
     index: &Index,
     namespaces: &mut BTreeSet<String>,
 ) -> OsString {
     let directory = [key.strip_suffix(b"/").unwrap_or(key), b"/"].concat();
     let is_directory = !index.range(snapshot, &directory).is_empty();
-    let Some(key) = ObjectKey::split(if is_directory { &directory } else { key }) else {
+    let Some(key) = roots.split(if is_directory { &directory } else { key }) else {
         return "all".into();
     };
     namespaces.extend(key.namespace.map(str::to_owned));

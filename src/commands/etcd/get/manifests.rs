@@ -1,5 +1,6 @@
 //! Prints manifests for `kubectl apply`, and reports what the user must know to apply them.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 
 use os_display::Quotable;
@@ -11,6 +12,7 @@ use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::printed;
 use crate::k8s::display::{Form, write};
+use crate::k8s::object_key::Roots;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
@@ -106,6 +108,23 @@ pub(super) fn advise(manifests: &Manifests) {
              volume whose storage still exists, print it with: --apply pv/NAME",
             volumes.join(" ")
         ));
+    }
+}
+
+/// Warns if the manifests come from several clusters, and would overwrite each other.
+pub(super) fn warn_of_clusters(
+    manifests: &Manifests,
+    roots: &Roots,
+    snapshot: &Snapshot,
+    index: &Index,
+) {
+    let cluster = |&position: &usize| roots.cluster_of(index.get(snapshot, position)?.key);
+    let clusters: BTreeSet<_> = manifests.positions.iter().filter_map(cluster).collect();
+    if clusters.len() > 1 {
+        log::warn!(
+            "these are the objects of several clusters: {}. To select one, give its prefix as KEY",
+            line(&Vec::from_iter(clusters).join(", "))
+        );
     }
 }
 

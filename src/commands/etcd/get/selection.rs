@@ -2,15 +2,19 @@
 
 use std::os::unix::ffi::OsStrExt;
 
-use super::args::GetArgs;
+use super::args::{Format, GetArgs, Output};
 use crate::bolt::Snapshot;
 use crate::commands::etcd::not_found::below;
-use crate::etcd::cluster::selector::{ResourceSelector, is_in_namespace, joined};
+use crate::etcd::cluster::layout::{all_roots, default_roots};
+use crate::etcd::cluster::selector::{ResourceSelector, joined};
 use crate::etcd::mvcc::index::Index;
+use crate::k8s::object_key::Roots;
 
 /// The keys that the arguments select.
 #[derive(Default)]
 pub(super) struct Selection {
+    /// The prefixes of the clusters, if the request needs to split keys.
+    pub roots: Roots,
     /// Positions of the keys in the index.
     pub positions: Vec<usize>,
     /// True if the arguments name exactly one key.
@@ -27,10 +31,16 @@ impl Selection {
     /// Finds the keys that match both an argument and `--namespace`.
     pub fn of(get: &GetArgs, snapshot: &Snapshot, index: &Index) -> Selection {
         let namespace = get.namespace.as_deref();
+        let is_table = matches!(get.output, Some(Format::Own(Output::Table)));
+        let roots = match namespace {
+            None if !is_table && !get.apply => Roots::default(),
+            Some(_) if get.keys.is_empty() => default_roots(snapshot, index),
+            _ => all_roots(snapshot, index),
+        };
         let is_inside = |position: &usize| {
             namespace.is_none_or(|namespace| {
                 let kv = index.get(snapshot, *position);
-                kv.is_some_and(|kv| is_in_namespace(kv.key, namespace))
+                kv.is_some_and(|kv| roots.is_in_namespace(kv.key, namespace))
             })
         };
         let mut selection = Selection::default();
@@ -62,7 +72,7 @@ impl Selection {
             selection.is_one = arguments.len() == 1 && found.len() == 1 && names_objects;
             selection.positions.extend(found);
         }
-        selection
+        Selection { roots, ..selection }
     }
 
     /// Returns true if there are keys, and each argument has matched one.

@@ -14,19 +14,23 @@ use crate::k8s::columns;
 use crate::k8s::display::Shown;
 use crate::k8s::format::json;
 use crate::k8s::object::{self, ENCRYPTED, MAGIC};
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 use crate::k8s::schema::Schema;
 use crate::view::plural;
 use crate::view::text::{self, is_text};
 use crate::view::visible;
 
 /// Prints one table for each resource. Returns false if none of the keys has a row.
-pub(super) fn print_table(found: &[KeyValue<'_>], is_one_namespace: bool) -> Result<bool> {
+pub(super) fn print_table(
+    found: &[KeyValue<'_>],
+    roots: &Roots,
+    is_one_namespace: bool,
+) -> Result<bool> {
     let pairs = found.iter().map(|kv| (kv.key, kv.value));
-    let text = columns::rows(pairs, is_one_namespace, Timestamp::now());
+    let text = columns::rows(pairs, roots, is_one_namespace, Timestamp::now());
     let mut out = io::stdout().lock();
     printed(out.write_all(text.as_bytes()).and_then(|()| out.flush()))?;
-    let others = found.iter().filter(|kv| ObjectKey::split(kv.key).is_none());
+    let others = found.iter().filter(|kv| roots.split(kv.key).is_none());
     let others = others.count() as u64;
     if others > 0 {
         say(&format!(

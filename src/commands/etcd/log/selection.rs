@@ -4,16 +4,19 @@ use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 
 use crate::bolt::Snapshot;
+use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::request::KeyRange;
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::Roots;
 
 /// Key prefixes and kubectl-style names, limited to a namespace.
 pub struct Selection<'a> {
     prefixes: &'a [OsString],
     objects: Vec<ResourceSelector<'a>>,
     namespace: Option<&'a str>,
+    /// The prefixes of the clusters, if there is a namespace.
+    roots: Roots,
 }
 
 impl<'a> Selection<'a> {
@@ -27,7 +30,11 @@ impl<'a> Selection<'a> {
         let objects = names.iter().filter_map(|name| {
             ResourceSelector::read(snapshot, index?, name.as_encoded_bytes(), namespace)
         });
+        let markers = namespace.and_then(|_| {
+            Index::latest_of(snapshot, &mut |kv| Roots::marked_by(kv.key).is_some()).ok()
+        });
         Selection {
+            roots: markers.map_or_else(Roots::default, |markers| all_roots(snapshot, &markers)),
             prefixes,
             objects: objects.collect(),
             namespace,
@@ -52,11 +59,7 @@ impl<'a> Selection<'a> {
     }
 
     fn is_in_namespace(&self, key: &[u8]) -> bool {
-        self.namespace.is_none_or(|namespace| {
-            ObjectKey::of(key).is_some_and(|object| match object.directory {
-                "namespaces" => object.name == namespace,
-                _ => object.namespace == Some(namespace),
-            })
-        })
+        let is_in = |namespace| self.roots.is_in_namespace(key, namespace);
+        self.namespace.is_none_or(is_in)
     }
 }

@@ -11,6 +11,7 @@ use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::history::versions::{Version, Versions};
 use crate::etcd::mvcc::record::Revision;
 use crate::k8s::deletion_mark::{has_lost_content, is_marked};
+use crate::k8s::object_key::ObjectKey;
 
 /// The history of the source, and the live keys of the database.
 #[derive(Clone, Copy)]
@@ -58,6 +59,11 @@ impl<'a> History<'a> {
     pub fn live(&self, key: &[u8]) -> Option<&'a [u8]> {
         let Databases { live, index, .. } = self.databases;
         Some(index.get(live, index.find(live, key).ok()?)?.value)
+    }
+
+    /// Splits the key of an object, below the prefix of its cluster.
+    pub fn place<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        self.databases.roots.object(key)
     }
 
     /// Returns the plaintext of a stored value; `None` if it cannot be decrypted.

@@ -6,11 +6,14 @@ use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::encryption::DecryptError;
+use crate::k8s::object_key::Roots;
 use crate::view::visible;
 
 /// The database to bring keys back into, and the source of their values.
 #[derive(Clone, Copy)]
 pub struct Databases<'a> {
+    /// The prefixes of the clusters in the database that is edited.
+    pub roots: &'a Roots,
     /// The database to edit.
     pub live: &'a Snapshot,
     /// The live keys of `live`, with the cluster's encryption keys.
@@ -135,6 +138,9 @@ pub enum PlanError {
     /// The name matches these deleted objects.
     #[error("{} matches {} deleted objects", visible::key(.0), .1.len())]
     Ambiguous(Vec<u8>, Vec<Vec<u8>>),
+    /// A key or a directory that was given includes this object of another namespace.
+    #[error("{} is not in namespace {}", visible::key(.0), visible::line(.1))]
+    OtherNamespace(Vec<u8>, String),
     /// The object's namespace is deleted or terminating.
     #[error("{} is in namespace {}, which was deleted too", visible::key(.0), visible::line(.1))]
     NoNamespace(Vec<u8>, String),

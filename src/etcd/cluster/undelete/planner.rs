@@ -13,7 +13,6 @@ use crate::k8s::deletion_mark::unmarked;
 use crate::k8s::encryption::DecryptError;
 use crate::k8s::node::Node;
 use crate::k8s::object::{self, ENCRYPTED};
-use crate::k8s::object_key::ObjectKey;
 
 /// The state of one run of [`Plan::new`].
 pub struct Planner<'a> {
@@ -79,7 +78,10 @@ impl<'a> Planner<'a> {
                 let id = put.kv.lease.to_be_bytes();
                 leases.is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
             }
-            None => ObjectKey::of(key).is_some_and(|object| object.directory == "events"),
+            None => self
+                .history
+                .place(key)
+                .is_some_and(|object| object.directory == "events"),
         }
     }
 

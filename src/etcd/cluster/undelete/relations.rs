@@ -9,8 +9,8 @@ use super::planner::Planner;
 use super::target::DEFINITIONS;
 use crate::etcd::mvcc::history::versions::{Version, Versions, versions};
 use crate::k8s::node::Node;
-use crate::k8s::object_key::ObjectKey;
-use crate::k8s::resources::{ROOTS, Resource};
+use crate::k8s::object_key::{ObjectKey, Roots};
+use crate::k8s::resources::Resource;
 use crate::k8s::service::allocations;
 
 impl Planner<'_> {
@@ -18,20 +18,21 @@ impl Planner<'_> {
     /// a cluster.
     ///
     /// # Errors
-    /// The UIDs differ.
+    /// The UIDs differ, for every cluster that both have.
     pub fn verify_same_cluster(&self) -> Result<(), PlanError> {
         let databases = self.history.databases;
         if !databases.is_backup {
             return Ok(());
         }
-        let keys = ROOTS.map(|root| format!("{root}namespaces/kube-system").into_bytes());
-        for (key, versions) in versions(databases.past, |key| keys.iter().any(|k| k == key)) {
+        let mut is_same = Vec::new();
+        for (key, versions) in versions(databases.past, |key| Roots::marked_by(key).is_some()) {
             let uid = |value| Some(uid(&self.object(key, value)?).to_owned());
             let old = versions.last().and_then(|version| uid(version.kv.value));
             let live = self.history.live(key).and_then(uid);
-            if old.zip(live).is_some_and(|(old, live)| old != live) {
-                return Err(PlanError::OtherCluster);
-            }
+            is_same.extend(old.zip(live).map(|(old, live)| old == live));
+        }
+        if !is_same.is_empty() && !is_same.contains(&true) {
+            return Err(PlanError::OtherCluster);
         }
         Ok(())
     }
@@ -46,7 +47,10 @@ impl Planner<'_> {
         let mut unreadable = HashMap::new();
         let mut directory = String::new();
         for &key in keys.keys() {
-            let place = ObjectKey::of(key).filter(|key| key.directory == "persistentvolumeclaims");
+            let place = self
+                .history
+                .place(key)
+                .filter(|key| key.directory == "persistentvolumeclaims");
             let (Some(place), Some(put)) = (place, self.plan.puts.get(key)) else {
                 continue;
             };
@@ -150,8 +154,10 @@ impl Planner<'_> {
         let Databases { live, index, .. } = self.history.databases;
         let mut seen = HashSet::new();
         for key in self.plan.puts.keys() {
-            let Some((root, name)) =
-                ObjectKey::of(key).and_then(|key| Some((key.root, key.namespace?)))
+            let Some((root, name)) = self
+                .history
+                .place(key)
+                .and_then(|key| Some((key.root, key.namespace?)))
             else {
                 continue;
             };
@@ -178,7 +184,10 @@ impl Planner<'_> {
     fn drop_conflicting_services(&mut self) {
         let Databases { live, index, .. } = self.history.databases;
         let services = self.plan.puts.iter().filter_map(|(key, put)| {
-            let place = ObjectKey::of(key).filter(|key| key.directory == "services/specs")?;
+            let place = self
+                .history
+                .place(key)
+                .filter(|key| key.directory == "services/specs")?;
             let service = self.object(key, &put.value)?;
             let is_new = self.history.live(key).is_none();
             is_new.then(|| (key.clone(), place.resource.to_vec(), allocations(&service)))
@@ -219,7 +228,10 @@ impl Planner<'_> {
         // The key of each address, and the namespace and name of its Service.
         let mut services = HashMap::new();
         for (key, put) in &self.plan.puts {
-            if let Some(place) = ObjectKey::of(key).filter(|key| key.directory == "services/specs")
+            if let Some(place) = self
+                .history
+                .place(key)
+                .filter(|key| key.directory == "services/specs")
                 && let Some(service) = self.object(key, &put.value)
             {
                 let addresses = service.items_at(&["spec", "clusterIPs"]).iter();
@@ -250,7 +262,10 @@ impl Planner<'_> {
 
     /// Returns the name of the CRD of the custom resource at `key`, if the result lacks that CRD.
     fn missing_definition(&self, key: &[u8]) -> Option<String> {
-        let place = ObjectKey::of(key).filter(|key| key.is_kubernetes() && key.known.is_none())?;
+        let place = self.history.place(key)?;
+        if place.known.is_some() || !self.history.databases.roots.is_kubernetes(&place) {
+            return None;
+        }
         let (group, plural) = place.directory.split_once('/')?;
         let name = format!("{plural}.{group}");
         let definition = format!("{}{DEFINITIONS}/{name}", place.root);
@@ -260,7 +275,7 @@ impl Planner<'_> {
     /// Returns true if the planned object at `key` has owners, and the result has none of them.
     /// Returns `None` if that is unknown, as for an owner that is a custom resource.
     fn is_orphan(&self, key: &[u8]) -> Option<bool> {
-        let place = ObjectKey::of(key)?;
+        let place = self.history.place(key)?;
         let object = self.object(key, &self.plan.puts.get(key)?.value)?;
         let owners = object.items_at(&["metadata", "ownerReferences"]);
         for owner in owners {

@@ -26,8 +26,22 @@ pub fn resolve(
     let found = versions(databases.past, |key| {
         key == name || key.starts_with(&directory) || is_object(key)
     });
+    if let Some(namespace) = namespace {
+        let is_outside = |key: &&&[u8]| {
+            let place = history.place(key);
+            let place = place.filter(|place| databases.roots.is_kubernetes(place));
+            let own = place.and_then(|place| place.namespace);
+            own.is_some_and(|own| own != namespace)
+        };
+        if let Some(key) = found.keys().find(is_outside) {
+            return Err(PlanError::OtherNamespace(
+                key.to_vec(),
+                namespace.to_owned(),
+            ));
+        }
+    }
     if found.contains_key(name) && name != directory {
-        return Ok(Target::of_key(name));
+        return Ok(Target::of_key(name, databases.roots));
     }
     let objects: Vec<_> = found.iter().filter(|(key, _)| is_object(key)).collect();
     let deleted = objects.iter().filter(|(key, versions)| {
@@ -35,8 +49,8 @@ pub fn resolve(
     });
     let deleted: Vec<_> = deleted.map(|(key, _)| key.to_vec()).collect();
     match (&deleted[..], &objects[..]) {
-        ([key], _) => Ok(Target::of_key(key)),
-        ([], [(key, _)]) => Ok(Target::of_key(key)),
+        ([key], _) => Ok(Target::of_key(key, databases.roots)),
+        ([], [(key, _)]) => Ok(Target::of_key(key, databases.roots)),
         ([], [_, ..]) => Err(PlanError::NotDeleted(name.to_vec())),
         ([_, ..], _) => Err(PlanError::Ambiguous(name.to_vec(), deleted)),
         ([], []) if !found.is_empty() && !name.is_empty() => Ok(Target::of_directory(directory)),

@@ -1,6 +1,6 @@
 //! The keys that one argument of `boltfs etcd undelete` stands for.
 
-use crate::k8s::object_key::ObjectKey;
+use crate::k8s::object_key::{ObjectKey, Roots};
 use crate::k8s::resources::ROOTS;
 
 /// The directory of the CustomResourceDefinitions (CRDs).
@@ -26,8 +26,10 @@ enum Content {
 
 impl Target {
     /// Returns the target of `key`, with the content that its kind has.
-    pub fn of_key(key: &[u8]) -> Target {
-        let object = ObjectKey::of(key).filter(|object| object.namespace.is_none());
+    pub fn of_key(key: &[u8], roots: &Roots) -> Target {
+        let object = roots
+            .object(key)
+            .filter(|object| object.namespace.is_none());
         let content = object.and_then(|object| match object.directory {
             "namespaces" => Some(Content::Namespace {
                 // OpenShift stores the objects of one namespace below two roots.
@@ -77,9 +79,10 @@ impl Target {
                 Content::Namespace { roots, name } => {
                     // Comparing one segment first spares most keys the parsing.
                     key.rsplit(|&byte| byte == b'/').nth(1) == Some(name.as_bytes())
-                        && ObjectKey::of(key).is_some_and(|object| {
-                            object.namespace == Some(name)
-                                && roots.iter().any(|root| root == object.root)
+                        && roots.iter().any(|root| {
+                            let object = ObjectKey::split_at(key, root.len());
+                            let object = object.filter(|it| it.root == root && it.names_object());
+                            object.is_some_and(|object| object.namespace == Some(name))
                         })
                 }
             }
