@@ -73,7 +73,7 @@ pub fn recover<'w>(
         .and_then(|own| Cluster::read(&own).consistent_index)
         .unwrap_or(0);
     let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
-    let rebuilder = Rebuilder::new(&files.map, &tick);
+    let rebuilder = Rebuilder::new(&files.map, wal, &tick);
     let mut recovery = Recovery {
         wal,
         options,
@@ -84,7 +84,11 @@ pub fn recover<'w>(
     };
     let recovered = match recovery.replay_any(files, diagnosis)? {
         Some(recovered) => recovered,
-        None => recovery.rebuild(&rebuilder, diagnosis.database.is_some())?,
+        None => {
+            let mut rebuilt = recovery.rebuild(&rebuilder, diagnosis.database.is_some())?;
+            rebuilt.report.unproved.extend(rebuilder.doubt());
+            rebuilt
+        }
     };
     files
         .wal

@@ -111,6 +111,14 @@ impl<'a> Root<'a> {
             .is_ok_and(|first| first == b"alarm" || first == b"auth")
     }
 
+    /// Returns true if bucket `members` is readable and lacks the member `id`.
+    pub fn lacks_member(&self, file: &RawFile<'a>, id: u64) -> bool {
+        let bucket = self.buckets.iter().find(|bucket| bucket.key == b"members");
+        let members = bucket.and_then(|bucket| values(file, bucket, MAX_ROOT_LEAVES));
+        let id = format!("{id:x}");
+        members.is_some_and(|members| members.iter().all(|member| member.key != id.as_bytes()))
+    }
+
     /// Returns true if users or roles lie on pages of their own, which can be stale.
     pub fn has_auth_pages(&self) -> bool {
         let mut auth = self

@@ -70,6 +70,8 @@ impl Content<'_> {
 pub struct Rebuilder<'a> {
     file: RawFile<'a>,
     survey: Survey<'a>,
+    /// The `consistent_index` of a root that was passed over without proof.
+    passed_over: Option<u64>,
 }
 
 impl<'a> Rebuilder<'a> {
@@ -78,14 +80,37 @@ impl<'a> Rebuilder<'a> {
         RawFile::new(map).pages()
     }
 
-    /// Surveys the pages of `map`, which may be empty.
-    pub fn new(map: &'a Map, tick: &dyn Fn()) -> Rebuilder<'a> {
+    /// Surveys the pages of `map`, which may be empty, and chooses the roots that belong to `wal`.
+    pub fn new(map: &'a Map, wal: &Wal<'_>, tick: &dyn Fn()) -> Rebuilder<'a> {
         let file = RawFile::new(map);
         let mut survey = Survey::of(&file, tick);
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
+        // A restore starts the raft index anew, and leaves the earlier roots on free pages.
+        let end = wal.last_entry().map_or(0, |entry| entry.index);
+        let later = survey.roots.partition_point(|root| root.applied > end);
+        let mut passed_over = None;
+        if wal.is_restored() && wal.unread_up_to().is_none() && later < survey.roots.len() {
+            let mut later = survey.roots.drain(..later);
+            let doubtful = later.find(|root| !root.lacks_member(&file, wal.metadata.member));
+            passed_over = doubtful.map(|root| root.applied);
+        }
         survey.roots.truncate(MAX_ROOTS);
-        Rebuilder { file, survey }
+        Rebuilder {
+            file,
+            survey,
+            passed_over,
+        }
+    }
+
+    /// Returns the reason why the chosen root may not be the newest.
+    pub fn doubt(&self) -> Option<String> {
+        self.passed_over.map(|index| {
+            format!(
+                "a free page has the raft index {index}, after the end of the WAL. It was taken to \
+                 be from before the cluster's restore; otherwise later writes are lost"
+            )
+        })
     }
 
     /// Returns the highest `consistent_index` that a page shows, or 0.

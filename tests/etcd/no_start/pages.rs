@@ -68,7 +68,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         let (map, bytes) = (Map::from(database), &bytes[..]);
         let wal = Wal::read(vec![Segment { name: "", bytes }]);
         inspect(&map, rng.below(40) as u64, &wal, &|| {});
-        let rebuilder = Rebuilder::new(&map, &|| {});
+        let rebuilder = Rebuilder::new(&map, &wal, &|| {});
         rebuilder.undamaged_tree(&wal);
         let (content, _) = rebuilder.join(&wal, u64::MAX, None);
         assert!(
@@ -88,7 +88,9 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     let wal = Wal::default();
     let is_undamaged = |database: &[u8]| {
         let map = Map::from(database.to_vec());
-        Rebuilder::new(&map, &|| {}).undamaged_tree(&wal).is_some()
+        Rebuilder::new(&map, &wal, &|| {})
+            .undamaged_tree(&wal)
+            .is_some()
     };
     assert!(is_undamaged(&database));
     while let Some(at) = database.windows(7).position(|bytes| bytes == b"the-end") {
@@ -96,7 +98,7 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     }
     assert!(!is_undamaged(&database));
     let map = Map::from(database);
-    let (_, report) = Rebuilder::new(&map, &|| {}).join(&wal, u64::MAX, None);
+    let (_, report) = Rebuilder::new(&map, &wal, &|| {}).join(&wal, u64::MAX, None);
     assert!(
         report.doubtful.contains(&(b"/last".to_vec(), Doubt::Value)),
         "{report:?}"

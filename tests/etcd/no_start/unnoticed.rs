@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::damage::{Victim, flip, poke, remove, truncate};
+use super::damage::{PAGE, Victim, flip, poke, remove, truncate};
 use super::faults::small;
 use super::load::Source;
 use super::options::enable_authentication;
@@ -190,4 +190,28 @@ fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_on
     remove(&d.db());
     let report = leaves_alone(&site.case, "d", 1, "repair d");
     assert_contains(&report, "the WAL does not begin with the cluster");
+}
+
+/// The free pages of a restored database have roots with the earlier cluster's higher raft index.
+// Proves K42.
+#[test]
+fn the_roots_from_before_a_restore_are_passed_over() {
+    let (site, _, d) = small(true);
+    site.exits(0, "etcd restore d d --keep-revisions");
+    let etcd = site.start("d", &[]);
+    let gateway = Gateway::new(&etcd);
+    call(&gateway, "lease/grant", json!({"ID": 1, "TTL": 900}));
+    put(&gateway, "/app/k000", "after the restore");
+    let source = Source::killed("d", etcd);
+    // Whether etcd has reused the free pages is up to bbolt, so the earlier root is appended.
+    let mut bytes = std::fs::read(d.db()).expect("the database is readable");
+    let early = crate::store::open(&site.case.join("early.db"));
+    let (root, pgid) = (early.meta().root as usize * PAGE, bytes.len() / PAGE);
+    bytes.extend((pgid as u64).to_le_bytes());
+    bytes.extend(&early.map()[root + 8..root + PAGE]);
+    std::fs::write(d.db(), bytes).expect("the database is writable");
+    d.zero_meta_pages();
+    site.exits(0, "repair d");
+    assert_exact(&source.keys, &site.serve("d").0);
+    assert_contains(&site.start("d", &[]).ask(&["lease", "list"]), "found 1");
 }
