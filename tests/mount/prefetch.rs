@@ -352,9 +352,8 @@ fn by_map(path: &Path) -> Vec<u8> {
 /// Reads from the page cache with sendfile(2).
 fn by_sendfile(path: &Path) -> Vec<u8> {
     let from = File::open(path).expect("it can be opened");
-    // FUSE unlocks a page before it sends the WRITE. A concurrent reader that sees the mtime of an
-    // earlier write can evict the page in between, and fill it again with the previous content,
-    // with or without prefetch. read(2) and fstat(2) revalidate the page; sendfile(2) does not.
+    // FUSE unlocks a page before it sends the WRITE, so a concurrent reader can refill the page
+    // with the previous content. read(2) and fstat(2) revalidate it; sendfile(2) does not (F7).
     from.metadata().expect("it has attributes");
     let flags = nix::sys::memfd::MFdFlags::empty();
     let to = nix::sys::memfd::memfd_create("copy", flags).expect("memory is to be had");
