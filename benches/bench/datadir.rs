@@ -114,7 +114,8 @@ pub fn checking(place: &Place, runner: &mut Runner<'_>) {
     );
 }
 
-/// `repair DIR` in its slowest case: both meta pages are lost, so all pages are searched.
+/// `repair DIR` in its slowest case: a leaf and both meta pages are lost, so the records of all
+/// pages are joined with the WAL.
 pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
     let name = row_name(place, "repair from all pages");
     let memory = format!("{name}: anonymous memory");
@@ -125,9 +126,17 @@ pub fn repairing(place: &Place, runner: &mut Runner<'_>) {
     let (damaged, output) = (place.disk("damaged"), place.disk("repaired"));
     remove(&damaged);
     run(Command::new("cp").arg("-a").args([&directory, &damaged]));
+    // The writes of the WAL have appended one page each.
+    let end = snapshot(&directory.join(DATABASE)).meta().hwm;
+    let recent = end - u64::from(place.etcd_mib * WRITES_PER_MIB / 2);
     let database = File::options().write(true).open(damaged.join(DATABASE));
-    let zeroed = database.and_then(|file| file.write_all_at(&[0; 8192], 0).and(file.sync_all()));
-    zeroed.expect("the copy can be written");
+    let database = database.expect("the copy can be opened");
+    for page in [0, recent] {
+        let zeroed = database.write_all_at(&[0; 8192], page * 4096);
+        zeroed
+            .and(database.sync_all())
+            .expect("the copy can be written");
+    }
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     eprint!("{name} ");
     for _ in 0..runner.rounds {
@@ -162,7 +171,13 @@ fn repair(place: &Place, damaged: &Path, output: &Path) -> Sample {
     let mut result = None;
     let sample = time_and_watch(child.id(), || result = child.wait_with_output().ok());
     // The exit status is 1 if the result is not provably exact.
-    assert!(output.join(DATABASE).exists(), "{result:?}");
+    let report = result
+        .as_ref()
+        .map(|ended| String::from_utf8_lossy(&ended.stdout));
+    assert!(
+        report.is_some_and(|report| report.contains("all pages")),
+        "{result:?}"
+    );
     let repaired = Index::latest(&snapshot(&output.join(DATABASE)));
     assert_eq!(
         repaired.expect("the result is etcd's").len(),

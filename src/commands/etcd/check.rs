@@ -1,8 +1,10 @@
 //! The etcd part of `boltfs check`: findings about etcd's records, and advice.
 
 use std::fmt;
+use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::Arc;
+use std::thread;
 
 use os_display::Quotable;
 
@@ -66,8 +68,17 @@ impl EtcdReport {
             return None;
         }
         let mut report = EtcdReport::default();
-        check(snapshot, &mut |finding| report.add(&finding));
-        if let Ok(index) = Index::latest(snapshot) {
+        // Both read every record.
+        let index = thread::scope(|scope| {
+            let build = || Index::latest(snapshot);
+            let building = thread::Builder::new().spawn_scoped(scope, build);
+            check(snapshot, &mut |finding| report.add(&finding));
+            match building {
+                Ok(building) => building.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                Err(_) => build(),
+            }
+        });
+        if let Ok(index) = index {
             let index = index.with_keys(snapshot, keys);
             report.add_encrypted(snapshot, &index);
             find_misplaced(snapshot, &index, &mut |key, misplaced| {

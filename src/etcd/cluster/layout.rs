@@ -69,7 +69,13 @@ impl<'a> Layout<'a> {
 
     /// Returns true if `root` is the key prefix of a cluster.
     pub fn is_cluster(&self, root: &str) -> bool {
-        self.has(&format!("{root}{MARKER}"))
+        match &self.roots {
+            Some(roots) if may_be_root(root) => roots
+                .all()
+                .binary_search_by(|known| known[..].cmp(root))
+                .is_ok(),
+            _ => self.has(&format!("{root}{MARKER}")),
+        }
     }
 
     /// Returns the APIs of the cluster with the prefix `root`.

@@ -38,7 +38,7 @@ impl Found<'_> {
         };
         // Without a common start, any value of the same length would match.
         let is_related = match at {
-            0 => value.iter().take(MIN_ZEROS).all(|&byte| byte == 0),
+            0 => is_zeros(value.get(..MIN_ZEROS).unwrap_or(value)),
             _ => value.get(..at) == other.get(..at),
         };
         value.len() == other.len() && is_related && value != other
@@ -121,5 +121,7 @@ fn trust(
 }
 
 fn is_zeros(bytes: &[u8]) -> bool {
-    bytes.iter().all(|&byte| byte == 0)
+    // Without an early exit inside a chunk, the compiler uses vector instructions.
+    let mut chunks = bytes.chunks(256);
+    chunks.all(|chunk| chunk.iter().fold(0, |any, byte| any | byte) == 0)
 }
