@@ -129,24 +129,6 @@ pub fn check(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
     check_others(snapshot, report);
 }
 
-/// Reports the elements that etcd cannot decode when it starts. Takes no memory.
-pub fn check_for_etcd(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
-    for name in [KEY_BUCKET, LEASES] {
-        walk(
-            snapshot,
-            name,
-            is_needed(name),
-            report,
-            |element, report| {
-                if let Some(problem) = end(name, element) {
-                    report(finding(name, element, problem));
-                }
-            },
-        );
-    }
-    check_others(snapshot, report);
-}
-
 /// Returns the first finding outside bucket `key` that stops etcd from starting.
 pub fn first_end(snapshot: &Snapshot) -> Option<Finding> {
     let mut first = None;
@@ -259,13 +241,18 @@ fn check_objects(
     report: &mut dyn FnMut(Finding),
 ) {
     // The key prefix (`--etcd-prefix`) differs between clusters.
-    let root = |key: &[u8]| {
+    fn root(key: &[u8]) -> Option<&[u8]> {
         let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
-        Some(key.get(..slash + 2)?.to_vec())
-    };
+        key.get(..slash + 2)
+    }
+    // In file order, for the sake of the CPU's cache and the disk.
+    let live = states.iter().filter(|state| state.live.is_some());
+    let mut offsets = Vec::from_iter(live.map(|state| state.offset));
+    offsets.sort_unstable();
     let live = || {
-        let live = states.iter().filter(|state| state.live.is_some());
-        live.filter_map(|state| snapshot.element_at(state.offset).ok())
+        offsets
+            .iter()
+            .filter_map(|&at| snapshot.element_at(at).ok())
     };
     let mut roots = HashSet::new();
     for element in live() {
@@ -275,10 +262,12 @@ fn check_objects(
             roots.extend(root(kv.key));
         }
     }
+    // kube-apiserver reads only the directories of resources. K3s has the key `/registry/health`.
+    let is_object_key = |key: &[u8], root: &[u8]| key.iter().skip(root.len()).any(|&c| c == b'/');
     let mut broken = Vec::new();
     for element in live() {
         if let Ok(Record { kv, .. }) = Record::read(&element)
-            && root(kv.key).is_some_and(|root| roots.contains(&root))
+            && root(kv.key).is_some_and(|root| roots.contains(root) && is_object_key(kv.key, root))
             && let Err(e) = verify(Schema::get(), kv.value)
         {
             broken.push((kv.key, element, e));

@@ -136,6 +136,7 @@ pub fn recovered_to_read(given: &Path, options: &Options) -> Result<Option<Opene
     );
     Ok(Some(Opened {
         original: files.database,
+        is_inexact: !recovered.report.is_exact(),
         ..Opened::alone(recovered.file, recovered.snapshot)
     }))
 }

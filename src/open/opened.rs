@@ -41,6 +41,8 @@ pub struct Opened {
     pub wal: Option<WalSummary>,
     /// Compacted revisions, as far as the replayed WAL has them.
     pub history: Option<Arc<WalHistory>>,
+    /// The state was recovered from damage, and is not provably exact.
+    pub is_inexact: bool,
 }
 
 /// Opens and locks the database at `path`, as [`database::find`] returns it.
@@ -91,6 +93,7 @@ impl Opened {
             member: None,
             wal: None,
             history: None,
+            is_inexact: false,
         }
     }
 

@@ -265,3 +265,22 @@ fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
         assert_eq!(closed.status.code(), Some(1));
     }
 }
+
+#[test]
+fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
+    let dir = TempDir::new("asked-sealed-json");
+    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    let db = unpack("sealed/providers.db", &dir);
+    let db = db.to_str().expect("a plain path");
+    let get = ["etcd", "get", db, "/registry/secrets/", "-o", "json"];
+    let without = piped(&get, b"");
+    let told = String::from_utf8_lossy(&without.stderr);
+    assert!(told.contains("--encryption-config FILE"), "{told}");
+    assert_eq!(without.status.code(), Some(1));
+    let keys = concat!(
+        "--encryption-config=",
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/fixtures/etcd/sealed/providers.keys.yaml"
+    );
+    assert!(piped(&[&get[..], &[keys]].concat(), b"").status.success());
+}

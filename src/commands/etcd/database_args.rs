@@ -36,12 +36,7 @@ impl DatabaseArgs {
     }
 }
 
-/// Opens an etcd database and replays its WAL.
-pub(super) fn open(file: &DatabaseArgs) -> Result<Snapshot> {
-    Ok(open_with_wal(file)?.snapshot)
-}
-
-/// Opens like [`open`], and also returns the facts about the data directory.
+/// Opens an etcd database and replays its WAL. A damaged data directory gives its recovered state.
 pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
     if let Some(opened) = crate::open::recovered_to_read(&file.database, &file.options())? {
         return Ok(opened);
@@ -68,13 +63,12 @@ pub(super) fn with_history(opened: Opened) -> Result<(Snapshot, Option<Arc<Histo
     })
 }
 
-/// Opens like [`open`], to read at `revision`. A compacted revision is rebuilt from the WAL if
+/// Returns the state in which to read `revision`. A compacted revision is rebuilt from the WAL if
 /// possible; the range of rebuilt revisions is then returned too.
-pub(super) fn open_at(
-    file: &DatabaseArgs,
+pub(super) fn state_for(
+    opened: Opened,
     revision: Option<i64>,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let opened = open_with_wal(file)?;
     let compacted = Compaction::read(&opened.snapshot).lowest_shown();
     let Some(asked) = revision.filter(|&asked| compacted.is_some_and(|least| asked < least)) else {
         return Ok((opened.snapshot, None));
@@ -90,7 +84,7 @@ pub(super) fn open_at(
     Ok((snapshot, Some(range)))
 }
 
-/// Opens like [`open`], with the compacted revisions that the WAL can rebuild, and their range.
+/// Opens like [`open_with_wal`], with the compacted revisions that the WAL can rebuild, and their range.
 pub(super) fn open_with_history(
     file: &DatabaseArgs,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {

@@ -8,7 +8,7 @@ use clap::Args;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::database_args::{DatabaseArgs, open};
+use super::database_args::{DatabaseArgs, open_with_wal};
 use crate::commands::size::size;
 use crate::etcd::mvcc::usage::{Amount, Group, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
@@ -48,13 +48,13 @@ impl DuArgs {
     /// # Errors
     /// The database cannot be read, or no key has the prefix.
     pub fn run(self) -> Result<u8> {
-        let snapshot = open(&self.file)?;
+        let opened = open_with_wal(&self.file)?;
         let path = self.file.database.maybe_quote();
         let prefix = self
             .prefix
             .as_ref()
             .map_or(&b""[..], |prefix| prefix.as_bytes());
-        let found = usage(&snapshot, prefix, TOP_KEYS).map_err(|e| {
+        let found = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
             let next = format!("See what is damaged: boltfs check {path}");
             Failure::new(format!("the keys cannot be read: {e}"), next)
         })?;
@@ -82,7 +82,7 @@ impl DuArgs {
             ));
         }
         print(&text)?;
-        Ok(u8::from(found.damaged > 0))
+        Ok(u8::from(found.damaged > 0 || opened.is_inexact))
     }
 }
 

@@ -15,7 +15,7 @@ use os_display::Quotable;
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
-use super::database_args::{index, open_at};
+use super::database_args::{index, open_with_wal, state_for};
 use super::not_found::{Past, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
@@ -46,7 +46,9 @@ impl GetArgs {
                 "Use --apply with -o yaml or -o json.",
             ));
         }
-        let (snapshot, rebuilt) = open_at(&self.file, self.revision)?;
+        let opened = open_with_wal(&self.file)?;
+        let is_inexact = opened.is_inexact;
+        let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let index = match output {
             Output::Raw => index,
@@ -73,7 +75,7 @@ impl GetArgs {
             }
         };
         let is_all = is_printed && selection.is_complete() && index.damaged() == 0 && !is_unknown;
-        Ok(u8::from(!is_all))
+        Ok(u8::from(!is_all || is_inexact))
     }
 
     /// Prints the keys at `positions` as they are stored. Returns false if the format can show none
@@ -90,7 +92,7 @@ impl GetArgs {
         let found: Vec<_> = found.collect();
         match output {
             Output::Table => values::print_table(&found, roots, self.namespace.is_some()),
-            _ => values::print(index, &found, is_one, output).map(|()| true),
+            _ => values::print(index, &found, is_one, output),
         }
     }
 

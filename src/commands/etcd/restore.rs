@@ -74,7 +74,8 @@ pub struct RestoreArgs {
     #[arg(value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
 
-    /// Restore even if v2 keys are lost, a member ID is reused, or the WAL of DIR is not found
+    /// Restore even if v2 keys are lost, a member ID is reused, a record or an object cannot be
+    /// decoded, or the WAL of DIR is not found
     #[arg(long)]
     force: bool,
 

@@ -9,7 +9,7 @@ use clap::Args;
 use os_display::Quotable;
 use tokio::sync::oneshot;
 
-use super::database_args::{DatabaseArgs, index, open_at};
+use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::datadir::key_files::read_keys;
@@ -91,7 +91,9 @@ impl ShellArgs {
 
     fn open(&self) -> Result<Objects> {
         let keys = read_keys(&self.encryption.key_files)?;
-        let (snapshot, rebuilt) = open_at(&self.file, self.revision)?;
+        let opened = open_with_wal(&self.file)?;
+        let is_inexact = opened.is_inexact;
+        let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
         let unnamed = rebuilt.as_ref().and_then(|it| it.unnamed(index.revision()));
@@ -101,6 +103,7 @@ impl ShellArgs {
             keys,
             roots,
             rebuilt,
+            is_inexact,
         };
         // Responses repeat these warnings, but Helm and k9s do not show them.
         for warning in unnamed.into_iter().chain(objects.warnings("")) {

@@ -30,6 +30,8 @@ pub struct Objects {
     pub roots: Vec<String>,
     /// The revisions that were rebuilt from the WAL, if the served one is among them.
     pub rebuilt: Option<Arc<HistoryRange>>,
+    /// The state was recovered from damage, and is not provably exact.
+    pub is_inexact: bool,
 }
 
 /// Returns the key prefixes under which kube-apiserver stored its objects, each with a trailing
@@ -133,7 +135,7 @@ impl Objects {
 
     /// Returns the reasons why the keys that start with `prefix` may be incomplete or stale.
     pub fn warnings(&self, prefix: &str) -> Vec<String> {
-        let damage = (self.index.damaged() > 0).then(|| {
+        let damage = (self.index.damaged() > 0 || self.is_inexact).then(|| {
             "some of etcd's records cannot be read: objects may be missing, or show an earlier \
              state. See what is damaged: boltfs check DB"
                 .to_owned()

@@ -15,7 +15,7 @@ use crate::datadir::member::{Kept, NewMember};
 use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
 use crate::datadir::wal_files::WalFiles;
 use crate::datadir::{notices, state};
-use crate::etcd::check::{self, Severity as Consequence};
+use crate::etcd::check::{self, Finding, Severity as Consequence};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::etcd::meta::Cluster;
@@ -30,7 +30,7 @@ use crate::store::commit::errors::room_for;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
-use crate::view::plural;
+use crate::view::{plural, visible};
 
 /// The parameters of `boltfs etcd restore`.
 #[derive(Debug, Clone)]
@@ -51,7 +51,8 @@ pub struct Restore {
     pub revision: Option<i64>,
     /// `dir` is the WAL directory of `directory`; the other options apply to every replay.
     pub wal: WalOptions,
-    /// Go on although v2 keys are lost, an ID is reused, or the old WAL is not found.
+    /// Go on although v2 keys are lost, an ID is reused, a record or an object cannot be decoded,
+    /// or the old WAL is not found.
     pub force: bool,
     /// Stop before anything is written.
     pub dry_run: bool,
@@ -446,25 +447,30 @@ fn failed(e: &CommitError) -> Failure {
     }
 }
 
-/// Refuses a database with data that etcd cannot start from. A restore replaces bucket `members`.
+/// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces
+/// bucket `members`.
 fn refuse_unusable_records(path: &Path, base: &Snapshot) -> Result<()> {
-    let mut first = None;
-    check::check_for_etcd(base, &mut |finding| {
-        if finding.problem.severity() == Consequence::EndsEtcd && finding.bucket != b"members" {
-            first.get_or_insert(finding);
+    let mut worst: Option<Finding> = None;
+    check::check(base, &mut |finding| {
+        let least = worst.as_ref().map(|worst| worst.problem.severity());
+        let is_worse = finding.problem.severity() > least.unwrap_or(Consequence::ServedWrongly);
+        if is_worse && finding.bucket != b"members" {
+            worst = Some(finding);
         }
     });
+    let Some(finding) = worst else {
+        return Ok(());
+    };
     let shown = path.maybe_quote();
-    first.map_or(Ok(()), |finding| {
-        Err(Failure::new(
-            format!(
-                "etcd would not start from {shown}: bucket {}: {}",
-                finding.bucket.escape_ascii(),
-                finding.problem
-            ),
-            format!(
-                "See what to do: boltfs check {shown}. To restore it all the same, add --force."
-            ),
-        ))
-    })
+    let what = match &finding.key {
+        Some(key) => format!("{shown} has the object {}", visible::key(key)),
+        None => {
+            let bucket = finding.bucket.escape_ascii();
+            format!("etcd would not start from {shown}: bucket {bucket}")
+        }
+    };
+    Err(Failure::new(
+        format!("{what}: {}", finding.problem),
+        format!("See what to do: boltfs check {shown}. To restore it all the same, add --force."),
+    ))
 }

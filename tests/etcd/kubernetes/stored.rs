@@ -14,6 +14,7 @@ use boltfs::k8s::display::{Saved, save};
 use super::super::store::{commit_to, open, unpack, writable};
 use super::{objects, yaml_of};
 use crate::common::TempDir;
+use crate::common::case::Case;
 
 const CONFIG: &str = "/registry/configmaps/default/cm-1";
 
@@ -27,7 +28,7 @@ fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
     appended.revisions().unwrap().1
 }
 
-// Proves K6.
+// Proves K6, K45.
 #[test]
 fn an_object_that_is_cut_off_is_found() {
     let dir = TempDir::new("kubernetes-cut");
@@ -41,6 +42,11 @@ fn an_object_that_is_cut_off_is_found() {
         widget,
         KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
     );
+    change(
+        &file,
+        "/registry/health",
+        KeyChange::Put(b"{\"health\":\"true\"}"),
+    );
     let mut found = Vec::new();
     check(&open(&file), &mut |finding| {
         assert!(matches!(finding.problem, Problem::Object(_)), "{finding:?}");
@@ -48,6 +54,13 @@ fn an_object_that_is_cut_off_is_found() {
         found.push(String::from_utf8(finding.key.unwrap()).unwrap());
     });
     assert_eq!(found, [CONFIG, widget]);
+
+    let case = Case::with(|db| drop(std::fs::copy(&file, db).unwrap()));
+    let restore = "boltfs etcd restore db new --skip-hash-check --peer-url http://127.0.0.1:2380";
+    let refused = case.sh(restore).expect_failure();
+    assert!(refused.stderr.contains(CONFIG), "{refused}");
+    assert!(!case.join("new").exists());
+    case.sh(&format!("{restore} --force")).expect_success();
 }
 
 // Proves K2.

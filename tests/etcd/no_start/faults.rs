@@ -205,6 +205,8 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
         assert!(!report.contains("Nothing is lost"), "{report}");
         let shown = boltfs(&site.case, "etcd get gap -o keys");
         assert_contains(&shown.stderr, "WAL");
+        assert_eq!(shown.code(), Some(1), "{shown}");
+        site.exits(1, "etcd du gap");
         site.exits(1, "repair gap");
         let (keys, revision) = site.serve("gap");
         let wrong = wrong_values(&source.keys, &keys);
@@ -225,6 +227,7 @@ fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
         assert_eq!(shown.matches("value0").count(), 100, "{shown}");
         let salvage = boltfs(&site.case, "salvage d saved");
         assert_eq!(get("saved"), shown);
+        assert_eq!(boltfs(&site.case, "etcd get d").code(), salvage.code());
         let mounted = site.sh("boltfs -o salvage d mnt >/dev/null 2>&1
              ls mnt/.etcd/app | wc -l; head -c 9 mnt/.etcd/app/k050
              boltfs umount mnt >/dev/null 2>&1");

@@ -97,8 +97,8 @@ impl TypedValueParser for FormatParser {
 /// removed. Objects that the cluster recreates, and Jobs and Pods that have finished, are omitted
 /// and listed.
 ///
-/// Exit status: 0 everything was found; 1 a key was not found, or an object cannot be applied as it
-/// is; 2 the database cannot be read, or the request needs kubectl.
+/// Exit status: 0 everything was found; 1 a key was not found, damage may hide keys, or an object
+/// cannot be applied as it is; 2 the database cannot be read, or the request needs kubectl.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd get db /registry/configmaps/shop/app")]
 pub struct GetArgs {

@@ -41,13 +41,14 @@ pub(super) fn print_table(
     Ok(!text.is_empty())
 }
 
-/// Prints values or keys. `is_one` is true if the user has named exactly one key.
+/// Prints values or keys. `is_one` is true if the user has named exactly one key. Returns false if
+/// encrypted values were left out.
 pub(super) fn print(
     index: &Index,
     found: &[KeyValue<'_>],
     is_one: bool,
     output: Output,
-) -> Result<()> {
+) -> Result<bool> {
     let mut out = BufWriter::new(io::stdout().lock());
     let written = match found {
         [kv] if is_one && output != Output::Keys => {
@@ -59,7 +60,10 @@ pub(super) fn print(
         found if output == Output::Raw => return Err(too_many(found.len())),
         found => print_all(&mut out, found, output),
     };
-    printed(written.and_then(|()| out.flush()))
+    printed(written.and_then(|()| out.flush()))?;
+    let in_json = found.iter().filter(|_| output == Output::Json);
+    let mut encrypted = in_json.filter_map(|kv| undecryptable(index, kv));
+    Ok(encrypted.next().inspect(say).is_none())
 }
 
 fn too_many(count: usize) -> Failure {
