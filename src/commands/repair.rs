@@ -10,7 +10,7 @@ use os_display::Quotable;
 use crate::bolt::Committed;
 use crate::bolt::check::{Kind, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
-use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
+use crate::commands::args::{LockArgs, WalArgs};
 use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
@@ -77,8 +77,9 @@ pub struct RepairArgs {
     #[arg(long)]
     dry_run: bool,
 
-    #[command(flatten)]
-    overwrite: ForceArgs,
+    /// Go on without a database or a WAL, or if that destroys a commit whose meta page is damaged
+    #[arg(long)]
+    force: bool,
 
     #[command(flatten)]
     wal: WalArgs,
@@ -112,7 +113,7 @@ impl RepairArgs {
             backup: self.backup.clone(),
             from: self.from,
             force_new_cluster: self.force_new_cluster,
-            force: self.overwrite.force,
+            force: self.force,
             dry_run: self.dry_run,
             options,
         };
@@ -134,7 +135,7 @@ impl RepairArgs {
             backup: self.backup,
             output: self.output,
             dry_run: self.dry_run,
-            force: self.overwrite.force,
+            force: self.force,
             wait: self.lock.wait,
         };
         run_repair(&request, self.wal.options()).map(|()| SUCCESS)

@@ -19,6 +19,8 @@ pub struct Recovered {
     pub is_from_pages: bool,
     /// The account of the keys, and of everything that is not proved.
     pub report: Report,
+    /// Hints at a better result, as sentences.
+    pub notes: Vec<String>,
     /// The live keys of the backup of which the state knows nothing.
     pub offered: Vec<Vec<u8>>,
 }
@@ -52,7 +54,7 @@ impl Recovered {
         lines.extend(report.missing.iter().take(max_keys).map(|(first, last)| {
             format!(
                 "missing: revisions {first} to {last}: a key last written there is lost or \
-                 has an older value"
+                 has an older value, and a key deleted there may be back"
             )
         }));
         let key = crate::view::visible::key;
@@ -88,6 +90,7 @@ impl Recovered {
                     .to_owned(),
             );
         }
+        lines.extend_from_slice(&self.notes);
         lines
     }
 }

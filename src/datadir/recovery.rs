@@ -34,6 +34,12 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
 use crate::view::plural;
 
+/// The number of gaps in the WAL that are listed.
+const MAX_GAPS: usize = 10;
+const NOT_REPLAYED: &str = "The snapshot was not replayed with the WAL";
+const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command with \
+    --data-dir NEW, and give --from NEW/member/snap/db.";
+
 /// The options of a recovery.
 #[derive(Clone, Copy, Default)]
 pub struct RecoveryOptions<'o> {
@@ -56,6 +62,8 @@ struct Recovery<'r, 'w> {
     snapshot: u64,
     /// The highest revision that a page shows.
     revision: i64,
+    /// The reasons why a source was not used.
+    notes: Vec<String>,
 }
 
 /// Recovers the last state of the directory.
@@ -81,8 +89,9 @@ pub fn recover<'w>(
         applied,
         snapshot: files.directory.last_own_snapshot(),
         revision: rebuilder.last_revision(),
+        notes: Vec::new(),
     };
-    let recovered = match recovery.replay_any(files, diagnosis)? {
+    let mut recovered = match recovery.replay_any(files, diagnosis)? {
         Some(recovered) => recovered,
         None => {
             let mut rebuilt = recovery.rebuild(&rebuilder, diagnosis.database.is_some())?;
@@ -90,6 +99,14 @@ pub fn recover<'w>(
             rebuilt
         }
     };
+    if rebuilder.is_recreated {
+        let doubt = "etcd has run without its keys, so later requests may have had other outcomes";
+        recovered.report.unproved.push(doubt.to_owned());
+    }
+    if !recovered.report.is_exact() {
+        recovered.notes.extend(recovery.notes);
+        recovered.notes.extend(files.directory.discarded_entries());
+    }
     files
         .wal
         .iter()
@@ -140,13 +157,26 @@ impl<'w> Recovery<'_, 'w> {
         };
         self.wal
             .select(Cluster::read(state).consistent_index.unwrap_or(0));
-        let index = Index::latest(state).ok();
-        let Some(continuity) =
-            index.and_then(|index| continuity::check(state, &index, self.wal).ok())
-        else {
+        let Ok(index) = Index::latest(state) else {
             return Ok(None);
         };
+        let continuity = match continuity::check(state, &index, self.wal) {
+            Ok(continuity) => continuity,
+            Err(mismatch) => {
+                let hint = match self.wal.is_restored() {
+                    true => RESTORED,
+                    false => "",
+                };
+                self.notes
+                    .push(format!("{NOT_REPLAYED}: {mismatch}.{hint}"));
+                return Ok(None);
+            }
+        };
         let mut recovered = self.replay((file, state), "the snapshot")?;
+        if recovered.is_none() {
+            let note = format!("{NOT_REPLAYED}: the WAL lacks entries that came after it.");
+            self.notes.push(note);
+        }
         if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
             let doubt = "the WAL has no write from before the snapshot, so only the member IDs \
                  show that it continues the snapshot";
@@ -202,6 +232,7 @@ impl<'w> Recovery<'_, 'w> {
                 true => format!("{source}, which has every entry up to raft index {last}"),
                 false => format!("{source} and the WAL, which is complete up to raft index {last}"),
             },
+            notes: Vec::new(),
             is_from_pages: false,
             report,
             offered: Vec::new(),
@@ -223,19 +254,20 @@ impl<'w> Recovery<'_, 'w> {
             .last_entry()
             .map_or(0, |entry| entry.index)
             .max(wal.snapshot);
+        let last_damage = wal.damage.last().filter(|damage| damage.is_last);
+        let is_torn = last_damage.is_some_and(|damage| damage.is_torn && damage.at > 0);
         // etcd preallocates a segment, so an interrupted write does not end the file.
-        let is_torn = wal.damage.last().is_some_and(|damage| {
-            damage.is_torn && damage.at > 0 && damage.flaw != FrameError::Truncated
-        });
-        let has_lost_end = last.max(end) < self.snapshot
+        let is_cut = last_damage.is_some_and(|damage| damage.flaw == FrameError::Truncated);
+        let has_lost_end = is_cut
+            || last.max(end) < self.snapshot
             || match wal.unread_up_to().filter(|_| !is_torn) {
-                Some(unread) => unread > last,
+                Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
                 None => end < last.max(1) || end < wal.hard_state.commit,
             };
         let lost =
             format!("the end of the WAL is lost, and with it any write after raft index {last}");
         let skipped = format!(
-            "the last {} in the WAL may not have been committed, and are left out (see \
+            "left out, because not known to be committed: the last {} in the WAL (see \
              --include-uncommitted)",
             plural::count(uncommitted, "request")
         );
@@ -274,6 +306,18 @@ impl<'w> Recovery<'_, 'w> {
         report
             .unproved
             .extend(self.doubts_about_end(last.max(rebuilder.applied()), end - last));
+        if !report.is_exact() {
+            let gaps = wal.runs().zip(wal.runs().skip(1));
+            let gaps = gaps.map(|((_, before), (after, _))| (before + 1, after - 1));
+            let gaps = gaps.filter(|&(_, last)| last > rebuilder.applied());
+            report
+                .unproved
+                .extend(gaps.take(MAX_GAPS).map(|(first, last)| {
+                    format!(
+                        "WAL entries {first} to {last} are unreadable, and their writes may be lost"
+                    )
+                }));
+        }
         let offered = backup.map_or(Vec::new(), |backup| offered(backup, &content, &report));
         if self.options.place.is_none() {
             content.records.clear();
@@ -282,11 +326,16 @@ impl<'w> Recovery<'_, 'w> {
         let changes = replay::replay_cluster_state(&state, wal, last);
         let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
         let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
+        let source = match rebuilder.last_revision() {
+            0 => "the readable entries of the WAL, without a database",
+            _ => "the records on all pages of the database, joined with the WAL",
+        };
         Ok(Recovered {
             file,
             snapshot,
             member_id: wal.metadata.member,
-            source: "the records on all pages of the database, joined with the WAL".to_owned(),
+            source: source.to_owned(),
+            notes: Vec::new(),
             is_from_pages: true,
             report,
             offered,

@@ -188,9 +188,11 @@ pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
         0 => String::new(),
         more => format!(" (and in {})", plural::count(more as u64, "more place")),
     };
+    let is_behind = wal.last_entry().is_none_or(|last| last.index < applied);
     let effect = match (describe_gap(wal), wal.has_lost_after(applied)) {
         (Some(gap), _) => format!("{gap}, which are not applied"),
         (None, true) => "any writes from there on are lost".to_owned(),
+        (None, false) if is_behind => "any writes after those of the database are lost".to_owned(),
         (None, false) => "no write is lost: the database has applied those entries".to_owned(),
     };
     log::warn!("the WAL was cut off or damaged: {first}{more}; {effect}");

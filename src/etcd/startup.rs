@@ -159,6 +159,11 @@ impl Fault {
                     visible::key(name)
                 ),
             ),
+            Defect::Recreated => Fault::new(
+                Symptom::WrongKeys,
+                "The database has only the writes of the WAL. etcd has created it anew, without \
+                 the keys of the snapshot that the cluster was restored from.",
+            ),
             Defect::Value(key) => Fault::new(
                 Symptom::WrongKeys,
                 format!(

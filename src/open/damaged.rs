@@ -115,7 +115,7 @@ pub fn recovered(
     drop((wal, diagnosis));
     // A database of another application can lie in a directory of the same shape.
     let report = &recovered.report;
-    let is_nothing = report.has_no_root && report.from_wal + report.from_pages == 0;
+    let is_nothing = report.lacks_database && report.from_wal + report.from_pages == 0;
     Ok((!is_nothing).then_some((files, recovered)))
 }
 

@@ -6,6 +6,7 @@ use os_display::Quotable;
 
 use super::restore::{Bump, MemberOptions, Restore, data_dir_at};
 use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::member::backups_of;
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::meta::Cluster;
@@ -63,7 +64,7 @@ impl DirectoryRepair {
         let diagnosis = files.diagnose(&mut wal, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
-            return Ok(None);
+            return self.refuse_unused_snapshot(&files).map(|()| None);
         }
         if let Some(output) = self
             .output
@@ -123,6 +124,24 @@ impl DirectoryRepair {
         }))
     }
 
+    /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete.
+    fn refuse_unused_snapshot(&self, files: &DirectoryFiles) -> Result<()> {
+        let Some(from) = &self.from else {
+            return Ok(());
+        };
+        let (shown, from) = (self.directory.maybe_quote(), from.maybe_quote());
+        let what = format!("{shown} is not damaged, so {from} is not used");
+        let Some(old) = backups_of(files.directory.member()).pop() else {
+            log::warn!("{what}");
+            return Ok(());
+        };
+        let next = format!(
+            "To repeat an earlier repair with it: boltfs repair {} --from {from} --output NEWDIR",
+            old.maybe_quote()
+        );
+        Err(Failure::new(what, next))
+    }
+
     fn open_snapshot(&self, given: &Path) -> Result<(crate::bolt::DbFile, crate::bolt::Snapshot)> {
         let path = database::find(given, false)?;
         let options = Options {
@@ -162,6 +181,7 @@ impl DirectoryRepair {
     fn refuse_losses(&self, files: &DirectoryFiles, recovered: &Recovered) -> Result<()> {
         let shown = self.directory.maybe_quote();
         let look = format!("To see the keys that are left: boltfs etcd get {shown} -o keys");
+        let notes = String::from_iter(recovered.notes.iter().map(|note| format!("{note} ")));
         if recovered.report.has_lost_auth {
             return Err(Failure::new(
                 format!(
@@ -169,18 +189,19 @@ impl DirectoryRepair {
                      are lost"
                 ),
                 format!(
-                    "Nothing was written. Give a snapshot that has them: --from SNAPSHOT. {look}"
+                    "Nothing was written. {notes}Give a snapshot that has them: --from SNAPSHOT. \
+                     {look}"
                 ),
             ));
         }
-        if recovered.report.has_no_root && !self.force {
+        if recovered.report.lacks_database && !self.force {
             return Err(Failure::new(
                 format!(
                     "the database of {shown} is lost, and the WAL does not begin with the \
                      cluster, so most keys would be missing"
                 ),
                 format!(
-                    "Nothing was written. Give a snapshot that the WAL reaches back to: --from \
+                    "Nothing was written. {notes}Give a snapshot that the WAL reaches back to: --from \
                      SNAPSHOT; or restore an older one with boltfs etcd restore. To start etcd \
                      with the keys that are left, add --force. {look}"
                 ),

@@ -59,6 +59,9 @@ impl Verdict {
         let diagnosis = files.diagnose(wal, &progress);
         let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
         if diagnosis.faults.is_empty() {
+            if let Some(discarded) = files.directory.discarded_entries() {
+                log::warn!("{discarded}");
+            }
             return Ok(Verdict {
                 is_exact: true,
                 database,
@@ -83,7 +86,7 @@ impl Verdict {
                  (boltfs check DIR1 DIR2 …), and on the best one run: {command} \
                  --force-new-cluster"
             )
-        } else if report.has_no_root || report.has_lost_auth {
+        } else if report.lacks_database || report.has_lost_auth {
             format!("A backup is needed. Run: {command} --from SNAPSHOT")
         } else if files.wal.is_none() {
             format!("If the WAL is lost, run: {command} --force")

@@ -22,6 +22,8 @@ pub enum Defect {
     Pages(Vec<u64>),
     /// This bucket is damaged, or has a stale page of another bucket.
     Bucket(Vec<u8>),
+    /// etcd has created the database anew, without the keys from before the cluster's restore.
+    Recreated,
     /// The value of this key has a zeroed overflow page.
     Value(Vec<u8>),
     /// The database counts this entry as applied, and does not reflect it.
@@ -44,12 +46,15 @@ pub(super) fn inspect_root<'a>(
     wal: &Wal<'a>,
     tick: &dyn Fn(),
 ) -> Option<Defect> {
-    let (mut verifier, mut zeroed) = (Verifier::new(wal), Vec::new());
+    if root.is_recreated(file, wal) {
+        return Some(Defect::Recreated);
+    }
+    let (mut verifier, mut zeroed) = (Verifier::new(wal), Zeroed::default());
     let tree = tree::walk(file, root, &mut |leaf| {
         tick();
         for found in leaf.records {
             verifier.add(found.record);
-            zeroed.extend(matches!(found.trust, Trust::ZeroPage(_)).then_some(*found));
+            zeroed.add(found, file.page_size());
         }
     });
     let revision = tree.revision(root);
@@ -74,14 +79,34 @@ pub(super) fn inspect_root<'a>(
     verifier.first_unreflected(wal, &applied).map(Defect::Write)
 }
 
-/// Returns the key of a value in `zeroed` that the WAL or another page has without the zeros. A
-/// value may really consist of zeros, so the zeros alone prove nothing.
+/// The values that may have a zeroed overflow page.
+#[derive(Default)]
+struct Zeroed<'a> {
+    values: Vec<Found<'a>>,
+    /// The application pads its values with zeros, so that some runs start at a page by chance.
+    has_padding: bool,
+}
+
+impl<'a> Zeroed<'a> {
+    fn add(&mut self, found: &Found<'a>, page_size: usize) {
+        if matches!(found.trust, Trust::ZeroPage(_)) {
+            self.values.push(*found);
+        }
+        self.has_padding |= found.ends_in_zeros() && !found.has_aligned_zeros(page_size);
+    }
+}
+
+/// Returns the key of a value in `zeroed` whose zeros start exactly at a page, or that the WAL or
+/// another page has without the zeros. A value may really contain zeros.
 fn find_zeroed_value<'a>(
     file: &RawFile<'a>,
     (wal, applied): (&Wal<'a>, u64),
     verifier: &Verifier<'a>,
-    zeroed: &[Found<'a>],
+    zeroed: &Zeroed<'a>,
 ) -> Option<&'a [u8]> {
+    let is_aligned =
+        |found: &Found<'a>| !zeroed.has_padding && found.has_aligned_zeros(file.page_size());
+    let zeroed = &zeroed.values;
     if zeroed.is_empty() {
         return None;
     }
@@ -102,7 +127,8 @@ fn find_zeroed_value<'a>(
         let is_unexplained = |value| verifier.values(kv.key).all(|own| own != value);
         let mut puts = steps.values(kv.key);
         steps.values(kv.key).all(|value| value != kv.value)
-            && (puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
+            && (is_aligned(found)
+                || puts.any(|put| found.is_zeroed_copy_of(put) && is_unexplained(put))
                 || copy.is_some_and(|copy| found.is_zeroed_copy_of(copy)))
     };
     zeroed

@@ -11,6 +11,9 @@ use crate::etcd::mvcc::record::Record;
 /// The number of zeros with which a value must start to count as zeroed from its start.
 const MIN_ZEROS: usize = 512;
 
+/// The shortest run of zeros that is taken for a sign of damage.
+const ZERO_RUN: usize = 4;
+
 /// The evidence that a value is intact, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
@@ -31,6 +34,23 @@ pub struct Found<'a> {
 }
 
 impl Found<'_> {
+    /// Returns true if zeros replace the value from exactly a page boundary on, up to the next one
+    /// or to its end. A real run of zeros starts there only by chance.
+    pub fn has_aligned_zeros(&self, page_size: usize) -> bool {
+        let (Trust::ZeroPage(at @ 1..), value) = (self.trust, self.record.kv.value) else {
+            return false;
+        };
+        let end = value.len().min(at + page_size);
+        let is_data = |at: usize| value.get(at).is_none_or(|&byte| byte != 0);
+        let page = value.get(at..end).filter(|page| page.len() >= ZERO_RUN);
+        page.is_some_and(is_zeros) && is_data(at - 1) && is_data(end)
+    }
+
+    /// Returns true if the value ends in a run of zeros.
+    pub fn ends_in_zeros(&self) -> bool {
+        self.record.kv.value.ends_with(&[0; ZERO_RUN])
+    }
+
     /// Returns true if `other` is this value as it was before one of its pages was zeroed.
     pub fn is_zeroed_copy_of(&self, other: &[u8]) -> bool {
         let (Trust::ZeroPage(at), value) = (self.trust, self.record.kv.value) else {

@@ -35,8 +35,8 @@ pub struct Report {
     pub unproved: Vec<String>,
     /// The keys that are known to be deleted, in key order.
     pub deleted: Vec<Vec<u8>>,
-    /// No root bucket was found, so nothing from before the WAL is known to be complete.
-    pub has_no_root: bool,
+    /// No root bucket was found, and the pages lack most of the revisions before the WAL.
+    pub lacks_database: bool,
     /// Authentication may have been enabled, and its buckets are lost.
     pub has_lost_auth: bool,
 }

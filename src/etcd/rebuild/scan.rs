@@ -92,7 +92,9 @@ impl<'a> Survey<'a> {
             }
         }
         let roots = &mut survey.roots;
-        roots.sort_by_key(|root| Reverse((root.applied, root.compacted)));
+        roots.sort_by_key(|root| {
+            Reverse((root.applied, root.compacted, root.is_compaction_finished))
+        });
         survey
     }
 

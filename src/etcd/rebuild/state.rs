@@ -72,6 +72,8 @@ pub struct Rebuilder<'a> {
     survey: Survey<'a>,
     /// The `consistent_index` of a root that was passed over without proof.
     passed_over: Option<u64>,
+    /// The pages are those of a database that etcd has created in place of the lost one.
+    pub is_recreated: bool,
 }
 
 impl<'a> Rebuilder<'a> {
@@ -86,6 +88,11 @@ impl<'a> Rebuilder<'a> {
         let mut survey = Survey::of(&file, tick);
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
+        let newest = survey.roots.first();
+        let is_recreated = newest.is_some_and(|root| root.is_recreated(&file, wal));
+        if is_recreated {
+            survey = Survey::default();
+        }
         // A restore starts the raft index anew, and leaves the earlier roots on free pages.
         let end = wal.last_entry().map_or(0, |entry| entry.index);
         let later = survey.roots.partition_point(|root| root.applied > end);
@@ -100,6 +107,7 @@ impl<'a> Rebuilder<'a> {
             file,
             survey,
             passed_over,
+            is_recreated,
         }
     }
 
@@ -161,10 +169,7 @@ impl<'a> Rebuilder<'a> {
         let (anchors, unexplained) = steps.anchors(&pages.records);
         drop_corrupted(&mut pages, &steps, &anchors, &unexplained);
         let starts_empty = wal.begins_with_cluster();
-        let mut report = Report {
-            has_no_root: root.is_none() && !starts_empty,
-            ..Report::default()
-        };
+        let mut report = Report::default();
         let mut buckets = self.small_buckets(wal, &steps, (starts_empty, backup), &mut report);
         let context = Context {
             starts_empty,
@@ -193,6 +198,13 @@ impl<'a> Rebuilder<'a> {
             report.unproved.push(doubt.to_owned());
         }
         report_missing(&pages, &join, &anchors, &mut report);
+        let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
+        let missing = lengths.fold(0, i64::saturating_add);
+        report.lacks_database = root.is_none()
+            && !starts_empty
+            && anchors
+                .first()
+                .is_none_or(|first| missing >= first.revision / 2);
         let revision = Revision::first_of(join.now.estimate.max(pages.compacted)).to_bytes();
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
         meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
@@ -252,7 +264,8 @@ impl<'a> Rebuilder<'a> {
             let was_enabled = buckets.is_auth_enabled();
             let old = Root::read(&RawFile::new(backup.map()), backup.meta().root);
             let old = old.map(|root| root.small_buckets(&RawFile::new(backup.map())).0);
-            if let Some(old) = old.filter(|old| old.is_auth_enabled() || !was_enabled) {
+            if let Some(old) = old.filter(|old| old.is_auth_enabled() || !was_enabled && !has_user)
+            {
                 let auth = old
                     .0
                     .into_iter()

@@ -393,7 +393,7 @@ fn notes_on_revision(
         )),
         None if replaced.has_run && restored.bump == Some(state::BUMP) => notes.push(format!(
             "the revision of the replaced database cannot be read. If clients saw revisions above \
-             {revision}, restore again with a greater --bump-revision"
+             {revision}, run boltfs etcd restore with a greater --bump-revision"
         )),
         _ => {}
     }

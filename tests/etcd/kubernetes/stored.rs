@@ -55,7 +55,7 @@ fn an_object_that_is_cut_off_is_found() {
     });
     assert_eq!(found, [CONFIG, widget]);
 
-    let case = Case::with(|db| drop(std::fs::copy(&file, db).unwrap()));
+    let case = Case::with(|db| std::fs::rename(&file, db).unwrap());
     let restore = "boltfs etcd restore db new --skip-hash-check --peer-url http://127.0.0.1:2380";
     let refused = case.sh(restore).expect_failure();
     assert!(refused.stderr.contains(CONFIG), "{refused}");

@@ -41,7 +41,7 @@ impl Victim {
     }
 
     /// Returns the offset and the bytes of each record of the last WAL segment.
-    fn records(&self) -> Vec<(usize, Vec<u8>)> {
+    pub fn records(&self) -> Vec<(usize, Vec<u8>)> {
         let file = File::open(self.wal()).expect("the segment opens");
         let (mut records, mut at, mut head) = (Vec::new(), 0, [0; 8]);
         while file.read_exact_at(&mut head, at as u64).is_ok() && head != [0; 8] {

@@ -190,6 +190,15 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
     super::boltfs(&site.case, "repair d");
     assert_protected(&site, "d", 60);
 
+    // A snapshot from before authentication was enabled does not supply the users.
+    let etcd = site.start("open", &[]);
+    save(&etcd, "open.snapshot");
+    etcd.kill();
+    site.copy("recent", "d");
+    remove(&d.db());
+    let report = leaves_alone(&site.case, "d", 1, "repair d --force --from open.snapshot");
+    assert_contains(&report, "authentication");
+
     for lost in ["authEnabled", "user-17"] {
         site.copy("recent", "d");
         d.zero_pages_with(lost);
@@ -199,4 +208,24 @@ fn authentication_stays_enabled_or_the_repair_is_refused() {
             assert_contains(&report.to_lowercase(), "authentication");
         }
     }
+}
+
+#[test]
+fn a_snapshot_after_an_inexact_repair_leads_to_the_old_member() {
+    let (site, source, d) = small(false);
+    d.zero_pages_with("value110-");
+    site.exits(1, "repair d");
+    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from early.snapshot");
+    let (_, command) = refusal.rsplit_once("with it: ").expect("a command");
+    site.sh(command);
+    assert_exact(&source.keys, &site.serve("NEWDIR").0);
+}
+
+// Proves K44.
+#[test]
+fn a_database_that_has_lost_only_its_roots_needs_no_force() {
+    let (site, source, d) = small(false);
+    d.zero_pages_with("members_removed");
+    site.exits(1, "repair d");
+    assert_eq!(wrong_values(&source.keys, &site.serve("d").0), [""; 0]);
 }

@@ -6,7 +6,10 @@ use super::damage::{PAGE, Victim, flip, poke, remove, truncate};
 use super::faults::small;
 use super::load::Source;
 use super::options::enable_authentication;
-use super::{Site, assert_contains, assert_exact, call, fill, leaves_alone, put, read, save};
+use super::{
+    PATIENCE, Site, assert_contains, assert_exact, call, fill, leaves_alone, put, read, save,
+};
+use crate::common::process::wait_until;
 use crate::wal::gateway::{Gateway, text};
 
 /// Runs lines of bash that edit `one`, a copy of the database of `d`, and puts the copy in its
@@ -214,4 +217,71 @@ fn the_roots_from_before_a_restore_are_passed_over() {
     site.exits(0, "repair d");
     assert_exact(&source.keys, &site.serve("d").0);
     assert_contains(&site.start("d", &[]).ask(&["lease", "list"]), "found 1");
+}
+
+// Proves K43.
+#[test]
+fn a_wal_that_is_cut_before_the_end_of_the_database_is_never_exact() {
+    let (site, _, d) = small(true);
+    d.roll_back(&site.case.join("late.db"));
+    d.snaps().iter().for_each(|snap| remove(snap));
+    truncate(&d.wal(), d.record_with("value060-").0 + 100);
+    let shown = site.exits(0, "etcd get d -o keys");
+    assert!(!shown.contains("no write is lost"), "{shown}");
+    assert_contains(&site.exits(1, "repair d"), "the end of the WAL is lost");
+}
+
+// Proves K40.
+#[test]
+fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
+    let (site, source, _) = small(false);
+    site.sh("rm d/member/snap/*");
+    site.start("d", &[]).stop();
+    assert_contains(&site.exits(1, "check d"), "only the writes of the WAL");
+    leaves_alone(&site.case, "d", 1, "repair d");
+    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from first.snapshot");
+    assert_contains(&refusal, "--from NEW/member/snap/db");
+    site.restore("first.snapshot", "new");
+    site.exits(1, "repair d --from new/member/snap/db");
+    assert_exact(&source.keys, &site.serve("d").0);
+}
+
+#[test]
+fn the_entries_that_etcd_has_discarded_can_be_put_back() {
+    let (site, source, d) = small(true);
+    d.roll_back(&site.case.join("early.db"));
+    d.snaps().iter().for_each(|snap| remove(snap));
+    let sector = d.record_with("value010-").0.next_multiple_of(512);
+    // The zeros must start inside a record: etcd takes a zeroed length for the end.
+    let is_inside = |at: &usize| {
+        let mut records = d.records().into_iter();
+        records.any(|(start, bytes)| (start + 16..start + bytes.len()).contains(at))
+    };
+    let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
+    poke(&d.wal(), sector, &[0; 512]);
+    let etcd = site.launch("d", &[]);
+    wait_until("etcd truncates the WAL", PATIENCE, || {
+        etcd.log().contains("restarting")
+    });
+    etcd.kill();
+    let report = site.exits(1, "check d");
+    let (_, command) = report.split_once("again: ").expect("a command");
+    site.sh(command.lines().next().unwrap_or_default());
+    site.exits(0, "repair d");
+    assert_exact(&source.keys, &site.serve("d").0);
+}
+
+// Proves K40.
+#[test]
+fn a_zeroed_overflow_page_of_a_value_that_is_older_than_the_wal_is_found() {
+    let site = Site::new();
+    let etcd = site.start("first", &[]);
+    put(&Gateway::new(&etcd), "/large", "x".repeat(5000) + "the-end");
+    save(&etcd, "first.snapshot");
+    etcd.kill();
+    site.restore("first.snapshot", "d");
+    site.exits(0, "check d");
+    Victim(site.case.join("d")).zero_pages_with("the-end");
+    assert_contains(&site.exits(1, "check d"), "the value of /large");
+    assert_contains(&site.exits(1, "repair d"), "doubtful: /large");
 }
