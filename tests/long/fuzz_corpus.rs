@@ -101,3 +101,13 @@ fn etcd() {
 fn sealed() {
     replay("sealed", targets::sealed::run);
 }
+
+#[test]
+fn wal_damage() {
+    replay("wal_damage", targets::wal_damage::run);
+}
+
+#[test]
+fn rebuild() {
+    replay("rebuild", targets::rebuild::run);
+}

@@ -11,6 +11,7 @@
 //! starts with a CRC record (type 4), which carries the checksum of the earlier segments.
 
 use crate::codec::protobuf::{Fields, WireError, put_bytes, put_number};
+use crate::codec::varint;
 
 /// The size of the length field, and the alignment of records.
 pub(super) const UNIT: usize = 8;
@@ -139,6 +140,23 @@ pub(super) fn read_canonical(file: &[u8], at: usize) -> Option<WalRecord<'_>> {
     let numbers = Fields::new(message).take(4);
     let numbers = numbers.map(|field| field.map_or(0, |field| field.number));
     numbers.eq([1, 2, 3]).then(|| parse(message, next).ok())?
+}
+
+/// Returns true if the file ends inside the record at `at`, whose length field agrees with the
+/// length of its data. A corrupted length field does not.
+pub(super) fn is_cut(file: &[u8], at: usize) -> bool {
+    let data_end = || {
+        let mut rest = file.get(at + UNIT..)?;
+        // The tag and the value of the type and of the CRC, and the tag of the data.
+        for _ in 0..5 {
+            varint::take(&mut rest)?;
+        }
+        let len = usize::try_from(varint::take(&mut rest)?).ok()?;
+        (file.len() - rest.len())
+            .checked_add(len)?
+            .checked_next_multiple_of(UNIT)
+    };
+    extent(file, at).is_some_and(|next| next > file.len() && data_end() == Some(next))
 }
 
 fn parse(message: &[u8], next: usize) -> Result<WalRecord<'_>, FrameError> {

@@ -37,6 +37,10 @@ impl<'a> Search<'a> {
         damaged: usize,
         is_plausible: impl Fn(&WalRecord<'a>) -> bool,
     ) -> Option<(usize, u32)> {
+        // All later bytes are the value of that record, which can hold a piece of another WAL.
+        if frame::is_cut(self.file, damaged) {
+            return None;
+        }
         // The reader has parsed as many bytes as the damaged record claims, if the file has them.
         let length_field = self.file.get(damaged..)?.first_chunk::<4>()?;
         let claimed = u32::from_le_bytes(*length_field) as usize;

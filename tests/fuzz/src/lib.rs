@@ -16,5 +16,6 @@ pub mod log;
 pub mod mutant;
 pub mod names;
 pub mod reader;
+pub mod rebuild;
 pub mod sealed;
 pub mod wal_damage;

@@ -72,7 +72,7 @@ fn judge(log: &Wal<'_>) {
     assert!(index.iter(&after).all(is_sound));
 }
 
-fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edits<'a>) {
+pub fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edits<'a>) {
     let changes = Changes {
         edits,
         moved: Default::default(),
@@ -81,7 +81,7 @@ fn write<'a>(disk: &'a MemDisk, base: &'a Snapshot, edits: boltfs::bolt::Edits<'
 }
 
 /// A request as etcd writes it.
-fn request(input: &mut Input<'_>) -> Vec<u8> {
+pub fn request(input: &mut Input<'_>) -> Vec<u8> {
     let kind = input.byte() % 8;
     let (field, body) = match kind {
         0 | 1 => (4, put(input)),

@@ -72,8 +72,8 @@ fn put(file: &mut [u8], at: usize, bytes: usize, number: u64) {
     }
 }
 
-/// One thing that happens to a file.
-fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
+/// Applies one kind of damage to `file`.
+pub fn change(file: &mut Vec<u8>, input: &mut Input<'_>) {
     let (kind, page, at, value) = (input.byte(), input.u16(), input.u16(), input.u16());
     let ps = page_size(file);
     let pages = (file.len() / ps).max(1);

@@ -1,0 +1,75 @@
+//! The diagnosis and the rebuild of a damaged etcd database with any WAL: nothing panics, and the
+//! result is a database without errors.
+
+use boltfs::bolt::{Map, OpenOptions, Snapshot, empty_database};
+use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::mvcc::record::Record;
+use boltfs::etcd::rebuild::Rebuilder;
+use boltfs::etcd::rebuild::inspect::inspect;
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
+use boltfs::etcd::wal::read::{Segment, Wal};
+
+use super::common::disk::MemDisk;
+use super::input::Input;
+use super::{log, mutant};
+
+const SAMPLE: &[u8] = include_bytes!("../../fixtures/etcd-sample.db");
+const MAX_ENTRIES: u64 = 200;
+
+pub fn run(input: &[u8]) {
+    let mut input = Input::new(input);
+    let mut file = SAMPLE.to_vec();
+    for _ in 0..input.byte() % 8 {
+        mutant::change(&mut file, &mut input);
+    }
+    let (map, bytes) = (Map::from(file), &segment(&mut input)[..]);
+    let wal = Wal::read(vec![Segment { name: "", bytes }]);
+    if let Ok(state) = Snapshot::open(map.clone(), OpenOptions::default()) {
+        inspect(&map, state.meta().root, &wal, &|| {});
+    }
+    let rebuilder = Rebuilder::new(&map, &wal, &|| {});
+    rebuilder.undamaged_tree(&wal);
+    let (content, report) = rebuilder.join(&wal, u64::MAX, None);
+    let disk = MemDisk::new(empty_database(4096));
+    log::write(&disk, &disk.snapshot(), content.edits());
+    let index = Index::latest(&disk.snapshot()).expect("bucket `key` exists");
+    assert_eq!(index.damaged(), 0);
+    assert_eq!(index.len() as u64, report.from_wal + report.from_pages);
+}
+
+/// Returns a WAL with requests that wrote the records of the sample, and with arbitrary ones.
+fn segment(input: &mut Input<'_>) -> Vec<u8> {
+    let sample = Snapshot::open(Map::from(SAMPLE.to_vec()), OpenOptions::default());
+    let sample = sample.expect("the sample opens");
+    let bucket = sample.root().bucket(b"key").ok().flatten();
+    let elements = bucket.expect("the sample is etcd's").iter().flatten();
+    let mut records = elements.filter_map(|element| Record::read(&element).ok());
+    let mut writer = WalWriter::after(0);
+    let first = u64::from(input.byte()) + 1;
+    for index in first..first + MAX_ENTRIES {
+        if input.is_empty() {
+            break;
+        }
+        let choice = usize::from(input.byte());
+        let record = (choice < 128).then(|| records.nth(choice / 32)).flatten();
+        let mut entry = Vec::new();
+        put_number(&mut entry, 3, index);
+        let request = record.map_or_else(|| log::request(input), request_of);
+        put_bytes(&mut entry, 4, &request);
+        writer.record(RecordType::Entry, &entry);
+    }
+    writer.into_bytes()
+}
+
+/// Returns the put or the deletion that creates `record`.
+fn request_of(Record { key, kv }: Record<'_>) -> Vec<u8> {
+    let (mut arguments, mut request) = (Vec::new(), Vec::new());
+    put_bytes(&mut arguments, 1, kv.key);
+    if !key.is_tombstone {
+        put_bytes(&mut arguments, 2, kv.value);
+        put_number(&mut arguments, 3, kv.lease.cast_unsigned());
+    }
+    put_bytes(&mut request, 4 + u32::from(key.is_tombstone), &arguments);
+    request
+}
