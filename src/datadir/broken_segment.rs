@@ -24,8 +24,8 @@ impl DataDir {
         let wal = Wal::read(vec![Segment { name: "", bytes }]);
         wal.damage.iter().find(|damage| !damage.is_last)?;
         Some(format!(
-            "etcd has truncated the WAL at damage, and {0} has later entries, up to raft index {1}. \
-             If etcd has taken no writes since, copy the directory, put them back, and check \
+            "etcd has truncated the WAL at damage, and {0} has later entries, up to raft index \
+             {1}. If etcd has taken no writes since, copy the directory, put them back, and check \
              again: mv {0} {2}",
             broken.maybe_quote(),
             wal.last_entry()?.index,

@@ -37,8 +37,8 @@ use crate::view::plural;
 /// The number of gaps in the WAL that are listed.
 const MAX_GAPS: usize = 10;
 const NOT_REPLAYED: &str = "The snapshot was not replayed with the WAL";
-const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command with \
-    --data-dir NEW, and give --from NEW/member/snap/db.";
+const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command \
+    with --data-dir NEW, and give --from NEW/member/snap/db.";
 
 /// The options of a recovery.
 #[derive(Clone, Copy, Default)]

@@ -201,9 +201,9 @@ impl DirectoryRepair {
                      cluster, so most keys would be missing"
                 ),
                 format!(
-                    "Nothing was written. {notes}Give a snapshot that the WAL reaches back to: --from \
-                     SNAPSHOT; or restore an older one with boltfs etcd restore. To start etcd \
-                     with the keys that are left, add --force. {look}"
+                    "Nothing was written. {notes}Give a snapshot that the WAL reaches back to: \
+                     --from SNAPSHOT; or restore an older one with boltfs etcd restore. To start \
+                     etcd with the keys that are left, add --force. {look}"
                 ),
             ));
         }

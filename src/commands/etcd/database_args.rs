@@ -84,7 +84,8 @@ pub(super) fn state_for(
     Ok((snapshot, Some(range)))
 }
 
-/// Opens like [`open_with_wal`], with the compacted revisions that the WAL can rebuild, and their range.
+/// Opens like [`open_with_wal`], with the compacted revisions that the WAL can rebuild, and their
+/// range.
 pub(super) fn open_with_history(
     file: &DatabaseArgs,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {

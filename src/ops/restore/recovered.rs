@@ -25,8 +25,8 @@ impl Restore {
             .map_or_else(|| self.run_on_undamaged(), Ok)
     }
 
-    /// Makes the data directory from `recovered`, the last state of `files`. `v2_keys` is the number
-    /// of their keys in the v2 store.
+    /// Makes the data directory from `recovered`, the last state of `files`. `v2_keys` is the
+    /// number of their keys in the v2 store.
     ///
     /// # Errors
     /// As [`run`](Self::run).

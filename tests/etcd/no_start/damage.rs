@@ -56,6 +56,13 @@ impl Victim {
         records
     }
 
+    /// Returns the bytes of the database and of the records in the last WAL segment.
+    pub fn bytes(&self) -> Vec<u8> {
+        let mut bytes = fs::read(self.db()).expect("the database is readable");
+        self.records().into_iter().for_each(|r| bytes.extend(r.1));
+        bytes
+    }
+
     /// Returns the offsets of the WAL records of more than 300 bytes, which are writes.
     pub fn writes(&self) -> Vec<usize> {
         let long = self.records().into_iter().filter(|r| r.1.len() > 300);
@@ -131,8 +138,9 @@ impl Victim {
     }
 }
 
-fn contains(bytes: &[u8], text: &str) -> bool {
-    bytes.windows(text.len()).any(|w| w == text.as_bytes())
+pub fn contains(bytes: &[u8], part: impl AsRef<[u8]>) -> bool {
+    let part = part.as_ref();
+    bytes.windows(part.len()).any(|window| window == part)
 }
 
 fn open(path: &Path) -> File {
