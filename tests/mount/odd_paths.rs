@@ -149,7 +149,8 @@ fn no_escape_sequence_of_the_data_reaches_a_terminal() {
 fn no_command_complains_of_a_closed_pipe() {
     run_all("plain", |script| {
         format!(
-            "exec 3> >(:); wait $!; {{ {script}; }} >&3 2>../said || true
+            "mkfifo ../pipe; exec 4<>../pipe 3>../pipe 4<&-; rm ../pipe
+             {{ {script}; }} >&3 2>../said || true
              not grep -E '^boltfs: .*(Broken pipe|cannot write)|panicked' ../said >&2"
         )
     });
