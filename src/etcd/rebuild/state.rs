@@ -254,7 +254,7 @@ impl<'a> Rebuilder<'a> {
         let has_user = steps
             .steps
             .iter()
-            .any(|step| !Caller::read(step.encoded).user.is_empty());
+            .any(|step| Caller::read(step.encoded).suggests_auth());
         let is_lost = |name: &[u8]| lost.iter().any(|lost| lost == name);
         report.has_lost_auth = match buckets.is_auth_enabled() {
             true => AUTH_BUCKETS.into_iter().any(is_lost),

@@ -15,6 +15,7 @@ use std::fmt;
 
 use super::apply::auth::Auth;
 use super::apply::compares;
+use super::apply::permissions::Caller;
 use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
 use super::read::Wal;
@@ -62,6 +63,8 @@ pub enum Mismatch {
     },
     /// The snapshot covers this entry, but does not reflect its write.
     Write(u64),
+    /// The WAL has requests of a user whom neither it nor the snapshot adds.
+    Users,
 }
 
 impl fmt::Display for Mismatch {
@@ -79,6 +82,7 @@ impl fmt::Display for Mismatch {
                 f,
                 "the snapshot's last entry has raft term {snapshot}, but term {wal} in the WAL"
             ),
+            Mismatch::Users => f.write_str("the WAL has requests of users that the snapshot lacks"),
             Mismatch::Write(entry) => write!(
                 f,
                 "the snapshot is newer than WAL entry {entry}, but does not match its write"
@@ -113,7 +117,21 @@ pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity
     {
         return Err(Mismatch::Term { snapshot, wal });
     }
+    if Auth::read(base).is_unused() && has_earlier_user(wal, applied) {
+        return Err(Mismatch::Users);
+    }
     Walk::new(base, index, &cluster, wal).run(wal, (first, applied))
+}
+
+/// Returns true if a request after `applied` has a user who was not added after `applied`.
+fn has_earlier_user(wal: &Wal<'_>, applied: u64) -> bool {
+    let requests = wal.after(applied).filter_map(|entry| match entry.content {
+        EntryData::Request(data) => Some(data),
+        EntryData::ConfChange(_) => None,
+    });
+    requests
+        .take_while(|data| !matches!(Request::read(data), Ok(Request::Auth(_))))
+        .any(|data| Caller::read(data).suggests_auth())
 }
 
 fn has_same_members(cluster: &Cluster, wal: &Wal<'_>, applied: u64) -> bool {

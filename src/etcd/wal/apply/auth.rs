@@ -88,6 +88,11 @@ impl Auth {
         }
     }
 
+    /// Returns true if no user or role has ever been added.
+    pub fn is_unused(&self) -> bool {
+        self.revision <= 1 && self.users.is_empty()
+    }
+
     /// Returns true if the user has the root role.
     pub fn is_admin(&self, user: &[u8]) -> bool {
         let user = self.users.get(user);

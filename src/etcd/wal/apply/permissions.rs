@@ -26,6 +26,12 @@ impl<'a> Caller<'a> {
             auth_revision: header.number(3),
         }
     }
+
+    /// Returns true if authentication can have been enabled. With `--client-cert-auth` every
+    /// request has a user, but the auth revision stays at 1 until a user or a role is added.
+    pub fn suggests_auth(&self) -> bool {
+        !self.user.is_empty() && self.auth_revision > 1
+    }
 }
 
 /// A permission.
@@ -129,4 +135,20 @@ fn operation<'a>(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_in_a_client_certificate_does_not_suggest_authentication() {
+        let caller = |auth_revision| Caller {
+            request_id: 1,
+            user: b"kube-apiserver-etcd-client",
+            auth_revision,
+        };
+        assert!(!caller(1).suggests_auth());
+        assert!(caller(4).suggests_auth());
+    }
 }
