@@ -147,7 +147,9 @@ fn in_one_transaction(etcd: &Etcd, changes: &str) {
 #[test]
 fn what_a_compaction_has_kept_can_be_put_back() {
     let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
-    let etcd = Etcd::start_new_with(&dir.join("data"), "one", &["--max-txn-ops=1000"]);
+    // With commits by time, a slow machine would leave many more free pages.
+    let flags = ["--max-txn-ops=1000", "--backend-batch-interval=1h"];
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", &flags);
     for round in 0..40 {
         let mut changes = String::new();
         // etcd takes each key once in a transaction.
@@ -167,9 +169,11 @@ fn what_a_compaction_has_kept_can_be_put_back() {
     }
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
-    // A key comes back only if the last trace of it is on a free page.
+    // A key comes back only if the last trace of it is on a free page. etcd decides which pages
+    // it reuses, so the number varies.
     let returned = lose_each_branch(&file);
-    assert!(returned < 20, "{returned}");
+    let kept = records(&open(&file)).len();
+    assert!(returned < kept / 10, "{returned} next to {kept}");
 
     // The branch page above the first records.
     let sound = open(&file);
