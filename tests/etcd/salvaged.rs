@@ -169,11 +169,9 @@ fn what_a_compaction_has_kept_can_be_put_back() {
     }
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
-    // A key comes back only if the last trace of it is on a free page. etcd decides which pages
-    // it reuses, so the number varies.
+    // A key comes back only if the last trace of it is on a free page.
     let returned = lose_each_branch(&file);
-    let kept = records(&open(&file)).len();
-    assert!(returned < kept / 10, "{returned} next to {kept}");
+    assert!(returned < 20, "{returned}");
 
     // The branch page above the first records.
     let sound = open(&file);

@@ -282,8 +282,9 @@ fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() 
             exact += usize::from(is_damaged && wrong.is_empty());
         }
         println!("seed {seed}: {exact} of {damaged} repairs are exact");
-        // etcd 3.5 reuses free pages in a random order, and so decides how many values survive.
-        assert!(curable >= CUTS / 3, "only {curable} could be cured");
+        assert!(damaged >= CUTS / 2, "only {damaged} were damaged");
+        assert!(exact * 100 >= damaged * 70, "{exact} of {damaged} exact");
+        // In a curable case, every value is still somewhere in the files.
         assert!(exact * 100 >= curable * 80, "{exact} of {curable} exact");
     });
 }
