@@ -27,7 +27,7 @@ pub struct Recovered {
 
 impl Recovered {
     /// Returns the number of voting members that have ever started, other than the directory's own.
-    /// That member can be a learner, or have been removed.
+    /// The directory's own member can be a learner, or have been removed.
     pub fn other_members(&self) -> usize {
         let members = Cluster::read(&self.snapshot).members;
         let started = members

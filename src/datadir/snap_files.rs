@@ -45,29 +45,30 @@ impl DataDir {
         files.find(|file| RaftSnapshot::read(file).is_some())
     }
 
+    /// Iterates over the index and the term of the intact raft snapshots, newest first.
+    fn raft_snapshots(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.by_index(".snap").into_iter().filter_map(|(_, path)| {
+            let file = fs::read(path).ok()?;
+            RaftSnapshot::read(&file).map(|snapshot| (snapshot.index, snapshot.term))
+        })
+    }
+
     /// Returns the index of the raft snapshot that etcd starts from, or 0: the newest intact one
     /// that `wal` records as committed.
     pub fn starting_snapshot(&self, wal: &Wal<'_>) -> u64 {
-        let mut files = self.by_index(".snap").into_iter();
-        let found = files.find_map(|(_, path)| {
-            let file = fs::read(path).ok()?;
-            let RaftSnapshot { index, term, .. } = RaftSnapshot::read(&file)?;
-            (wal.has_snapshot(index, term) && index <= wal.hard_state.commit).then_some(index)
-        });
-        found.unwrap_or(0)
+        let mut all = self.raft_snapshots();
+        let found = all
+            .find(|&(index, term)| wal.has_snapshot(index, term) && index <= wal.hard_state.commit);
+        found.map_or(0, |(index, _)| index)
     }
 
     /// Returns the index of the newest intact raft snapshot that the member has taken itself, or 0.
     /// The WAL had reached that index. A snapshot from the leader comes with a database.
     pub fn last_own_snapshot(&self) -> u64 {
         let received = self.received_databases();
-        let mut files = self.by_index(".snap").into_iter();
-        let found = files.find_map(|(_, path)| {
-            let index = RaftSnapshot::read(&fs::read(path).ok()?)?.index;
-            let is_received = received.iter().any(|(other, _)| *other == index);
-            (!is_received).then_some(index)
-        });
-        found.unwrap_or(0)
+        let mut indexes = self.raft_snapshots().map(|(index, _)| index);
+        let own = indexes.find(|index| received.iter().all(|(other, _)| other != index));
+        own.unwrap_or(0)
     }
 
     /// Counts the keys of the v2 API, from the newest intact raft snapshot and `wal`.

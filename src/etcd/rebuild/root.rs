@@ -9,11 +9,9 @@ use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
 use crate::etcd::check;
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
-use crate::etcd::mvcc::record::{KEY_LEN, Record, Revision};
+use crate::etcd::mvcc::record::{KEY_LEN, Revision};
 use crate::etcd::wal::apply::auth::Auth;
-use crate::etcd::wal::entry::EntryData;
-use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{Message, Operation, Put, Request};
+use crate::etcd::wal::request::Message;
 
 /// The name of the bucket of leases.
 pub const LEASE_BUCKET: &[u8] = b"lease";
@@ -71,7 +69,7 @@ pub struct Root<'a> {
     pub applied: u64,
     /// The revision of the last compaction, or 0.
     pub compacted: i64,
-    /// That compaction has finished.
+    /// The last compaction has finished.
     pub is_compaction_finished: bool,
     /// Bucket `key`.
     pub records: Element<'a>,
@@ -114,36 +112,6 @@ impl<'a> Root<'a> {
         // One leaf of a larger root bucket can have `key` and `meta` too, and lack the others.
         page.key(0)
             .is_ok_and(|first| first == b"alarm" || first == b"auth")
-    }
-
-    /// Returns true if etcd has created this database anew from the `wal` of a restored cluster,
-    /// after the database and the raft snapshots were removed. Its first write is then in the WAL.
-    pub fn is_recreated(&self, file: &RawFile<'a>, wal: &Wal<'_>) -> bool {
-        if !wal.is_restored() || wal.snap_file.is_some() || self.compacted > 0 {
-            return false;
-        }
-        let mut first = None;
-        file.walk_bucket(&self.records, &mut |part| {
-            first = part
-                .leaf
-                .and_then(|leaf| Record::read(&leaf.leaf(0).ok()?).ok());
-            false
-        });
-        let requests = wal.all_entries().filter_map(|entry| match entry.content {
-            EntryData::Request(data) => Request::read(data).ok(),
-            EntryData::ConfChange(_) => None,
-        });
-        first.is_some_and(|Record { kv, .. }| {
-            let is_same = |put: &Put<'_>| (put.key, put.value) == (kv.key, kv.value);
-            requests.into_iter().any(|request| match request {
-                Request::Put(put) => is_same(&put),
-                Request::Transaction(txn) => {
-                    let mut all = txn.success.iter().chain(&txn.failure);
-                    all.any(|one| matches!(one, Operation::Put(put) if is_same(put)))
-                }
-                _ => false,
-            })
-        })
     }
 
     /// Returns true if bucket `members` is readable and lacks the member `id`.

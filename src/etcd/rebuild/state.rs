@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use super::inspect::inspect_root;
+use super::inspect::{inspect_root, is_recreated};
 use super::join::{Context, Join};
 use super::key_state::KeyState;
 use super::leaf::Trust;
@@ -89,7 +89,7 @@ impl<'a> Rebuilder<'a> {
         // The root of a database that etcd has just created shows nothing of the lost one.
         survey.roots.retain(|root| root.applied > 0);
         let newest = survey.roots.first();
-        let is_recreated = newest.is_some_and(|root| root.is_recreated(&file, wal));
+        let is_recreated = newest.is_some_and(|root| is_recreated(&file, root, wal));
         if is_recreated {
             survey = Survey::default();
         }
