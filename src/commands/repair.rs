@@ -77,7 +77,8 @@ pub struct RepairArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Go on without a database or a WAL, or if that destroys a commit whose meta page is damaged
+    /// Repair even if the database, the WAL or v2 keys are lost, or a commit with a damaged meta
+    /// page is overwritten
     #[arg(long)]
     force: bool,
 

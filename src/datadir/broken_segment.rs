@@ -25,11 +25,12 @@ impl DataDir {
         wal.damage.iter().find(|damage| !damage.is_last)?;
         Some(format!(
             "etcd has truncated the WAL at damage, and {0} has later entries, up to raft index \
-             {1}. If etcd has taken no writes since, copy the directory, put them back, and check \
-             again: mv {0} {2}",
+             {1}. If etcd has taken no writes since, put the entries back, and check again: mv \
+             {2} {3} && mv {0} {2}",
             broken.maybe_quote(),
             wal.last_entry()?.index,
-            segment.maybe_quote()
+            segment.maybe_quote(),
+            segment.with_extension("wal.truncated").maybe_quote()
         ))
     }
 }

@@ -138,6 +138,8 @@ impl<'w> Recovery<'_, 'w> {
             }
         }
         if last < self.applied {
+            let note = format!("{NOT_REPLAYED}: the WAL ends before the damaged database does.");
+            self.notes.extend(self.options.backup.map(|_| note));
             return Ok(None);
         }
         if self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none() {
@@ -174,8 +176,9 @@ impl<'w> Recovery<'_, 'w> {
         };
         let mut recovered = self.replay((file, state), "the snapshot")?;
         if recovered.is_none() {
-            let note = format!("{NOT_REPLAYED}: the WAL lacks entries that came after it.");
-            self.notes.push(note);
+            self.notes.push(format!(
+                "{NOT_REPLAYED}: a later WAL entry is missing, or cannot be replayed exactly."
+            ));
         }
         if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
             let doubt = "the WAL has no write from before the snapshot, so only the member IDs \

@@ -178,6 +178,13 @@ fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
     assert_contains(&site.exits(1, "repair d"), "the end of the WAL is lost");
 
     site.copy("intact", "d");
+    d.roll_back(&site.case.join("late.db"));
+    d.zero_pages_with("value010-");
+    zero_wal_from(&d, "value060-");
+    let report = site.exits(1, "repair d --dry-run --from early.snapshot");
+    assert_contains(&report, "The snapshot was not replayed");
+
+    site.copy("intact", "d");
     d.snaps().iter().for_each(|snap| remove(snap));
     truncate(&d.wal(), d.record_with("value060-").0 + 100);
     d.zero_meta_pages();
@@ -266,7 +273,9 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     etcd.kill();
     let report = site.exits(1, "check d");
     let (_, command) = report.split_once("again: ").expect("a command");
+    let truncated = site.sh("cksum <d/member/wal/*.wal");
     site.sh(command.lines().next().unwrap_or_default());
+    assert_eq!(site.sh("cksum <d/member/wal/*.truncated"), truncated);
     site.exits(0, "repair d");
     assert_exact(&source.keys, &site.serve("d").0);
 }
