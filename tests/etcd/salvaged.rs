@@ -1,6 +1,6 @@
 //! What is salvaged of an etcd's database, judged by what the etcd served: each page is lost once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -9,7 +9,9 @@ use std::process::Stdio;
 use boltfs::bolt::salvage::{Options, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::etcd;
+use boltfs::etcd::meta::Compaction;
 use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::mvcc::record::Record;
 
 use super::store::{change, open, save, served, shown, start_restored, unpack};
 use crate::common::disk::MemDisk;
@@ -91,11 +93,34 @@ fn lose_each_page(file: &Path) {
     }
 }
 
-/// Loses each branch page of bucket `key` of `file` in turn. All records are on other pages, and
-/// with `--likely` all are back. Returns how many came back that had been compacted.
+/// For each etcd key, the last record up to the compaction revision on any page, used or free.
+/// Tombstones are omitted.
+fn last_traces(snapshot: &Snapshot) -> BTreeSet<Vec<u8>> {
+    let compacted = Compaction::read(snapshot).revision();
+    let pages = (2..snapshot.meta().hwm).filter_map(|pgid| snapshot.page(pgid).ok());
+    let elements = pages
+        .filter(|page| page.is_leaf())
+        .flat_map(|page| (0..page.count()).filter_map(move |index| page.leaf(index).ok()));
+    let mut last = BTreeMap::new();
+    for element in elements {
+        if let Ok(Record { key, kv }) = Record::read(&element)
+            && key.revision.main <= compacted
+        {
+            let trace = (element.key, key.is_tombstone);
+            let last = last.entry(kv.key).or_insert(trace);
+            *last = trace.max(*last);
+        }
+    }
+    let puts = last.into_values().filter(|(_, is_tombstone)| !is_tombstone);
+    puts.map(|(key, _)| key.to_vec()).collect()
+}
+
+/// Zeroes each branch page of bucket `key` of `file` in turn. `--likely` must restore every record,
+/// and a compacted one only if it is the last trace of its key. Returns the number of those.
 fn lose_each_branch(file: &Path) -> usize {
     let sound = open(file);
     let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
+    let last_traces = last_traces(&sound);
     let page_size = sound.page_size();
     let (mut branches, mut returned) = (0, 0);
     for (pgid, _) in pages(&sound) {
@@ -107,6 +132,9 @@ fn lose_each_branch(file: &Path) -> usize {
         let saved = records(&salvaged(damaged, true));
         for (key, value) in &whole {
             assert_eq!(saved.get(key), Some(value), "page {pgid}: {key:?}");
+        }
+        for key in saved.keys().filter(|key| !whole.contains_key(*key)) {
+            assert!(last_traces.contains(key), "page {pgid}: {key:?} came back");
         }
         branches += 1;
         returned += saved.len() - whole.len();
@@ -143,11 +171,19 @@ fn in_one_transaction(etcd: &Etcd, changes: &str) {
     assert!(child.wait().expect("it ends").success(), "{changes}");
 }
 
+/// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
+/// file: the stale pages that etcd leaves differ from run to run, even under the same load.
+// Proves R10.
+#[test]
+fn likely_restores_no_record_that_other_pages_show_as_compacted() {
+    let dir = TempDir::new("etcd-likely-fixed");
+    assert_eq!(lose_each_branch(&unpack("compacted.snap.db", &dir)), 0);
+}
+
 // Proves R10.
 #[test]
 fn what_a_compaction_has_kept_can_be_put_back() {
     let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
-    // With commits by time, a slow machine would leave many more free pages.
     let flags = ["--max-txn-ops=1000", "--backend-batch-interval=1h"];
     let etcd = Etcd::start_new_with(&dir.join("data"), "one", &flags);
     for round in 0..40 {
@@ -169,9 +205,7 @@ fn what_a_compaction_has_kept_can_be_put_back() {
     }
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
-    // A key comes back only if the last trace of it is on a free page.
-    let returned = lose_each_branch(&file);
-    assert!(returned < 20, "{returned}");
+    lose_each_branch(&file);
 
     // The branch page above the first records.
     let sound = open(&file);
