@@ -83,9 +83,13 @@ fn reads_and_appends_beside_discards_meet_no_zeros() {
 /// for as long as it is taken, and read. Whatever they read has the committed content first, and
 /// after it lines that were written since one discard: of each writer without a gap. To be refused
 /// (ESTALE) is no fault.
+///
+/// Discards race with both reads and writes. A read never overlaps a write: the kernel's page cache
+/// can then return zeros without any discard (F7).
 const APPEND_BESIDE_DISCARDS: &str = r"
 import errno, os, sys, threading, time
 path, done, faults, read_well = sys.argv[1] + '/b/k', False, [], [0, 0]
+one_at_a_time = threading.Lock()
 def discard():
     while not done:
         with open(sys.argv[1] + '/.boltfs/control', 'w') as file:
@@ -109,8 +113,9 @@ def work(writer):
             if file is None:
                 file = os.open(path, os.O_RDWR | os.O_APPEND)
             number += 1
-            os.write(file, b'\n%d %d' % (writer, number))
-            with open(path, 'rb') as other:
+            with one_at_a_time:
+                os.write(file, b'\n%d %d' % (writer, number))
+            with open(path, 'rb') as other, one_at_a_time:
                 content = other.read()
             if not is_whole(content):
                 faults.append((writer, number, content))
