@@ -1,7 +1,7 @@
 //! Data directories that a real etcd has written, and the keys that it served from them.
 
 use std::collections::HashMap;
-use std::fs;
+use std::{env, fs};
 
 use serde_json::json;
 
@@ -46,6 +46,33 @@ impl Source {
         etcd.kill();
         site.restore("first.snapshot", "d");
         Source::small(site)
+    }
+
+    /// Unpacks the result of [`Load::with_recent_wal`] as etcd 3.4 wrote it or, for a later etcd,
+    /// 3.5. A test that counts needs fixed files: etcd allocates other pages in each run of a load.
+    ///
+    /// `LIVE=1` runs the load instead, and `UPDATE=1` also saves the result as the fixture.
+    pub fn saved_with_recent_wal(site: &Site, seed: u64) -> Source {
+        let is_old = site.sh("etcd --version").contains("etcd Version: 3.4.");
+        let version = if is_old { "3.4" } else { "3.5" };
+        let root = env!("CARGO_MANIFEST_DIR");
+        let fixture = format!("'{root}/tests/fixtures/etcd/load-{version}.tar.xz'");
+        let updates = env::var_os("UPDATE").is_some();
+        if updates || env::var_os("LIVE").is_some() {
+            let source = Load::new(&mut Rng::new(seed)).with_recent_wal(site);
+            if !updates {
+                return source;
+            }
+            let options = "--sparse --numeric-owner --exclude='*.tmp'";
+            site.sh(&format!("tar {options} -cJf {fixture} recent recent.db-*"));
+        }
+        site.sh(&format!("tar --no-same-owner -xJf {fixture}"));
+        let (name, (keys, revision)) = ("recent", site.serve("recent"));
+        Source {
+            name,
+            keys,
+            revision,
+        }
     }
 
     /// Commits the database of the etcd that runs in `name`, and kills that etcd.
@@ -163,7 +190,8 @@ impl<'r> Load<'r> {
         let expected = if is_stale { 7 } else { known };
         let operation = match size {
             Some(size) => {
-                let value = text(self.rng.bytes(size));
+                // Unique, and compressible for the fixtures.
+                let value = text(&self.rng.bytes(size)[..16].repeat(size)[..size]);
                 json!({"request_put": {"key": text(&key), "value": value, "lease": lease}})
             }
             None => json!({"request_delete_range": {"key": text(&key)}}),

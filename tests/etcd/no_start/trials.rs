@@ -1,7 +1,7 @@
 //! Each kind of damage, and random power failures, on directories with Kubernetes' write pattern.
 //!
 //! For a longer run with other loads and other damage:
-//! `BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd no_start::trials -- --nocapture`.
+//! `LIVE=1 BOLTFS_SEED=random BOLTFS_CASES=10 cargo test --test etcd no_start::trials`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -256,7 +256,8 @@ fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() 
     const CUTS: usize = 40;
     seeded(1, |seed, rng| {
         let site = Site::new();
-        let source = Load::new(rng).with_recent_wal(&site);
+        let source = Source::saved_with_recent_wal(&site, rng.next());
+        assert_healthy(&site.case, source.name);
         let (mut damaged, mut curable, mut exact) = (0, 0, 0);
         for number in 0..CUTS {
             println!("== power failure {number}");
