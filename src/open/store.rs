@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
-use super::{Access, Opened, Options, WalMode, open};
+use os_display::Quotable;
+
+use super::{Access, Opened, Options, WalMode, open, whole_directory};
 use crate::datadir::key_files::read_keys;
 use crate::datadir::target::DataDirTarget;
 use crate::etcd::is_etcd;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
@@ -82,7 +84,8 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             Access::Read
         };
         let opened = open(path, access, WalMode::Leave, &options)?;
-        if request.output.is_some() {
+        if let Some(output) = &request.output {
+            refuse_copy_without_wal(request, output, &opened, &options)?;
             lost_commit::warn_of_copy(path, &opened.snapshot);
         } else if request.dry_run
             && !options.overwrite_lost_commit
@@ -92,4 +95,29 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
         }
         Ok((opened.file, opened.snapshot))
     })
+}
+
+/// Refuses to write the database file of a data directory to `output` if the WAL has more writes.
+fn refuse_copy_without_wal(
+    request: &TransactionRequest,
+    output: &Path,
+    opened: &Opened,
+    options: &Options,
+) -> Result<()> {
+    let lacks_writes = opened
+        .member
+        .as_ref()
+        .is_some_and(|facts| facts.lacks_writes);
+    if !lacks_writes || request.force || whole_directory(&request.database, options).is_none() {
+        return Ok(());
+    }
+    let (given, output) = (request.database.maybe_quote(), output.maybe_quote());
+    Err(Failure::new(
+        format!("{output} would be the database file of {given}, without the writes in the WAL"),
+        format!(
+            "Nothing was written; --force writes that file. For a data directory with all writes: \
+             boltfs etcd restore {given} {output}. For a file with all writes: boltfs compact \
+             {given} {output}"
+        ),
+    ))
 }

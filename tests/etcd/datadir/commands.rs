@@ -100,6 +100,12 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ),
     ("check", "boltfs check d", Leaves),
     ("repair", "boltfs repair d", Leaves),
+    ("repair", "boltfs repair d --output out --force", Leaves),
+    (
+        "repair",
+        "not boltfs repair d --output out 2>said; $(sed -n 's/.*file with all writes: //p' said)",
+        Copies("out"),
+    ),
     ("salvage", "boltfs salvage d out", Copies("out")),
     ("snapshot", "boltfs snapshot d out", Copies("out")),
     ("compact", "boltfs compact d out", Copies("out")),
