@@ -77,8 +77,8 @@ pub struct RepairArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Repair even if the database, the WAL or v2 keys are lost, or a commit with a damaged meta
-    /// page is overwritten
+    /// Repair even if the database, WAL entries or v2 keys are lost, or a commit with a damaged
+    /// meta page is overwritten
     #[arg(long)]
     force: bool,
 

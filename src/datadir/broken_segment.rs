@@ -1,36 +1,107 @@
 //! The copy of a WAL segment that etcd keeps as `NAME.wal.broken` before it truncates the segment.
+//!
+//! etcd takes zeros in the middle of the last segment for an interrupted write, and discards every
+//! later entry. The copy still has those entries.
 
-use std::fs::{self, File};
+use std::fs::File;
+use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
 use crate::bolt::Map;
 use crate::etcd::directory::DataDir;
+use crate::etcd::wal::entry::{EntryData, RaftEntry};
 use crate::etcd::wal::read::{Segment, Wal};
+use crate::etcd::wal::request::Request;
+
+const BROKEN: &str = "wal.broken";
+/// The extension that the truncated segment gets when the user puts the copy back.
+const TRUNCATED: &str = "wal.truncated";
+
+/// Committed entries that etcd has removed from the WAL.
+pub struct Discarded {
+    /// The fault, as a sentence.
+    pub cause: String,
+    /// The next step. Its paths are valid only until `member` is replaced.
+    pub advice: String,
+}
 
 impl DataDir {
-    /// Describes the readable entries that etcd has discarded from the last segment, if any. etcd
-    /// takes zeros in the middle of that segment for an interrupted write.
-    pub fn discarded_entries(&self) -> Option<String> {
-        let paths = fs::read_dir(self.wal())
-            .ok()?
-            .flatten()
-            .map(|entry| entry.path());
-        let segment = paths
-            .filter(|path| path.extension().is_some_and(|end| end == "wal"))
-            .max()?;
-        let broken = segment.with_extension("wal.broken");
-        let bytes = &Map::of(&File::open(&broken).ok()?).ok()?[..];
-        let wal = Wal::read(vec![Segment { name: "", bytes }]);
-        wal.damage.iter().find(|damage| !damage.is_last)?;
-        Some(format!(
-            "etcd has truncated the WAL at damage, and {0} has later entries, up to raft index \
-             {1}. If etcd has taken no writes since, put the entries back, and check again: mv \
-             {2} {3} && mv {0} {2}",
-            broken.maybe_quote(),
-            wal.last_entry()?.index,
-            segment.maybe_quote(),
-            segment.with_extension("wal.truncated").maybe_quote()
-        ))
+    /// Describes the committed entries that only the `.broken` copy of the last segment of `wal`
+    /// has, if any. `applied` is the `consistent_index` of the database.
+    pub(super) fn discarded_entries(&self, wal: &Wal<'_>, applied: u64) -> Option<Discarded> {
+        let segment = self.last_segment(wal)?;
+        let path = segment.with_extension(BROKEN);
+        let bytes = map(&path)?;
+        let broken = read(&bytes);
+        let damage = broken.damage.iter().find(|damage| !damage.is_last)?;
+        let kept = read(bytes.get(..usize::try_from(damage.at).ok()?)?);
+        let cut = kept.last_entry().map_or(0, |entry| entry.index);
+        let commit = broken.hard_state.commit;
+        let last = broken.entry(commit).or(broken.last_entry())?;
+        // The leader sends a follower the same entries again, or a snapshot.
+        let is_back = wal.entry(last.index) == Some(last)
+            || wal.entry(last.index).is_none() && wal.snapshot >= last.index;
+        if commit <= cut || is_back {
+            return None;
+        }
+        let shown = path.maybe_quote();
+        let cause = format!(
+            "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
+             index {commit}. They are in {shown}."
+        );
+        // etcd skips the entries of a WAL that ends before the database.
+        let is_running = wal.last_entry().is_some_and(|last| last.index >= applied);
+        let mut later = wal.all_entries().filter(|entry| entry.index > cut);
+        let advice = if is_running && later.any(is_client_write) {
+            format!(
+                "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
+                 accept their loss, move the .broken file out of the WAL directory. To read their \
+                 keys: mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{} && boltfs etcd get \
+                 OLD",
+                segment.file_name()?.maybe_quote()
+            )
+        } else {
+            format!(
+                "Put the entries back, and check again: mv {0} {1} && mv {shown} {0}",
+                segment.maybe_quote(),
+                segment.with_extension(TRUNCATED).maybe_quote()
+            )
+        };
+        Some(Discarded { cause, advice })
     }
+
+    /// Returns true if the `.broken` copy was put back, and the database may have applied entries
+    /// of the truncated segment. `applied` then says nothing about the damaged entries.
+    pub(super) fn has_run_truncated(&self, wal: &Wal<'_>, applied: u64) -> bool {
+        let path = self.last_segment(wal);
+        let Some(bytes) = path.and_then(|path| map(&path.with_extension(TRUNCATED))) else {
+            return false;
+        };
+        let entry = read(&bytes).entry(applied);
+        entry.is_some() && entry != wal.entry(applied)
+    }
+
+    fn last_segment(&self, wal: &Wal<'_>) -> Option<PathBuf> {
+        Some(self.wal().join(wal.files().last()?))
+    }
+}
+
+fn map(path: &Path) -> Option<Map> {
+    Map::of(&File::open(path).ok()?).ok()
+}
+
+fn read(bytes: &[u8]) -> Wal<'_> {
+    Wal::read(vec![Segment { name: "", bytes }])
+}
+
+/// Returns false for the entries that etcd appends by itself after a start.
+fn is_client_write(entry: RaftEntry<'_>) -> bool {
+    let EntryData::Request(data) = entry.content else {
+        return true;
+    };
+    !matches!(
+        Request::read(data),
+        Ok(Request::Nothing | Request::V2 { .. } | Request::ClusterVersion(_) | Request::Member(_))
+    )
 }

@@ -1,5 +1,6 @@
 //! Examines all files of a data directory, and whether they fit together.
 
+use super::broken_segment::Discarded;
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
 use crate::etcd::directory::DataDir;
@@ -7,7 +8,7 @@ use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::rebuild::inspect::inspect;
-use crate::etcd::startup::{Fault, wal_faults};
+use crate::etcd::startup::{Fault, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -35,6 +36,8 @@ pub struct Diagnosis {
     pub database: Option<(DbFile, Snapshot)>,
     /// The members at the committed index, if the database is undamaged.
     pub members: Membership,
+    /// The entries that etcd has removed from the WAL. They are among the faults.
+    pub discarded: Option<Discarded>,
 }
 
 impl DirectoryFiles {
@@ -80,8 +83,14 @@ impl DirectoryFiles {
         });
         let mut diagnosis = Diagnosis {
             faults: wal_faults(wal, (snapshot, self.directory.last_own_snapshot()), applied),
+            discarded: self.directory.discarded_entries(wal, applied),
             ..Diagnosis::default()
         };
+        let discarded = diagnosis.discarded.as_ref().map(|discarded| Fault {
+            symptom: Symptom::WrongKeys,
+            cause: discarded.cause.clone(),
+        });
+        diagnosis.faults.extend(discarded);
         match database {
             Ok((file, state)) => {
                 let committed = wal.hard_state.commit.max(applied);

@@ -1,7 +1,7 @@
 //! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
 //! a restore, and the key files of encrypted objects.
 
-mod broken_segment;
+pub mod broken_segment;
 mod commit;
 pub mod diagnosis;
 pub mod history;

@@ -103,9 +103,17 @@ pub fn recover<'w>(
         let doubt = "etcd has run without its keys, so later requests may have had other outcomes";
         recovered.report.unproved.push(doubt.to_owned());
     }
+    if diagnosis.discarded.is_some() {
+        let doubt = "the entries that etcd has discarded from the WAL are left out";
+        recovered.report.unproved.push(doubt.to_owned());
+    }
+    if files.directory.has_run_truncated(recovery.wal, applied) {
+        let doubt = "etcd has run with the truncated WAL, so the database may lack the writes of \
+             the damaged entries";
+        recovered.report.unproved.push(doubt.to_owned());
+    }
     if !recovered.report.is_exact() {
         recovered.notes.extend(recovery.notes);
-        recovered.notes.extend(files.directory.discarded_entries());
     }
     files
         .wal

@@ -31,7 +31,7 @@ pub struct DirectoryRepair {
     pub from: Option<PathBuf>,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
-    /// Go on although the database or the v2 keys are lost, or the WAL is not found.
+    /// Go on although the database, WAL entries or the v2 keys are lost, or the WAL is not found.
     pub force: bool,
     /// Stop before anything is written.
     pub dry_run: bool,
@@ -66,13 +66,13 @@ impl DirectoryRepair {
         if diagnosis.faults.is_empty() && !is_split {
             return self.refuse_unused_snapshot(&files).map(|()| None);
         }
-        if let Some(output) = self
-            .output
-            .as_ref()
-            .filter(|output| data_dir_at(output).member().exists() || output.is_file())
-        {
-            let what = format!("the output {} exists", output.maybe_quote());
-            return Err(Failure::new(what, "Give a new directory."));
+        self.refuse_existing_output()?;
+        if let Some(discarded) = diagnosis.discarded.as_ref().filter(|_| !self.force) {
+            let next = format!(
+                "Nothing was written; --force repairs without those entries. {}",
+                discarded.advice
+            );
+            return Err(Failure::new(discarded.cause.trim_end_matches('.'), next));
         }
         let backup = self
             .from
@@ -122,6 +122,17 @@ impl DirectoryRepair {
             message,
             is_exact,
         }))
+    }
+
+    fn refuse_existing_output(&self) -> Result<()> {
+        let exists = |output: &&PathBuf| data_dir_at(output).member().exists() || output.is_file();
+        self.output
+            .as_ref()
+            .filter(exists)
+            .map_or(Ok(()), |output| {
+                let what = format!("the output {} exists", output.maybe_quote());
+                Err(Failure::new(what, "Give a new directory."))
+            })
     }
 
     /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete.

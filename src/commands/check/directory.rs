@@ -59,13 +59,18 @@ impl Verdict {
         let diagnosis = files.diagnose(wal, &progress);
         let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
         if diagnosis.faults.is_empty() {
-            if let Some(discarded) = files.directory.discarded_entries() {
-                log::warn!("{discarded}");
-            }
             return Ok(Verdict {
                 is_exact: true,
                 database,
                 ..Verdict::default()
+            });
+        }
+        if let Some(discarded) = diagnosis.discarded {
+            return Ok(Verdict {
+                is_exact: false,
+                database,
+                faults: diagnosis.faults,
+                advice: vec![discarded.advice],
             });
         }
         let recovery = RecoveryOptions {

@@ -10,6 +10,7 @@ mod load;
 mod options;
 mod pages;
 mod trials;
+mod truncated;
 mod unnoticed;
 
 use std::time::{Duration, Instant};
