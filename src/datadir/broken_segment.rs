@@ -29,7 +29,7 @@ pub struct Discarded {
 impl DataDir {
     /// Describes the committed entries that only the `.broken` copy of the last segment of `wal`
     /// has, if any. `applied` is the `consistent_index` of the database.
-    pub(super) fn discarded_entries(&self, wal: &Wal<'_>, applied: u64) -> Option<Discarded> {
+    pub fn discarded_entries(&self, wal: &Wal<'_>, applied: u64) -> Option<Discarded> {
         let segment = self.last_segment(wal)?;
         let path = segment.with_extension(BROKEN);
         let bytes = map(&path)?;
@@ -50,10 +50,10 @@ impl DataDir {
             "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
              index {commit}. They are in {shown}."
         );
-        // etcd skips the entries of a WAL that ends before the database.
-        let is_running = wal.last_entry().is_some_and(|last| last.index >= applied);
+        // etcd does not apply new entries until the WAL has reached the `consistent_index`.
+        let reaches_database = wal.last_entry().is_some_and(|last| last.index >= applied);
         let mut later = wal.all_entries().filter(|entry| entry.index > cut);
-        let advice = if is_running && later.any(is_client_write) {
+        let advice = if reaches_database && later.any(is_client_write) {
             format!(
                 "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
                  accept their loss, move the .broken file out of the WAL directory. To read their \

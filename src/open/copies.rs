@@ -143,7 +143,7 @@ fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Re
     let done = state::replay((copy, &base), &wal, options, &mut summary, |replayed| {
         commit_to(copy, &base, replayed.edits()).map_err(failed)
     })?;
-    warn_of_losses(&files, &wal, Some(&summary));
+    warn_of_losses(&directory, &files, &wal, Some(&summary));
     files.verify()?;
     Ok(done.map_or(FromWal::Nothing, |meta| {
         FromWal::Included(meta, included(&summary))

@@ -135,9 +135,21 @@ pub(super) fn replay_options(options: &WalOptions) -> ReplayOptions {
     }
 }
 
-/// Warns of damage in `wal` and of entries that replay has skipped.
-pub(super) fn warn_of_losses(files: &WalFiles, wal: &read::Wal<'_>, summary: Option<&WalSummary>) {
-    state::warn_of_damage(files, wal, summary.map_or(0, |summary| summary.applied));
+/// Warns of damage in `wal`, and of entries that etcd has discarded or replay has skipped.
+pub(super) fn warn_of_losses(
+    directory: &DataDir,
+    files: &WalFiles,
+    wal: &read::Wal<'_>,
+    summary: Option<&WalSummary>,
+) {
+    let applied = summary.map_or(0, |summary| summary.applied);
+    state::warn_of_damage(files, wal, applied);
+    if let Some(discarded) = directory.discarded_entries(wal, applied) {
+        log::warn!(
+            "{} They are not replayed. For the next step, run boltfs check on the data directory",
+            discarded.cause
+        );
+    }
     state::warn_of_uncommitted(summary.map_or(0, |summary| summary.left_out));
 }
 

@@ -187,7 +187,7 @@ impl Opened {
         }
         let v2_keys = directory.count_v2_keys(&wal);
         if mode == WalMode::Replay {
-            warn_of_losses(&files, &wal, summary.as_ref());
+            warn_of_losses(&directory, &files, &wal, summary.as_ref());
             warn_of_v2_keys(&directory, v2_keys);
         }
         let id = wal.metadata.member;

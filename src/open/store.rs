@@ -112,12 +112,15 @@ fn refuse_copy_without_wal(
         return Ok(());
     }
     let (given, output) = (request.database.maybe_quote(), output.maybe_quote());
+    let mut paths = format!("{given} {output}");
+    if let Some(dir) = &options.wal.dir {
+        paths.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
+    }
     Err(Failure::new(
         format!("{output} would be the database file of {given}, without the writes in the WAL"),
         format!(
-            "Nothing was written; --force writes that file. For a data directory with all writes: \
-             boltfs etcd restore {given} {output}. For a file with all writes: boltfs compact \
-             {given} {output}"
+            "Nothing was written; --force writes that file. For a file with all writes: boltfs \
+             compact {paths}"
         ),
     ))
 }

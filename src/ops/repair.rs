@@ -125,14 +125,13 @@ impl DirectoryRepair {
     }
 
     fn refuse_existing_output(&self) -> Result<()> {
-        let exists = |output: &&PathBuf| data_dir_at(output).member().exists() || output.is_file();
-        self.output
-            .as_ref()
-            .filter(exists)
-            .map_or(Ok(()), |output| {
+        match &self.output {
+            Some(output) if data_dir_at(output).member().exists() || output.is_file() => {
                 let what = format!("the output {} exists", output.maybe_quote());
                 Err(Failure::new(what, "Give a new directory."))
-            })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete.

@@ -106,6 +106,12 @@ const TABLE: &[(&str, &str, Expected)] = &[
         "not boltfs repair d --output out 2>said; $(sed -n 's/.*file with all writes: //p' said)",
         Copies("out"),
     ),
+    (
+        "repair",
+        "rm -rf wal; mv d/member/wal wal; not boltfs repair d --wal-dir wal --output out 2>said
+         $(sed -n 's/.*file with all writes: //p' said)",
+        Copies("out"),
+    ),
     ("salvage", "boltfs salvage d out", Copies("out")),
     ("snapshot", "boltfs snapshot d out", Copies("out")),
     ("compact", "boltfs compact d out", Copies("out")),
