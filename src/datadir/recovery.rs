@@ -23,7 +23,7 @@ use crate::etcd::membership::members::raft;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
-use crate::etcd::rebuild::report::Report;
+use crate::etcd::rebuild::report::{Report, Unproved};
 use crate::etcd::rebuild::{Content, Rebuilder};
 use crate::etcd::wal::continuity::{self, Continuity};
 use crate::etcd::wal::frame::FrameError;
@@ -32,7 +32,6 @@ use crate::etcd::wal::replay;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
-use crate::view::plural;
 
 /// The number of gaps in the WAL that are listed.
 const MAX_GAPS: usize = 10;
@@ -100,17 +99,13 @@ pub fn recover<'w>(
         }
     };
     if rebuilder.is_recreated {
-        let doubt = "etcd has run without its keys, so later requests may have had other outcomes";
-        recovered.report.unproved.push(doubt.to_owned());
+        recovered.report.unproved.push(Unproved::RanWithoutKeys);
     }
     if diagnosis.discarded.is_some() {
-        let doubt = "the entries that etcd has discarded from the WAL are left out";
-        recovered.report.unproved.push(doubt.to_owned());
+        recovered.report.unproved.push(Unproved::DiscardedEntries);
     }
     if files.directory.has_run_truncated(recovery.wal, applied) {
-        let doubt = "etcd has run with the truncated WAL, so the database may lack the writes of \
-             the damaged entries";
-        recovered.report.unproved.push(doubt.to_owned());
+        recovered.report.unproved.push(Unproved::RanTruncated);
     }
     if !recovered.report.is_exact() {
         recovered.notes.extend(recovery.notes);
@@ -189,9 +184,7 @@ impl<'w> Recovery<'_, 'w> {
             ));
         }
         if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
-            let doubt = "the WAL has no write from before the snapshot, so only the member IDs \
-                 show that it continues the snapshot";
-            recovered.report.unproved.push(doubt.to_owned());
+            recovered.report.unproved.push(Unproved::OnlyMemberIdsMatch);
         }
         Ok(recovered)
     }
@@ -229,7 +222,7 @@ impl<'w> Recovery<'_, 'w> {
             replayed
                 .ambiguities
                 .iter()
-                .map(|one| format!("{one}. It was left out")),
+                .map(|&one| Unproved::Ambiguous(one)),
         );
         report
             .unproved
@@ -259,7 +252,7 @@ impl<'w> Recovery<'_, 'w> {
     }
 
     /// Returns the reasons why there may have been writes after the entry `last`.
-    fn doubts_about_end(&self, last: u64, uncommitted: u64) -> Vec<String> {
+    fn doubts_about_end(&self, last: u64, uncommitted: u64) -> Vec<Unproved> {
         let wal = &*self.wal;
         let end = wal
             .last_entry()
@@ -275,13 +268,10 @@ impl<'w> Recovery<'_, 'w> {
                 Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
                 None => end < last.max(1) || end < wal.hard_state.commit,
             };
-        let lost =
-            format!("the end of the WAL is lost, and with it any write after raft index {last}");
-        let skipped = format!(
-            "left out, because not known to be committed: the last {} in the WAL (see \
-             --include-uncommitted)",
-            plural::count(uncommitted, "request")
-        );
+        let lost = Unproved::LostWalEnd { last };
+        let skipped = Unproved::Uncommitted {
+            requests: uncommitted,
+        };
         has_lost_end
             .then_some(lost)
             .into_iter()
@@ -321,13 +311,10 @@ impl<'w> Recovery<'_, 'w> {
             let gaps = wal.runs().zip(wal.runs().skip(1));
             let gaps = gaps.map(|((_, before), (after, _))| (before + 1, after - 1));
             let gaps = gaps.filter(|&(_, last)| last > rebuilder.applied());
-            report
-                .unproved
-                .extend(gaps.take(MAX_GAPS).map(|(first, last)| {
-                    format!(
-                        "WAL entries {first} to {last} are unreadable, and their writes may be lost"
-                    )
-                }));
+            report.unproved.extend(
+                gaps.take(MAX_GAPS)
+                    .map(|(first, last)| Unproved::WalGap { first, last }),
+            );
         }
         let offered = backup.map_or(Vec::new(), |backup| offered(backup, &content, &report));
         if self.options.place.is_none() {

@@ -10,13 +10,13 @@ use crate::datadir::member::backups_of;
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::meta::Cluster;
+use crate::etcd::rebuild::report::Unproved;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Access, Options, WalMode, verify_etcd};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::{copy, database};
-use crate::view::plural;
 
 /// The parameters of `boltfs repair` for a data directory.
 #[derive(Debug, Clone)]
@@ -93,11 +93,11 @@ impl DirectoryRepair {
         self.refuse_losses(&files, &recovered)?;
         let others = recovered.other_members();
         if others > 0 {
-            let doubt = format!(
-                "{} may have later writes",
-                plural::count(others as u64, "other member")
-            );
-            recovered.report.unproved.push(doubt);
+            let members = others as u64;
+            recovered
+                .report
+                .unproved
+                .push(Unproved::OtherMembers { members });
         }
         let is_exact = recovered.report.is_exact();
         let mut account: Vec<_> = diagnosis

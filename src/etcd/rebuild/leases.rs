@@ -3,11 +3,8 @@
 
 use super::join::Join;
 use super::root::{Entries, LEASE_BUCKET, SmallBuckets};
+use super::unproved::{LOST_TTL, Unproved};
 use crate::codec::protobuf::put_number;
-use crate::view::plural;
-
-/// The TTL in seconds of a lease whose record is lost: that of Kubernetes' events.
-const LOST_TTL: i64 = 3600;
 
 /// The leases of the new database.
 pub struct Leases<'b> {
@@ -53,16 +50,12 @@ impl<'b> Leases<'b> {
     }
 
     /// Returns the reason why the leases are not provably exact.
-    pub fn doubt(&self) -> Option<String> {
-        let ttl = format!("leases that are older than the WAL get a TTL of {LOST_TTL} s");
-        match (self.is_lost, self.guessed) {
-            (true, _) => Some(format!("bucket lease is lost: {ttl}")),
-            (false, 0) => None,
-            (false, count) => Some(format!(
-                "bucket lease lacked {}, which may have been revoked; {ttl}",
-                plural::count(count, "lease")
-            )),
+    pub fn doubt(&self) -> Option<Unproved> {
+        if self.is_lost {
+            return Some(Unproved::LostLeases);
         }
+        let leases = self.guessed;
+        (leases > 0).then_some(Unproved::GuessedLeases { leases })
     }
 
     /// Adds a `leasepb.Lease`. Returns false if the lease exists.

@@ -9,7 +9,7 @@
 //! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
 //! | `scan` | the records of all pages, used or free |
 //! | `steps`, `key_state`, `join`, `leases` | the WAL's requests, executed on those records |
-//! | [`report`] | the origin of the keys, and everything that is not proved |
+//! | [`report`], `unproved` | the origin of the keys, and everything that is not proved |
 
 pub mod inspect;
 mod join;
@@ -22,5 +22,6 @@ mod scan;
 mod state;
 mod steps;
 mod tree;
+mod unproved;
 
 pub use state::{Content, Rebuilder};

@@ -1,5 +1,7 @@
 //! The account of a rebuilt state: where its keys come from, and everything that is not proved.
 
+pub use super::unproved::Unproved;
+
 /// The reason why a key may be wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
@@ -31,8 +33,8 @@ pub struct Report {
     pub doubtful: Vec<(Vec<u8>, Doubt)>,
     /// The revisions that neither a page nor the WAL covers.
     pub missing: Vec<(i64, i64)>,
-    /// The other reasons why the state is not provably exact, as sentences.
-    pub unproved: Vec<String>,
+    /// The other reasons why the state is not provably exact.
+    pub unproved: Vec<Unproved>,
     /// The keys that are known to be deleted, in key order.
     pub deleted: Vec<Vec<u8>>,
     /// No root bucket was found, and the pages lack most of the revisions before the WAL.

@@ -8,7 +8,7 @@ use super::join::{Context, Join};
 use super::key_state::KeyState;
 use super::leaf::Trust;
 use super::leases::Leases;
-use super::report::{Doubt, Report};
+use super::report::{Doubt, Report, Unproved};
 use super::root::{AUTH_BUCKETS, LEASE_BUCKET, Root, SmallBuckets};
 use super::scan::{PageRecords, Removal, Survey};
 use super::steps::{Anchor, Steps};
@@ -20,7 +20,6 @@ use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::read::Wal;
-use crate::view::plural;
 
 /// The number of roots, newest first, that are tried.
 const MAX_ROOTS: usize = 8;
@@ -112,13 +111,8 @@ impl<'a> Rebuilder<'a> {
     }
 
     /// Returns the reason why the chosen root may not be the newest.
-    pub fn doubt(&self) -> Option<String> {
-        self.passed_over.map(|index| {
-            format!(
-                "a free page has the raft index {index}, after the end of the WAL. It was taken to \
-                 be from before the cluster's restore; otherwise later writes are lost"
-            )
-        })
+    pub fn doubt(&self) -> Option<Unproved> {
+        self.passed_over.map(|index| Unproved::LaterRoot { index })
     }
 
     /// Returns the highest `consistent_index` that a page shows, or 0.
@@ -189,13 +183,10 @@ impl<'a> Rebuilder<'a> {
             .for_each(|record| leases.require(record.kv.lease));
         report.unproved.extend(leases.doubt());
         if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
-            let doubt = "the WAL changes users or roles, and a stale page of theirs would not show";
-            report.unproved.push(doubt.to_owned());
+            report.unproved.push(Unproved::AuthPages);
         }
         if join.has_later_records {
-            let doubt =
-                "the pages have revisions after the end of the WAL, so later writes may be lost";
-            report.unproved.push(doubt.to_owned());
+            report.unproved.push(Unproved::LaterRecords);
         }
         report_missing(&pages, &join, &anchors, &mut report);
         let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
@@ -241,14 +232,13 @@ impl<'a> Rebuilder<'a> {
         for name in lost.iter().filter(|name| *name != LEASE_BUCKET) {
             report
                 .unproved
-                .push(format!("bucket {} is lost", name.escape_ascii()));
+                .push(Unproved::LostBucket { name: name.clone() });
         }
         let is_current = is_found && is_continued(applied);
         if !is_current {
-            report.unproved.push(format!(
-                "members, users and alarms are known only up to raft index {applied}, and as far \
-                 as the WAL changes them"
-            ));
+            report
+                .unproved
+                .push(Unproved::OldClusterState { index: applied });
         }
         // While authentication is enabled, every request carries the name of its user.
         let has_user = steps
@@ -272,10 +262,7 @@ impl<'a> Rebuilder<'a> {
                     .filter(|(name, _)| AUTH_BUCKETS.contains(&&name[..]));
                 buckets.0.extend(auth);
                 report.has_lost_auth = false;
-                report.unproved.push(
-                    "users, roles and the authentication setting are those of the snapshot"
-                        .to_owned(),
-                );
+                report.unproved.push(Unproved::AuthFromSnapshot);
             }
         }
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
@@ -307,11 +294,7 @@ fn report_missing(
         .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
         .0;
     if !unknown.0.is_empty() && report.missing.is_empty() {
-        report.unproved.push(
-            "the B+tree has lost revisions that the WAL does not cover, and \
-                 free pages cannot prove that they are complete"
-                .to_owned(),
-        );
+        report.unproved.push(Unproved::FreePagesOnly);
     }
 }
 
@@ -378,17 +361,14 @@ fn live_records<'a>(
         }
     }
     if unverified > 0 {
-        let values = plural::subject(unverified, "value");
-        report.unproved.push(format!(
-            "{values} older than the WAL and longer than a page, so a stale overflow page in the \
-             middle would not show"
-        ));
+        report
+            .unproved
+            .push(Unproved::LongValues { values: unverified });
     }
     if estimated > 0 {
-        let keys = plural::count(estimated, "key");
-        report.unproved.push(format!(
-            "the revision or version numbers of {keys} are estimated"
-        ));
+        report
+            .unproved
+            .push(Unproved::EstimatedRevisions { keys: estimated });
     }
     live.sort_by_key(|kv| kv.mod_revision);
     let revisions = live.chunk_by(|one, other| one.mod_revision == other.mod_revision);

@@ -1,0 +1,131 @@
+//! The reasons why a recovered state is not provably exact, other than those of single keys.
+
+use crate::etcd::wal::replay::Ambiguity;
+use crate::view::plural;
+
+/// The TTL in seconds of a lease whose record is lost: that of Kubernetes' events.
+pub const LOST_TTL: i64 = 3600;
+
+/// A reason why a recovered state may differ from the one that etcd had.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unproved {
+    /// A root was passed over without proof that it is from before the cluster's restore.
+    #[error(
+        "a free page has the raft index {index}, after the end of the WAL. It was taken to be \
+         from before the cluster's restore; otherwise later writes are lost"
+    )]
+    LaterRoot {
+        /// The `consistent_index` of the root.
+        index: u64,
+    },
+    /// A record has a revision that no entry of the WAL can have created.
+    #[error("the pages have revisions after the end of the WAL, so later writes may be lost")]
+    LaterRecords,
+    /// Only free pages cover some revisions.
+    #[error(
+        "the B+tree has lost revisions that the WAL does not cover, and free pages cannot prove \
+         that they are complete"
+    )]
+    FreePagesOnly,
+    /// Values span overflow pages, which have no header that shows their age.
+    #[error(
+        "{} older than the WAL and longer than a page, so a stale overflow page in the middle \
+         would not show",
+        plural::subject(*.values, "value")
+    )]
+    LongValues {
+        /// The number of values.
+        values: u64,
+    },
+    /// The value and the lease of some keys are proved, but not their counters.
+    #[error("the revision or version numbers of {} are estimated", plural::count(*.keys, "key"))]
+    EstimatedRevisions {
+        /// The number of keys.
+        keys: u64,
+    },
+    /// A bucket other than `key` and `lease` is lost.
+    #[error("bucket {} is lost", .name.escape_ascii())]
+    LostBucket {
+        /// The name of the bucket.
+        name: Vec<u8>,
+    },
+    /// Bucket `lease` is lost, and the WAL does not begin with the cluster.
+    #[error("bucket lease is lost: leases that are older than the WAL get a TTL of {LOST_TTL} s")]
+    LostLeases,
+    /// Leases were added to bucket `lease` without proof that they exist.
+    #[error(
+        "bucket lease lacked {}, which may have been revoked; leases that are older than the WAL \
+         get a TTL of {LOST_TTL} s",
+        plural::count(*.leases, "lease")
+    )]
+    GuessedLeases {
+        /// The number of leases.
+        leases: u64,
+    },
+    /// The WAL does not continue the newest readable buckets other than `key`.
+    #[error(
+        "members, users and alarms are known only up to raft index {index}, and as far as the WAL \
+         changes them"
+    )]
+    OldClusterState {
+        /// The `consistent_index` of the buckets.
+        index: u64,
+    },
+    /// Users or roles lie on pages of their own, and the WAL changes them.
+    #[error("the WAL changes users or roles, and a stale page of theirs would not show")]
+    AuthPages,
+    /// The authentication buckets are lost, and were taken from a snapshot.
+    #[error("users, roles and the authentication setting are those of the snapshot")]
+    AuthFromSnapshot,
+    /// An entry that etcd may have applied was left out.
+    #[error("{0}. It was left out")]
+    Ambiguous(Ambiguity),
+    /// The WAL has lost its end.
+    #[error("the end of the WAL is lost, and with it any write after raft index {last}")]
+    LostWalEnd {
+        /// The last entry that the state reflects.
+        last: u64,
+    },
+    /// The last requests of the WAL were left out.
+    #[error(
+        "left out, because not known to be committed: the last {} in the WAL (see \
+         --include-uncommitted)",
+        plural::count(*.requests, "request")
+    )]
+    Uncommitted {
+        /// The number of requests.
+        requests: u64,
+    },
+    /// Entries in the middle of the WAL are unreadable.
+    #[error("WAL entries {first} to {last} are unreadable, and their writes may be lost")]
+    WalGap {
+        /// The first unreadable entry.
+        first: u64,
+        /// The last unreadable entry.
+        last: u64,
+    },
+    /// etcd has created the database anew, in place of the lost one.
+    #[error("etcd has run without its keys, so later requests may have had other outcomes")]
+    RanWithoutKeys,
+    /// etcd has cut entries from the WAL.
+    #[error("the entries that etcd has discarded from the WAL are left out")]
+    DiscardedEntries,
+    /// etcd has run after it cut entries from the WAL.
+    #[error(
+        "etcd has run with the truncated WAL, so the database may lack the writes of the damaged \
+         entries"
+    )]
+    RanTruncated,
+    /// No write shows that the WAL continues the snapshot.
+    #[error(
+        "the WAL has no write from before the snapshot, so only the member IDs show that it \
+         continues the snapshot"
+    )]
+    OnlyMemberIdsMatch,
+    /// The cluster has voting members that were not compared.
+    #[error("{} may have later writes", plural::count(*.members, "other member"))]
+    OtherMembers {
+        /// The number of members.
+        members: u64,
+    },
+}
