@@ -86,14 +86,8 @@ impl CheckArgs {
             allow_truncated: true,
         };
         let directory = directory::Verdict::of(path, &options)?;
-        if let Some(verdict) = directory
-            .as_ref()
-            .filter(|verdict| !verdict.faults.is_empty())
-        {
-            print(&match self.json {
-                true => format!("{:#}\n", json::damaged_directory(path, verdict, &options)),
-                false => verdict.text(path),
-            })?;
+        if let Some(verdict) = directory.as_ref().filter(|verdict| !verdict.is_sound()) {
+            verdict.print(path, &options, self.json)?;
             return Ok(ERRORS);
         }
         let opened = open::to_check(path, &options)?;
@@ -111,8 +105,8 @@ impl CheckArgs {
         let mut advice = advice(path, &snapshot, &report);
         // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
         if report.findings.count(Severity::Error) == 0 {
-            let starts = format!("etcd will start from {}.", path.maybe_quote());
-            advice.extend(etcd.advice(path).or(directory.as_ref().map(|_| starts)));
+            let starts = directory.as_ref().map(|verdict| verdict.start(path));
+            advice.extend(etcd.advice(path).or(starts));
         }
         print(&match self.json {
             true => {

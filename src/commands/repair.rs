@@ -2,32 +2,31 @@
 //! content, so that bbolt can open, check and write the file again. A damaged etcd data directory
 //! gets a new `member` instead.
 
+mod directory;
+mod outcome;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use os_display::Quotable;
 
+use self::directory::DirectoryArgs;
+use self::outcome::Outcome;
 use crate::bolt::Committed;
 use crate::bolt::check::{Kind, OtherState, Report, Severity};
 use crate::bolt::repair::Plan;
 use crate::commands::args::{LockArgs, WalArgs};
-use crate::commands::exit::SUCCESS;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
-use crate::host::terminal::stdout::print;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::ops::repair::DirectoryRepair;
 use crate::store::advice::read_only_mount_command;
 use crate::store::commit::notes::unlisted_pages;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
 use crate::view::plural::subject;
-
-/// The data directory was repaired, and the result is not provably exact.
-const NOT_EXACT: u8 = 1;
 
 /// Returns the command line that repairs the database at `path`. With `meta`, that command rolls
 /// back to the state of the given meta page.
@@ -65,13 +64,8 @@ pub struct RepairArgs {
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    /// An older etcd snapshot, to fill what a data directory has lost
-    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
-    from: Option<PathBuf>,
-
-    /// Make this member of several the only member of a new cluster
-    #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
-    force_new_cluster: bool,
+    #[command(flatten)]
+    directory: DirectoryArgs,
 
     /// Show what would be done, and write nothing
     #[arg(long)]
@@ -98,38 +92,7 @@ impl RepairArgs {
     pub fn run(self) -> Result<u8> {
         let mut options = self.wal.opening(&self.lock);
         options.state.meta = self.meta;
-        let is_directory = open::whole_directory(&self.database, &options).is_some();
-        if !is_directory && (self.from.is_some() || self.force_new_cluster) {
-            return Err(Failure::new(
-                format!(
-                    "{} is not an etcd data directory",
-                    self.database.maybe_quote()
-                ),
-                "--from and --force-new-cluster need one: give the directory that contains member.",
-            ));
-        }
-        let repair = DirectoryRepair {
-            directory: self.database.clone(),
-            output: self.output.clone(),
-            backup: self.backup.clone(),
-            from: self.from,
-            force_new_cluster: self.force_new_cluster,
-            force: self.force,
-            dry_run: self.dry_run,
-            options,
-        };
         signals::survive_limits();
-        if let Some(repaired) = repair.run()? {
-            let printed = print(&(repaired.account.join("\n") + "\n"));
-            say(&repaired.message);
-            return printed.map(|()| {
-                if repaired.is_exact {
-                    SUCCESS
-                } else {
-                    NOT_EXACT
-                }
-            });
-        }
         let request = TransactionRequest {
             database: self.database,
             meta: self.meta,
@@ -139,11 +102,12 @@ impl RepairArgs {
             force: self.force,
             wait: self.lock.wait,
         };
-        run_repair(&request, self.wal.options()).map(|()| SUCCESS)
+        let repair_file = || run_repair(&request, self.wal.options());
+        self.directory.run(&request, options, &repair_file)
     }
 }
 
-fn run_repair(request: &TransactionRequest, wal: WalOptions) -> Result<()> {
+fn run_repair(request: &TransactionRequest, wal: WalOptions) -> Result<Outcome> {
     let transaction = open::transaction(request, wal)?;
     let Some(plan) = Plan::of(&transaction.base, &transaction.report) else {
         return Err(refused(transaction.path(), &transaction.report));
@@ -153,9 +117,11 @@ fn run_repair(request: &TransactionRequest, wal: WalOptions) -> Result<()> {
         plan: &plan,
     };
     if plan.is_empty() {
-        repair.nothing_to_do()
+        repair.nothing_to_do().map(|()| Outcome::NothingToDo)
+    } else if plan.go_back {
+        repair.run().map(|()| Outcome::WithLosses)
     } else {
-        repair.run()
+        repair.run().map(|()| Outcome::Exact)
     }
 }
 

@@ -2,8 +2,8 @@
 //! lists the losses.
 
 mod directory;
+mod report_file;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -16,13 +16,11 @@ use crate::bolt::salvage::{Doubt, Missing, Options, Start, Stray};
 use crate::bolt::{DbFile, Disk, Meta};
 use crate::commands::args::{LockArgs, WalArgs};
 use crate::host::failure::{Failure, Result};
-use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
 use crate::open;
 use crate::store::commit::destination::{self, NewFileOption};
-use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
 use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
 use crate::store::copy::snapshot_hash::SnapshotHash;
@@ -86,14 +84,15 @@ impl SalvageArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let options = self.wal.opening(&self.lock);
+        let request = directory::Request {
+            given: &self.database,
+            output: &self.output,
+            report: self.report.as_deref(),
+            likely: self.likely,
+        };
         if self.meta.is_none()
             && self.root.is_none()
-            && let Some(is_exact) = directory::salvage(
-                &self.database,
-                &self.output,
-                self.report.as_deref(),
-                &options,
-            )?
+            && let Some(is_exact) = request.salvage(&options)?
         {
             return Ok(if is_exact { COMPLETE } else { INCOMPLETE });
         }
@@ -224,25 +223,7 @@ impl Job<'_> {
             "older": lost.older,
             "lost+found": lost.strays.iter().map(stray_json).collect::<Vec<_>>(),
         });
-        let write = || -> Result<(), PutError> {
-            let new = NewFile::start(place).map_err(PutError::Not)?;
-            let text = format!("{report:#}\n");
-            let mut file = new.file();
-            file.write_all(text.as_bytes()).map_err(PutError::Not)?;
-            new.look_like(self.source.file()).map_err(PutError::Not)?;
-            new.put(Replace::Nothing)
-        };
-        write().map_err(|e| {
-            let (PutError::Not(e) | PutError::Unknown(e)) = e;
-            Failure::new(
-                format!(
-                    "{} was created, but the report {} cannot be written: {e}",
-                    self.target.maybe_quote(),
-                    place.maybe_quote()
-                ),
-                room_for(&e).unwrap_or("Give another file."),
-            )
-        })
+        report_file::write(place, &report, self.source, self.target)
     }
 }
 

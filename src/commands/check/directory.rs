@@ -6,13 +6,16 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use crate::bolt::Snapshot;
+use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
+use crate::host::terminal::stdout::print;
 use crate::open::{self, Options};
+use crate::store::copy::snapshot_hash;
 
 /// The number of doubtful keys that are listed.
 const SHOWN_KEYS: usize = 10;
@@ -106,6 +109,35 @@ impl Verdict {
             faults: diagnosis.faults.clone(),
             advice,
         })
+    }
+
+    /// Returns true if etcd starts with the right keys.
+    pub fn is_sound(&self) -> bool {
+        self.faults.is_empty()
+    }
+
+    /// Describes etcd's start from a sound directory.
+    pub fn start(&self, path: &Path) -> String {
+        format!("etcd will start from {}.", path.maybe_quote())
+    }
+
+    /// Prints the verdict on a damaged directory.
+    ///
+    /// # Errors
+    /// Standard output cannot be written.
+    pub fn print(&self, path: &Path, options: &Options, as_json: bool) -> Result<()> {
+        if !as_json {
+            return print(&self.text(path));
+        }
+        let mut result = match open::to_check(path, options) {
+            Ok(opened) => {
+                let report = snapshot_hash::check(&opened.snapshot, &Progress::shown(path));
+                super::json::json(path, &opened.snapshot, &report, &EtcdReport::default(), &[])
+            }
+            Err(_) => json!({"warnings": 0, "omitted": 0}),
+        };
+        self.add_to(path, &mut result);
+        print(&format!("{result:#}\n"))
     }
 
     /// Describes the behavior of etcd, if there is a fault.

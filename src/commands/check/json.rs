@@ -4,13 +4,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::directory::Verdict;
 use crate::bolt::Snapshot;
 use crate::bolt::check::{Finding, Place, Report, Severity};
 use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
-use crate::host::terminal::progress::Progress;
-use crate::open::{self, Options};
-use crate::store::copy::snapshot_hash;
 use crate::view::name;
 
 /// Returns the result of a check. `advice` holds the same next steps as the text output.
@@ -46,19 +42,6 @@ pub(super) fn json(
         },
         "advice": Vec::from_iter(advice.iter().flat_map(|advice| advice.lines())),
     })
-}
-
-/// Returns the result for a damaged data directory, with the counts of its database if that opens.
-pub(super) fn damaged_directory(path: &Path, verdict: &Verdict, options: &Options) -> Value {
-    let mut result = match open::to_check(path, options) {
-        Ok(opened) => {
-            let report = snapshot_hash::check(&opened.snapshot, &Progress::shown(path));
-            json(path, &opened.snapshot, &report, &EtcdReport::default(), &[])
-        }
-        Err(_) => json!({"warnings": 0, "omitted": 0}),
-    };
-    verdict.add_to(path, &mut result);
-    result
 }
 
 fn bbolt_finding(finding: &Finding) -> Value {

@@ -1,0 +1,12 @@
+//! The outcomes of `boltfs repair`.
+
+/// The outcome of a repair that was not refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// No repair was needed.
+    NothingToDo,
+    /// The result provably has all content.
+    Exact,
+    /// The result lacks content, or is not proved to have all of it.
+    WithLosses,
+}
