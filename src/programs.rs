@@ -7,6 +7,7 @@ use crate::bolt::salvage::Log;
 use crate::etcd::program::Etcd;
 use crate::keyspace::Program;
 use crate::keyspace::objects::{ObjectFormat, Saved};
+use crate::keyspace::path_kind::PathKind;
 
 /// All known applications.
 const ALL: [&dyn Program; 1] = [&Etcd];
@@ -20,6 +21,13 @@ pub fn of(snapshot: &Snapshot) -> Option<&'static dyn Program> {
 pub fn database_in(directory: &Path) -> Option<PathBuf> {
     let mut all = ALL.into_iter();
     all.find_map(|program| program.database_in(directory))
+}
+
+/// Classifies a path that the user has given in place of a database.
+pub fn classify(path: &Path) -> PathKind {
+    let mut kinds = ALL.into_iter().map(|program| program.classify(path));
+    let known = kinds.find(|kind| *kind != PathKind::Directory);
+    known.unwrap_or(PathKind::Directory)
 }
 
 /// Returns true if `name` in the root of a mount could be a key tree.

@@ -9,7 +9,7 @@ use crate::cli::args::Cli;
 use crate::cli::command_fallback::{self, NotMounted, Process};
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::host::failure::Failure;
+use crate::host::failure::{Failure, FailureKind};
 use crate::host::process::background;
 use crate::host::terminal::logging::say;
 use crate::mount::options::MountOptions;
@@ -37,7 +37,9 @@ pub fn mount(cli: Cli, args: &[OsString], process: Process) -> Result<u8, NotMou
     let request = request(cli, options, mode).map_err(NotMounted::Failed)?;
     match request::run(&request) {
         Err(failure) if with_command => Ok(match without_mount {
-            Some(request) if failure.needs_fuse() => command_fallback::run(&request),
+            Some(request) if failure.kind() == FailureKind::NoFuse => {
+                command_fallback::run(&request)
+            }
             _ => {
                 say(&failure);
                 FAILURE_WITH_COMMAND

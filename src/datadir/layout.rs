@@ -9,7 +9,7 @@ use nix::unistd::{AccessFlags, access};
 use os_display::Quotable;
 
 use super::wal_files::WalFiles;
-use crate::etcd::directory::DataDir;
+use crate::etcd::directory::{DEBIAN_NAME, DataDir};
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo;
 
@@ -33,6 +33,7 @@ impl Layout {
     /// # Errors
     /// A part is a mount point, an unsupported link, in use, or in a read-only directory.
     pub fn of(directory: &DataDir) -> Result<Layout> {
+        directory.refuse_deleted_files()?;
         let member = directory.member().to_owned();
         let wal = resolve(directory.wal(), &member)?;
         let separate_wal = (!wal.starts_with(&member)).then(|| wal.clone());
@@ -61,8 +62,7 @@ impl Layout {
         }
         let files = WalFiles::open(&wal).ok();
         if files.as_ref().is_some_and(|files| files.is_in_use) {
-            let what = format!("the WAL in {} is in use by etcd", wal.maybe_quote());
-            return Err(Failure::new(what, "Stop etcd first."));
+            return Err(directory.in_use());
         }
         if separate_wal.is_some() {
             verify_not_shared(directory, &wal, files.and_then(|files| files.changed))?;
@@ -77,6 +77,29 @@ impl Layout {
             member,
             separate_wal,
         })
+    }
+}
+
+impl DataDir {
+    /// Refuses to create a `member` in Debian's `/var/lib/etcd`, where etcd would ignore it.
+    ///
+    /// # Errors
+    /// This directory has no `member`, and contains the data directory `default`.
+    pub fn refuse_debian_parent(&self) -> Result<()> {
+        let (root, inner) = (self.root(), self.root().join(DEBIAN_NAME));
+        if self.member().exists() || DataDir::find(&inner).is_none() {
+            return Ok(());
+        }
+        Err(Failure::new(
+            format!(
+                "{} is not an etcd data directory, but contains one",
+                root.maybe_quote()
+            ),
+            format!(
+                "To create a second one there, add --force. Otherwise give: {}",
+                inner.maybe_quote()
+            ),
+        ))
     }
 }
 

@@ -13,6 +13,7 @@ pub mod notices;
 pub mod recovered;
 pub mod recovery;
 pub mod replay;
+mod running;
 mod snap_files;
 pub mod state;
 pub mod target;

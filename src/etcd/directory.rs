@@ -7,7 +7,47 @@
 //! member/wal/SEQUENCE-FIRSTINDEX.wal   the WAL, unless etcd runs with --wal-dir
 //! ```
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::keyspace::path_kind::PathKind;
+
+/// The name of the data directory in `/var/lib/etcd`, with the etcd package of Debian and Ubuntu.
+pub const DEBIAN_NAME: &str = "default";
+
+/// Classifies a path that the user has given. `member` counts as its data directory.
+pub fn classify(path: &Path) -> PathKind {
+    if DataDir::find(path).is_some() {
+        return PathKind::DataDir;
+    }
+    if is_denied(path) {
+        return PathKind::Denied;
+    }
+    let entries = match path.read_dir() {
+        Ok(entries) => entries.flatten(),
+        Err(e) if e.kind() == ErrorKind::PermissionDenied => return PathKind::Denied,
+        Err(_) => return PathKind::NoDirectory,
+    };
+    let is_data_dir = |child: &PathBuf| {
+        DataDir::find(child).is_some() || child.ends_with(DEBIAN_NAME) && is_denied(child)
+    };
+    let no_files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
+    let mut children = Vec::from_iter(no_files.map(|entry| entry.path()).filter(is_data_dir));
+    children.sort_unstable();
+    if children.is_empty() {
+        PathKind::Directory
+    } else {
+        PathKind::Parent(children)
+    }
+}
+
+/// Returns true if the user may not find out whether `directory` has etcd's database.
+fn is_denied(directory: &Path) -> bool {
+    let database = directory.join("member/snap/db").try_exists();
+    database.is_err_and(|e| e.kind() == ErrorKind::PermissionDenied)
+}
 
 /// The files of one etcd member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,22 +57,22 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Finds the data directory with a database at `path`, which may also name its `member`.
-    pub fn at(path: &Path) -> Option<DataDir> {
-        let members = [path.join("member"), path.to_owned()];
-        let mut directories = members.iter().map(|member| DataDir::of_member(member));
-        directories.find(|found| found.database().is_file() && found.is_plausible())
+    /// Finds the data directory at `path`, which may also name its `member`. The database or the
+    /// WAL may be missing. [`classify`] also says what any other path is.
+    pub fn find(path: &Path) -> Option<DataDir> {
+        let candidates = [path.join("member"), path.to_owned()].map(|m| DataDir::of_member(&m));
+        let plausible = || candidates.iter().filter(|found| found.is_plausible());
+        let has_parts = |found: &&DataDir| {
+            found.snap().is_dir() || found.has_wal() && found.member.ends_with("member")
+        };
+        let with_database = plausible().find(|found| found.database().is_file());
+        let found = with_database.or_else(|| plausible().find(has_parts));
+        found.cloned()
     }
 
-    /// Like [`at`](Self::at), but the database may be missing.
-    pub fn find(path: &Path) -> Option<DataDir> {
-        let members = [path.join("member"), path.to_owned()];
-        let mut directories = members.iter().map(|member| DataDir::of_member(member));
-        let has_parts = |found: &DataDir| match found.member.ends_with("member") {
-            true => found.snap().is_dir() || found.has_wal(),
-            false => found.snap().is_dir() && found.is_plausible(),
-        };
-        DataDir::at(path).or_else(|| directories.find(has_parts))
+    /// Like [`find`](Self::find), but describes a data directory that does not exist yet, too.
+    pub fn at(path: &Path) -> DataDir {
+        DataDir::find(path).unwrap_or_else(|| DataDir::of_member(&path.join("member")))
     }
 
     /// Finds the data directory that contains the database at the absolute `path`.
@@ -82,6 +122,17 @@ impl DataDir {
             .parent()
             .filter(|_| self.member.ends_with("member"));
         parent.unwrap_or(&self.member)
+    }
+
+    /// Returns the arguments that name this directory in a printed command: its path, and
+    /// `--wal-dir` if the WAL is not at `member/wal`.
+    pub fn arguments(&self) -> String {
+        let root = self.root().maybe_quote();
+        if self.wal == self.member.join("wal") {
+            root.to_string()
+        } else {
+            format!("{root} --wal-dir {}", self.wal.maybe_quote())
+        }
     }
 
     /// Returns the directory with the database and the raft snapshots.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::check::{self, Finding};
-use super::directory::DataDir;
+use super::directory::{self, DataDir};
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
@@ -21,6 +21,7 @@ use crate::k8s::encryption::EncryptionKeys;
 use crate::k8s::object::{self, ENCRYPTED};
 use crate::keyspace::keyring::Keyring;
 use crate::keyspace::objects::{ObjectFormat, Saved};
+use crate::keyspace::path_kind::PathKind;
 use crate::keyspace::tree::Tree;
 use crate::keyspace::{OpenError, Program, StartupError, TreeInfo, WellKnownNames};
 use crate::view::name::Style;
@@ -64,8 +65,13 @@ impl Program for Etcd {
         is_etcd(snapshot)
     }
 
+    fn classify(&self, path: &Path) -> PathKind {
+        directory::classify(path)
+    }
+
     fn database_in(&self, directory: &Path) -> Option<PathBuf> {
-        DataDir::at(directory).map(|directory| directory.database())
+        let database = DataDir::find(directory)?.database();
+        database.is_file().then_some(database)
     }
 
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64> {

@@ -11,8 +11,35 @@ use std::fmt;
 pub struct Failure {
     what: String,
     next: String,
-    /// The cause is that FUSE is not available.
-    needs_fuse: bool,
+    kind: FailureKind,
+}
+
+/// The cause of a failure, as far as callers and scripts tell causes apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailureKind {
+    /// Another process has the lock.
+    InUse,
+    /// A running etcd has the last copy of a deleted file, and must not be stopped.
+    DeletedWhileInUse,
+    /// The user may not open a file or a directory.
+    PermissionDenied,
+    /// FUSE is not available.
+    NoFuse,
+    /// Any other cause.
+    Other,
+}
+
+impl FailureKind {
+    /// Returns the name in JSON output.
+    pub fn name(self) -> &'static str {
+        match self {
+            FailureKind::InUse => "in_use",
+            FailureKind::DeletedWhileInUse => "deleted_while_in_use",
+            FailureKind::PermissionDenied => "permission_denied",
+            FailureKind::NoFuse => "no_fuse",
+            FailureKind::Other => "other",
+        }
+    }
 }
 
 impl Failure {
@@ -22,14 +49,13 @@ impl Failure {
         Failure {
             what: what.into(),
             next: next.into(),
-            needs_fuse: false,
+            kind: FailureKind::Other,
         }
     }
 
-    /// Marks the failure as caused by missing FUSE support.
-    pub fn for_want_of_fuse(self) -> Self {
-        let needs_fuse = true;
-        Failure { needs_fuse, ..self }
+    /// Sets the kind, which is [`FailureKind::Other`] by default.
+    pub fn with_kind(self, kind: FailureKind) -> Self {
+        Failure { kind, ..self }
     }
 
     /// Returns the statement alone, for a caller that gives other advice.
@@ -37,9 +63,9 @@ impl Failure {
         &self.what
     }
 
-    /// Returns true if the cause is that FUSE is not available.
-    pub fn needs_fuse(&self) -> bool {
-        self.needs_fuse
+    /// Returns the kind.
+    pub fn kind(&self) -> FailureKind {
+        self.kind
     }
 }
 

@@ -16,6 +16,7 @@ mod history;
 pub mod keyring;
 pub mod names;
 pub mod objects;
+pub mod path_kind;
 pub mod step;
 pub mod tree;
 pub mod wal;
@@ -48,6 +49,9 @@ pub trait Program: Sync {
 
     /// Returns the database file in `directory`, if that is a data directory of the application.
     fn database_in(&self, directory: &Path) -> Option<PathBuf>;
+
+    /// Says how `path` relates to the application's data directories.
+    fn classify(&self, path: &Path) -> path_kind::PathKind;
 
     /// Returns the latest revision, without reading all records.
     fn latest_revision(&self, snapshot: &Snapshot) -> Option<i64>;

@@ -1,6 +1,6 @@
 //! Command-line choices about the write-ahead log (WAL) of a data directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
@@ -16,6 +16,16 @@ pub struct WalOptions {
 }
 
 impl WalOptions {
+    /// Returns the command line that runs `subcommand` on `path` with these options.
+    pub fn command(&self, subcommand: &str, path: &Path) -> String {
+        let line = format!(
+            "boltfs {subcommand} {} {}",
+            path.maybe_quote(),
+            self.typed()
+        );
+        line.trim_end().to_owned()
+    }
+
     /// Returns the options as they are typed, each followed by a space.
     pub fn typed(&self) -> String {
         let dir = self.dir.as_ref();

@@ -14,7 +14,7 @@ use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::startup::Symptom;
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::store::{copy, database};
 
@@ -34,6 +34,7 @@ pub fn directory_files(
     exclusive: bool,
     options: &Options,
 ) -> Result<DirectoryFiles> {
+    directory.refuse_deleted_files()?;
     let path = directory.database();
     let is_there = !matches!(path.try_exists(), Ok(false));
     let file = is_there
@@ -53,11 +54,7 @@ pub fn directory_files(
     if let Some(wal) = &mut wal {
         wal.snap_file = directory.newest_snap_file();
         if wal.is_in_use {
-            let what = format!(
-                "the WAL in {} is in use by etcd",
-                directory.wal().maybe_quote()
-            );
-            return Err(Failure::new(what, "Stop etcd first."));
+            return Err(directory.in_use());
         }
     }
     let received = directory

@@ -9,11 +9,12 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
+use crate::host::file::deleted;
 use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
 use crate::store::advice::unusable;
-use crate::store::file_type;
+use crate::store::directory::{self, no_permission};
 
 impl Lockable for DbFile {
     fn path(&self) -> &Path {
@@ -36,7 +37,11 @@ impl Lockable for DbFile {
 /// There is no such regular file.
 pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
     let shown = given.maybe_quote();
-    let path = given.canonicalize().map_err(|e| match e.kind() {
+    let path = given.canonicalize();
+    if path.is_err() {
+        deleted::refuse(given)?;
+    }
+    let path = path.map_err(|e| match e.kind() {
         io::ErrorKind::NotFound if given.exists() => without_path(given),
         io::ErrorKind::NotFound => Failure::new(
             format!("{shown} does not exist"),
@@ -56,15 +61,7 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
         if let Some(database) = programs::database_in(&path) {
             return Ok(database);
         }
-        let likely = ["member/snap/db", "snap/db", "db"].map(|below| given.join(below));
-        if let Some(path) = likely.iter().find(|path| path.is_file()) {
-            let next = format!("Did you mean {}?", path.maybe_quote());
-            return Err(Failure::new(format!("{shown} is a directory"), next));
-        }
-        return Err(match file_type::of_directory(&path) {
-            Some((what, next)) => Failure::new(format!("{shown} is {what}"), next),
-            None => Failure::new(format!("{shown} is a directory"), "Give a database file."),
-        });
+        return Err(directory::refusal(given, "Give a database file."));
     }
     if !kind.is_file() {
         return Err(Failure::new(
@@ -99,13 +96,6 @@ fn without_path(given: &Path) -> Failure {
     Failure::new(
         format!("{shown} is a pipe, and a database must be a file"),
         "Save its output to a file first.",
-    )
-}
-
-fn no_permission(path: &Path, what: &str) -> Failure {
-    Failure::new(
-        format!("{} cannot be {what}: permission denied", path.maybe_quote()),
-        "Run boltfs as a user with access (sudo boltfs …), or work on a copy that you own.",
     )
 }
 

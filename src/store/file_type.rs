@@ -135,13 +135,6 @@ pub fn of_directory(path: &Path) -> Option<(&'static str, String)> {
             .filter_map(|entry| entry.file_name().into_string().ok())
             .any(|name| test(&name))
     };
-    if ["member/snap", "member/wal"]
-        .iter()
-        .any(|part| path.join(part).is_dir())
-    {
-        let next = format!("See what can be saved: boltfs check {}", path.maybe_quote());
-        return Some(("an etcd data directory whose database is missing", next));
-    }
     if has(&|name| name == "data.mdb") {
         return Some((
             "the directory of an LMDB database",

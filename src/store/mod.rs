@@ -6,6 +6,7 @@ pub mod commit;
 pub mod copy;
 pub mod damage;
 pub mod database;
+pub mod directory;
 pub mod file_type;
 pub mod last_write;
 pub mod open_store;

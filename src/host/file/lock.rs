@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use os_display::Quotable;
 use rustix::fs::{Mode, OFlags, major, minor};
 
-use crate::host::failure::{Failure, Result};
+use super::deleted;
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, Holder};
 use crate::host::process::timeout;
@@ -58,7 +59,10 @@ pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
         if waited >= patience {
             match soon_free(file) {
                 Some(soon) if waited < limit.max(soon) => limit = limit.max(soon),
-                _ => return Err(in_use(file, patience)),
+                _ => {
+                    deleted::refuse(file.path())?;
+                    return Err(in_use(file, patience).with_kind(FailureKind::InUse));
+                }
             }
         }
         std::thread::sleep(RETRY);
@@ -161,12 +165,26 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
             "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
              any more. {wait}"
         )
+    } else if may_hold_deleted_wal(file.path(), &processes) {
+        format!("No WAL is next to it. {}", deleted::IF_HIDDEN)
     } else if processes.iter().any(|process| process.name == "etcd") {
         format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait} {look}")
     } else {
         format!("Stop that process first. {wait} {look}")
     };
     Failure::new(format!("{shown} is in use by {}", named(&processes)), next)
+}
+
+/// Returns true if `database` is etcd's, has no WAL segment at the default place, and the open
+/// files of its `holders` are hidden from this user.
+fn may_hold_deleted_wal(database: &Path, holders: &[Process]) -> bool {
+    let has_segment = || {
+        let entries = fs::read_dir(database.with_file_name("../wal"));
+        let mut paths = entries.into_iter().flatten().flatten().map(|e| e.path());
+        paths.any(|path| path.extension() == Some("wal".as_ref()))
+    };
+    let is_hidden = |holder: &Process| !procfs::has_visible_files(holder.pid);
+    database.ends_with("member/snap/db") && holders.iter().all(is_hidden) && !has_segment()
 }
 
 fn named(processes: &[Process]) -> String {

@@ -19,7 +19,7 @@ use nix::mount::{MntFlags, MsFlags};
 use os_display::Quotable;
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::mount::mountinfo::{self, Device, Mount};
 use crate::host::mount::mountpoint::{MountPoint, no_table};
 use crate::host::process::procfs;
@@ -172,7 +172,7 @@ fn without_mount(what: String, next: &str) -> Failure {
     let next = format!(
         "{next} Or do without a mount: boltfs ls, cat, put, mv and rm; boltfs export and apply."
     );
-    Failure::new(what, next).for_want_of_fuse()
+    Failure::new(what, next).with_kind(FailureKind::NoFuse)
 }
 
 fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {

@@ -1,6 +1,7 @@
 //! Reads `/proc` to name the processes that are in the way. All of it is best effort: processes
 //! that this user may not see are left out.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
@@ -108,6 +109,12 @@ pub(in crate::host) fn has_open(pid: u32, path: &Path) -> bool {
     descriptors(pid).into_iter().any(leads_there)
 }
 
+/// Returns true if this user may see which files the process has open.
+pub(in crate::host) fn has_visible_files(pid: u32) -> bool {
+    let is_visible = |(_, link): &(String, PathBuf)| fs::read_link(link).is_ok();
+    descriptors(pid).iter().any(is_visible)
+}
+
 /// Lists the PIDs of all other processes, in order.
 pub fn all() -> Vec<u32> {
     let Ok(entries) = fs::read_dir("/proc") else {
@@ -158,6 +165,29 @@ pub fn holders(pids: impl IntoIterator<Item = u32>, number: &str) -> Vec<Holder>
         Some(Holder { pid, path })
     };
     pids.into_iter().filter_map(holder).collect()
+}
+
+/// Lists the other processes that have taken an exclusive flock(2) on any file. A line of
+/// `/proc/locks` reads `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.
+pub(in crate::host) fn exclusive_lockers() -> BTreeSet<u32> {
+    let table = fs::read_to_string("/proc/locks").unwrap_or_default();
+    let locker = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+        [_, "FLOCK", _, "WRITE", pid, ..] => pid.parse().ok(),
+        _ => None,
+    };
+    let pids = table.lines().filter_map(locker);
+    pids.filter(|&pid| pid != std::process::id()).collect()
+}
+
+/// Returns a path to the file that the process sees at the absolute `path`.
+pub(in crate::host) fn path_in_root(pid: u32, path: &Path) -> PathBuf {
+    Path::new(&format!("/proc/{pid}/root")).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Returns true if the process is in the mount namespace of this one.
+pub(in crate::host) fn shares_mounts(pid: u32) -> bool {
+    let theirs = fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
+    theirs.is_some() && theirs == fs::read_link("/proc/self/ns/mnt").ok()
 }
 
 /// A line reads `lock: 1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`.

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::{Failure, FailureKind, Result};
 
 /// Verifies that the root file system has everything that a mount needs.
 ///
@@ -26,5 +26,5 @@ pub fn check() -> Result<()> {
         "For a chroot to ROOT: mkdir -p ROOT/proc ROOT/dev; mount -t proc proc ROOT/proc; mount \
          --bind /dev ROOT/dev. Without a mount boltfs ls, cat, put, mv and rm work.",
     );
-    Err(failure.for_want_of_fuse())
+    Err(failure.with_kind(FailureKind::NoFuse))
 }

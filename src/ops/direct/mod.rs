@@ -95,8 +95,8 @@ impl Source {
 
     fn find(&self) -> Result<PathBuf> {
         if self.database.is_dir() && programs::database_in(&self.database).is_none() {
-            return Err(Failure::new(
-                format!("{} is a directory", self.database.maybe_quote()),
+            return Err(crate::store::directory::refusal(
+                &self.database,
                 "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
             ));
         }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::report::MembersReport;
+use super::report::{MembersReport, Verdict};
 use super::text::{records_line, wal_line};
 use crate::view::visible;
 
@@ -23,6 +23,10 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
             "database_revision": directory.revision,
             "verdict": directory.verdict.word(),
             "reasons": directory.verdict.reasons(),
+            "failure": match &directory.verdict {
+                Verdict::Unchecked(failure) => Some(failure.kind().name()),
+                Verdict::Sound | Verdict::Damaged(_) => None,
+            },
         })
     });
     let wals = comparison.wals.iter().map(|found| {

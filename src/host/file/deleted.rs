@@ -1,0 +1,204 @@
+//! Finds the files that a running etcd still has open after they were deleted, and says how to save
+//! them. The kernel frees such a file when etcd exits, so "stop etcd" would destroy the last copy.
+//!
+//! The advice stops the process with SIGSTOP, copies the files back, and kills it. The result is
+//! the data directory that a crash at the SIGSTOP would have left: it has every acknowledged write.
+//! A graceful shutdown would write to the deleted files after the copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::process::{procfs, timeout};
+use crate::view::plural;
+
+/// The end of the path of etcd's database.
+const DATABASE: &str = "snap/db";
+/// The number of components in `default/member/snap/db`, the path of the database below Debian's
+/// `/var/lib/etcd`.
+const MAX_DEPTH: usize = 4;
+/// Time limit of the search. Reading `/proc` can block on a process.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The advice if files of a running etcd are missing, and its process cannot be examined.
+pub const IF_HIDDEN: &str = "If that was deleted, do not stop etcd, which has the last copy open: \
+                             run boltfs check as root on the host, outside of any container.";
+
+/// Refuses to go on if a running etcd holds a deleted database or WAL segment. `given` is its
+/// database, its `member`, its data directory or the parent of that, and need not exist any more.
+///
+/// # Errors
+/// There are such files. The message has the command that saves them.
+pub fn refuse(given: &Path) -> Result<()> {
+    let Some(place) = Place::of(given) else {
+        return Ok(());
+    };
+    let search = move || {
+        let mut writers = procfs::exclusive_lockers().into_iter();
+        writers.find_map(|pid| Rescue::of(pid, &place))
+    };
+    match timeout::within(PATIENCE, search).flatten() {
+        Some(rescue) => Err(rescue.failure()),
+        None => Ok(()),
+    }
+}
+
+/// A path that need not exist.
+struct Place {
+    /// The nearest ancestor that exists, without symbolic links.
+    existing: PathBuf,
+    /// The components below that ancestor.
+    missing: PathBuf,
+}
+
+impl Place {
+    fn of(given: &Path) -> Option<Place> {
+        let given = std::path::absolute(given).ok()?;
+        given.ancestors().find_map(|ancestor| {
+            Some(Place {
+                existing: ancestor.canonicalize().ok()?,
+                missing: given.strip_prefix(ancestor).ok()?.to_owned(),
+            })
+        })
+    }
+
+    /// Returns the path at which the process `pid` sees `existing`, if its `database` lies at this
+    /// place. A container can have the directory at another path, or another directory at this one.
+    fn seen_by<'d>(&self, pid: u32, database: &'d Path) -> Option<&'d Path> {
+        let own = fs::metadata(&self.existing).ok()?;
+        let is_same = |path: &Path| match fs::metadata(procfs::path_in_root(pid, path)) {
+            Ok(theirs) if (theirs.dev(), theirs.ino()) == (own.dev(), own.ino()) => true,
+            // The directory that is mounted into the container was deleted, and perhaps made anew.
+            _ => path == self.existing && !self.is_reachable(pid, path),
+        };
+        database.ancestors().find(|&ancestor| {
+            let below = database.strip_prefix(ancestor.join(&self.missing));
+            below.is_ok_and(|below| below.components().count() <= MAX_DEPTH) && is_same(ancestor)
+        })
+    }
+
+    /// Returns true if the process has a directory of its own at this place, below `ancestor`.
+    fn is_reachable(&self, pid: u32, ancestor: &Path) -> bool {
+        let theirs = procfs::path_in_root(pid, &ancestor.join(&self.missing));
+        fs::metadata(theirs).is_ok_and(|theirs| theirs.nlink() > 0)
+    }
+}
+
+/// A file that a process has open.
+struct OpenFile {
+    /// The entry in `/proc/PID/fd`.
+    descriptor: PathBuf,
+    /// The path in the mount namespace of the process.
+    path: PathBuf,
+    is_deleted: bool,
+}
+
+fn open_files(pid: u32) -> Vec<OpenFile> {
+    let open_file = |(_, descriptor): (String, PathBuf)| {
+        let target = fs::read_link(&descriptor).ok()?;
+        let bytes = target.as_os_str().as_bytes();
+        let deleted = bytes.strip_suffix(b" (deleted)");
+        Some(OpenFile {
+            path: OsStr::from_bytes(deleted.unwrap_or(bytes)).into(),
+            is_deleted: deleted.is_some(),
+            descriptor,
+        })
+    };
+    let descriptors = procfs::descriptors(pid).into_iter();
+    descriptors.filter_map(open_file).collect()
+}
+
+/// The deleted files of one etcd.
+struct Rescue {
+    pid: u32,
+    /// The path of the database as boltfs sees it.
+    database: PathBuf,
+    /// For each deleted file, the path to put it back at, and its entry in `/proc/PID/fd`.
+    files: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl Rescue {
+    /// Returns `None` unless the process is the etcd of `place`, and has deleted files open.
+    fn of(pid: u32, place: &Place) -> Option<Rescue> {
+        // A mount daemon rescues its database itself. k3s has etcd in a process of another name.
+        if procfs::name(pid) == "boltfs" {
+            return None;
+        }
+        let open = open_files(pid);
+        let mut databases = open.iter().filter(|file| file.path.ends_with(DATABASE));
+        let (database, seen) =
+            databases.find_map(|file| Some((&file.path, place.seen_by(pid, &file.path)?)))?;
+        let own_path = |theirs: &Path| match theirs.strip_prefix(seen) {
+            Ok(below) => place.existing.join(below).components().collect(),
+            Err(_) if procfs::shares_mounts(pid) => theirs.to_owned(),
+            Err(_) => procfs::path_in_root(pid, theirs),
+        };
+        let is_needed = |file: &&OpenFile| {
+            file.path == *database || file.path.extension() == Some("wal".as_ref())
+        };
+        let deleted = open.iter().filter(|file| file.is_deleted).filter(is_needed);
+        let files = deleted.map(|file| (own_path(&file.path), file.descriptor.clone()));
+        let rescue = Rescue {
+            pid,
+            database: own_path(database),
+            files: files.collect(),
+        };
+        (!rescue.files.is_empty()).then_some(rescue)
+    }
+
+    fn failure(&self) -> Failure {
+        let has_database = self.files.contains_key(&self.database);
+        let segments = self.files.len() - usize::from(has_database);
+        let database = has_database.then(|| "the database".to_owned());
+        let wal = (segments > 0).then(|| plural::count(segments as u64, "WAL segment"));
+        let deleted = Vec::from_iter(database.into_iter().chain(wal)).join(" and ");
+        let member = self.database.ancestors().nth(2).unwrap_or(&self.database);
+        let what = format!(
+            "{} has lost {deleted}: deleted, but still in use by {} (pid {})",
+            member.maybe_quote(),
+            procfs::name(self.pid),
+            self.pid
+        );
+        let next = format!(
+            "Do NOT stop or restart etcd: that destroys the last copy. This command pauses etcd, \
+             copies the files back, and ends etcd without losing a write. Then run boltfs check on \
+             the data directory, and start etcd.\n    {}",
+            self.steps().join(" && ")
+        );
+        Failure::new(what, next).with_kind(FailureKind::DeletedWhileInUse)
+    }
+
+    /// Returns the shell commands that put the files back. If one fails, etcd stays paused.
+    fn steps(&self) -> Vec<String> {
+        let pid = self.pid;
+        let mut steps = vec![format!("kill -STOP {pid}")];
+        let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));
+        let missing: BTreeSet<_> = parents.filter(|parent| !parent.exists()).collect();
+        let owner = self.files.values().find_map(|file| fs::metadata(file).ok());
+        if let Some(owner) = owner.filter(|_| !missing.is_empty()) {
+            let missing = missing.iter().map(|path| path.maybe_quote().to_string());
+            steps.push(format!(
+                "install -d -m 700 -o {} -g {} {}",
+                owner.uid(),
+                owner.gid(),
+                Vec::from_iter(missing).join(" ")
+            ));
+        }
+        for (path, descriptor) in &self.files {
+            let shown = path.maybe_quote();
+            if path.exists() {
+                steps.push(format!("mv {shown} {shown}.replaced-{pid}"));
+            }
+            steps.push(format!("cp -p {} {shown}", descriptor.maybe_quote()));
+        }
+        steps.push(format!("sync && kill -KILL {pid}"));
+        steps
+    }
+}

@@ -1,0 +1,64 @@
+//! Explains why a directory that was given as a database cannot be opened.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::file_type;
+use crate::host::failure::{Failure, FailureKind};
+use crate::host::file::deleted;
+use crate::keyspace::path_kind::PathKind;
+use crate::programs;
+
+/// Returns the failure for the directory `given`, in which no database was found. `otherwise` is
+/// the advice for a directory that boltfs knows nothing about.
+pub fn refusal(given: &Path, otherwise: &str) -> Failure {
+    // `member` may be a link to another disk.
+    let running = deleted::refuse(given).and_then(|()| deleted::refuse(&given.join("member")));
+    if let Err(failure) = running {
+        return failure;
+    }
+    let shown = given.maybe_quote();
+    let likely = ["snap/db", "db"].map(|below| given.join(below));
+    let likely = likely.iter().find(|path| path.is_file());
+    match (programs::classify(given), likely) {
+        (PathKind::Denied, _) => no_permission(given, "read"),
+        (PathKind::DataDir, _) => Failure::new(
+            format!("{shown} is an etcd data directory whose database is missing"),
+            format!("See what can be saved: boltfs check {shown}"),
+        ),
+        (_, Some(path)) => Failure::new(
+            format!("{shown} is a directory"),
+            format!("Did you mean {}?", path.maybe_quote()),
+        ),
+        (PathKind::Parent(children), None) => parent_of_data_dirs(given, &children),
+        (PathKind::Directory | PathKind::NoDirectory, None) => {
+            match file_type::of_directory(given) {
+                Some((what, next)) => Failure::new(format!("{shown} is {what}"), next),
+                None => Failure::new(format!("{shown} is a directory"), otherwise),
+            }
+        }
+    }
+}
+
+/// Returns the failure for `given`, which contains the data directories `children`.
+pub fn parent_of_data_dirs(given: &Path, children: &[PathBuf]) -> Failure {
+    const SHOWN: usize = 5;
+    let names = children.iter().take(SHOWN);
+    let names = Vec::from_iter(names.map(|child| child.maybe_quote().to_string())).join(", ");
+    let next = match children {
+        [_] => format!("Give the data directory in it: {names}"),
+        _ => format!("Give one of the data directories in it, such as: {names}"),
+    };
+    let shown = given.maybe_quote();
+    Failure::new(format!("{shown} is not an etcd data directory"), next)
+}
+
+/// Returns the failure for a `path` that the user may not access. `how` completes "cannot be".
+pub fn no_permission(path: &Path, how: &str) -> Failure {
+    Failure::new(
+        format!("{} cannot be {how}: permission denied", path.maybe_quote()),
+        "Run boltfs as a user with access (sudo boltfs …), or work on a copy that you own.",
+    )
+    .with_kind(FailureKind::PermissionDenied)
+}
