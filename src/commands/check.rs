@@ -3,6 +3,7 @@
 mod directory;
 mod json;
 mod members;
+mod start;
 
 use std::path::{Path, PathBuf};
 
@@ -101,12 +102,14 @@ impl CheckArgs {
                 "Stop that program, and check again.",
             ));
         }
-        let etcd = EtcdReport::of(&snapshot, &keys).unwrap_or_default();
+        let mut etcd = EtcdReport::of(&snapshot, &keys).unwrap_or_default();
         let mut advice = advice(path, &snapshot, &report);
         // Damaged pages crash etcd whatever its records hold, so advice on records would mislead.
         if report.findings.count(Severity::Error) == 0 {
-            let starts = directory.as_ref().map(|verdict| verdict.start(path));
-            advice.extend(etcd.advice(path).or(starts));
+            match directory.as_ref().and_then(|found| found.start.as_ref()) {
+                Some(start) => advice.extend(start.conclude(&mut etcd)),
+                None => advice.extend(etcd.advice(path)),
+            }
         }
         print(&match self.json {
             true => {

@@ -5,7 +5,7 @@
 //! second exchange. Between the two, [`GUARD`] keeps etcd from replaying the old WAL over the new
 //! database.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{
     DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
@@ -16,6 +16,7 @@ use jiff::ZonedDateTime;
 use os_display::Quotable;
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 
+use super::access::EtcdUser;
 use super::layout::Layout;
 use super::waiters;
 use super::wal_files::GUARD;
@@ -133,7 +134,11 @@ impl NewMember {
         let (member, wal) = (&self.member, &self.wal);
         let (old, old_snap) = (&member.place, member.place.join("snap"));
         let parent = fs::metadata(old).or_else(|_| fs::metadata(parent_of(old)))?;
-        let owner = (parent.uid(), parent.gid());
+        let owner = Owner {
+            etcd: EtcdUser::of(old),
+            directory: parent,
+        };
+        let owner = &owner;
         let snap = member.path.join("snap");
         let (old_wal, new_wal) = match wal {
             Some(wal) => (wal.place.clone(), wal.path.clone()),
@@ -278,17 +283,32 @@ fn any_file(directory: &Path, extension: &str) -> Option<PathBuf> {
     paths.find(|path| path.extension() == Some(extension.as_ref()) && path.is_file())
 }
 
-/// Gives `file` the owner and mode of `model`, or only `owner` if there is no model, and syncs it.
-fn inherit(file: &File, model: Option<&Path>, owner: (u32, u32)) -> io::Result<()> {
-    let model = model.and_then(|model| fs::metadata(model).ok());
-    let (user, group) = model.as_ref().map_or(owner, |m| (m.uid(), m.gid()));
+/// The owner of a new file that has no model, or a model that etcd cannot open.
+struct Owner {
+    etcd: Option<EtcdUser>,
+    /// The old `member`, or else the data directory.
+    directory: Metadata,
+}
+
+/// Gives `file` the owner and mode of `model` as far as etcd can then open it, and syncs it.
+fn inherit(file: &File, model: Option<&Path>, owner: &Owner) -> io::Result<()> {
+    let metadata = model.and_then(|model| fs::metadata(model).ok());
+    let is_usable = |etcd: EtcdUser| metadata.is_some() && model.is_some_and(|m| etcd.can_open(m));
+    let (user, group) = match owner.etcd {
+        Some(etcd) if !is_usable(etcd) => (etcd.uid, etcd.gid),
+        _ => {
+            let like = metadata.as_ref().unwrap_or(&owner.directory);
+            (like.uid(), like.gid())
+        }
+    };
     let now = file.metadata()?;
     if (now.uid(), now.gid()) != (user, group) {
         fchown(file, Some(user), Some(group))?;
     }
-    if let Some(model) = model {
+    if let Some(model) = metadata {
         // etcd must be able to write, whatever protected the damaged file.
-        file.set_permissions(Permissions::from_mode(model.mode() & 0o3777 | 0o600))?;
+        let needed = if now.is_dir() { 0o700 } else { 0o600 };
+        file.set_permissions(Permissions::from_mode(model.mode() & 0o3777 | needed))?;
     }
     file.sync_all()
 }

@@ -1,6 +1,7 @@
 //! etcd's data directory: the WAL next to the database, the replacement of `member` by a commit or
 //! a restore, and the key files of encrypted objects.
 
+pub mod access;
 pub mod broken_segment;
 mod commit;
 pub mod diagnosis;
@@ -10,6 +11,7 @@ pub mod layer;
 pub mod layout;
 pub mod member;
 pub mod notices;
+pub mod outlook;
 pub mod recovered;
 pub mod recovery;
 pub mod replay;

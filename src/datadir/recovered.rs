@@ -1,6 +1,7 @@
 //! The state that was recovered from a damaged data directory, and its description for the user.
 
 use crate::bolt::{DbFile, Snapshot};
+use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
 use crate::etcd::rebuild::report::Report;
 use crate::view::plural;
@@ -30,13 +31,7 @@ impl Recovered {
     /// The directory's own member can be a learner, or have been removed.
     pub fn other_members(&self) -> usize {
         let members = Cluster::read(&self.snapshot).members;
-        let started = members
-            .iter()
-            .filter(|member| !member.is_learner && !member.name.is_empty());
-        match self.member_id {
-            0 => started.count().saturating_sub(1),
-            own => started.filter(|member| member.id != own).count(),
-        }
+        Peers::of(&members, self.member_id).possibly_ahead()
     }
 
     /// Describes the source, the origin of the keys and everything that is not proved, with at most

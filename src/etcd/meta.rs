@@ -95,7 +95,7 @@ pub enum AlarmKind {
 
 impl AlarmKind {
     /// Converts from the protobuf enum value.
-    pub(super) fn of(number: u64) -> AlarmKind {
+    pub fn of(number: u64) -> AlarmKind {
         match number {
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,

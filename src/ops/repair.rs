@@ -12,6 +12,7 @@ use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::meta::Cluster;
 use crate::etcd::rebuild::report::Unproved;
 use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Access, Options, WalMode, verify_etcd};
@@ -64,7 +65,7 @@ impl DirectoryRepair {
         let diagnosis = files.diagnose(&mut wal, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
-            return self.refuse_unused_snapshot(&files).map(|()| None);
+            return self.finish_undamaged(&files).map(|()| None);
         }
         self.refuse_existing_output()?;
         if let Some(discarded) = diagnosis.discarded.as_ref().filter(|_| !self.force) {
@@ -122,6 +123,17 @@ impl DirectoryRepair {
             message,
             is_exact,
         }))
+    }
+
+    /// Corrects the owners of a directory that needs no new `member`.
+    fn finish_undamaged(&self, files: &DirectoryFiles) -> Result<()> {
+        self.refuse_unused_snapshot(files)?;
+        if self.output.is_none()
+            && let Some(note) = files.directory.repair_access(self.dry_run)?
+        {
+            say(&note);
+        }
+        Ok(())
     }
 
     fn refuse_existing_output(&self) -> Result<()> {

@@ -5,9 +5,11 @@ use std::path::Path;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
+use super::start::Start;
 use crate::bolt::Snapshot;
 use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::outlook::Outlook;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::read::Wal;
@@ -33,6 +35,8 @@ pub struct Verdict {
     pub database: Option<Snapshot>,
     /// The description of the state that a repair would write, and the command for it.
     pub advice: Vec<String>,
+    /// The conditions under which etcd serves, if there is no fault.
+    pub start: Option<Start>,
 }
 
 impl Verdict {
@@ -62,8 +66,11 @@ impl Verdict {
         let diagnosis = files.diagnose(wal, &progress);
         let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
         if diagnosis.faults.is_empty() {
+            let outlook = |database| Outlook::of(&files.directory, database, wal);
+            let outlook = database.as_ref().map(outlook);
             return Ok(Verdict {
                 is_exact: true,
+                start: outlook.map(|outlook| Start::new(path, &options.wal, outlook)),
                 database,
                 ..Verdict::default()
             });
@@ -74,6 +81,7 @@ impl Verdict {
                 database,
                 faults: diagnosis.faults,
                 advice: vec![discarded.advice],
+                start: None,
             });
         }
         let recovery = RecoveryOptions {
@@ -108,17 +116,13 @@ impl Verdict {
             database,
             faults: diagnosis.faults.clone(),
             advice,
+            start: None,
         })
     }
 
     /// Returns true if etcd starts with the right keys.
     pub fn is_sound(&self) -> bool {
         self.faults.is_empty()
-    }
-
-    /// Describes etcd's start from a sound directory.
-    pub fn start(&self, path: &Path) -> String {
-        format!("etcd will start from {}.", path.maybe_quote())
     }
 
     /// Prints the verdict on a damaged directory.
@@ -180,5 +184,8 @@ impl Verdict {
             "prediction": self.prediction(path),
             "repair_is_exact": self.is_exact,
         });
+        if let Some(start) = &self.start {
+            start.add_to(result);
+        }
     }
 }

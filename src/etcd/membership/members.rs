@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 use sha1::{Digest, Sha1};
 
+use super::peers::Peers;
 use crate::codec::go_json::push_escaped;
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::buckets::Buckets;
@@ -139,8 +140,12 @@ impl Membership {
 
     /// Returns true if the member with this ID forms a quorum on its own.
     pub fn is_only_voter(&self, id: u64) -> bool {
-        let voters = self.iter().filter(|member| !member.is_learner);
-        voters.map(|member| member.id).eq([id])
+        id != 0 && Peers::of(self.iter(), id).needed_for_quorum() == 0
+    }
+
+    /// Returns true if the cluster has removed the member with this ID.
+    pub fn has_removed(&self, id: u64) -> bool {
+        self.removed.contains(&id)
     }
 
     /// Takes the names and client URLs of the members that have a name in `other`.

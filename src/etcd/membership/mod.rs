@@ -5,5 +5,6 @@ pub mod compare;
 pub mod force_new_cluster;
 pub mod members;
 pub mod new_cluster;
+pub mod peers;
 pub mod v2keys;
 pub mod v2store;

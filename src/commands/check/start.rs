@@ -1,0 +1,183 @@
+//! The verdict of `boltfs check` on a data directory whose data is undamaged: whether etcd starts,
+//! and what it needs to serve requests.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use crate::bolt::check::Severity;
+use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
+use crate::datadir::access::Inaccessible;
+use crate::datadir::outlook::Outlook;
+use crate::etcd::meta::{Alarm, AlarmKind, Member};
+use crate::keyspace::wal::WalOptions;
+use crate::view::visible::line;
+
+/// The outlook of a data directory, in words.
+pub struct Start {
+    path: PathBuf,
+    wal: WalOptions,
+    outlook: Outlook,
+}
+
+impl Start {
+    /// `path` and `wal` are the arguments of `check`, which the printed commands repeat.
+    pub fn new(path: &Path, wal: &WalOptions, outlook: Outlook) -> Start {
+        Start {
+            path: path.to_owned(),
+            wal: wal.clone(),
+            outlook,
+        }
+    }
+
+    /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
+    /// steps, with those for etcd's records.
+    pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
+        let on_records = report.advice(&self.path);
+        let has_bad_records = report.errors > 0;
+        let errors = self.errors();
+        report.errors += errors.len() as u64;
+        let findings = errors.into_iter().map(|text| EtcdFinding {
+            severity: Severity::Error,
+            place: None,
+            text,
+        });
+        report.findings.extend(findings);
+        if let Some(failure) = self.failure() {
+            return Vec::from_iter(
+                on_records
+                    .filter(|_| has_bad_records)
+                    .into_iter()
+                    .chain(failure),
+            );
+        }
+        let shown = self.path.maybe_quote();
+        let starts = on_records.unwrap_or(format!("etcd will start from {shown}."));
+        let conditions = self.quorum().into_iter().chain(self.alarms());
+        Vec::from_iter([starts].into_iter().chain(conditions))
+    }
+
+    /// Adds the facts to the object `data_directory` of the JSON `result`.
+    pub fn add_to(&self, result: &mut Value) {
+        let Outlook { alarms, peers, .. } = &self.outlook;
+        let alarms = alarms.iter().map(|alarm| {
+            let member = format!("{:x}", alarm.member);
+            json!({"type": alarm.kind.to_string(), "member_id": member})
+        });
+        let voters = peers.voters().map(|peer| {
+            json!({"member_id": format!("{:x}", peer.id), "name": peer.name,
+                "peer_urls": peer.peer_urls})
+        });
+        let directory = &mut result["data_directory"];
+        directory["alarms"] = alarms.collect();
+        directory["voting_peers"] = voters.collect();
+        directory["peers_needed"] = json!(peers.needed_for_quorum());
+        if let Some([prediction, _]) = self.failure() {
+            directory["is_sound"] = json!(false);
+            directory["prediction"] = json!(prediction);
+        }
+    }
+
+    fn errors(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        if let Some(Inaccessible { user, paths }) = &self.outlook.inaccessible {
+            errors.extend(paths.iter().map(|path| {
+                let path = path.maybe_quote();
+                format!(
+                    "the owner of the data directory (UID {}) cannot open {path}",
+                    user.uid
+                )
+            }));
+        }
+        if self.outlook.is_removed {
+            errors.push("this member was removed from its cluster".to_owned());
+        }
+        errors
+    }
+
+    /// Returns the prediction and the next step, if etcd cannot serve from the directory.
+    fn failure(&self) -> Option<[String; 2]> {
+        let shown = self.path.maybe_quote();
+        if self.outlook.is_removed {
+            return Some([
+                format!("etcd will not serve from {shown}: a removed member cannot rejoin."),
+                "To join again, move the data directory away, and run etcdctl member add on a \
+                 current member."
+                    .to_owned(),
+            ]);
+        }
+        self.outlook.inaccessible.as_ref().map(|_| {
+            [
+                format!(
+                    "etcd will not start from {shown}, unless it runs as root: \"permission \
+                     denied\" or \"error listing data dir\"."
+                ),
+                format!(
+                    "No data is damaged. To correct owners and modes, run as root: {}",
+                    self.wal.command("repair", &self.path)
+                ),
+            ]
+        })
+    }
+
+    fn quorum(&self) -> Option<String> {
+        let peers = &self.outlook.peers;
+        let needed = peers.needed_for_quorum();
+        let voters = Vec::from_iter(peers.voters().map(described));
+        // A member that has just joined does not know the others yet.
+        (needed > 0 && !voters.is_empty()).then(|| {
+            format!(
+                "It serves requests only with quorum, for which it needs {needed} of these peers: \
+                 {}.",
+                voters.join(", ")
+            )
+        })
+    }
+
+    /// Describes one alarm. CORRUPT comes first: `boltfs etcd compact` does not cure it.
+    fn alarms(&self) -> Vec<String> {
+        let alarms = &self.outlook.alarms;
+        let Some(first) = alarms.first() else {
+            return Vec::new();
+        };
+        let mut kinds = Vec::from_iter(alarms.iter().map(|alarm| alarm.kind.to_string()));
+        kinds.sort_unstable();
+        kinds.dedup();
+        let worst = alarms.iter().find(|alarm| alarm.kind != AlarmKind::NoSpace);
+        vec![
+            format!(
+                "It refuses writes, because an alarm is active: {}.",
+                kinds.join(", ")
+            ),
+            self.cure(worst.unwrap_or(first)),
+        ]
+    }
+
+    fn cure(&self, alarm: &Alarm) -> String {
+        const DISARM: &str = "etcdctl alarm disarm";
+        let compact = self.wal.command("etcd compact", &self.path);
+        match (alarm.kind, self.outlook.peers.others.is_empty()) {
+            (AlarmKind::NoSpace, true) => format!("To free space and clear the alarm: {compact}"),
+            (AlarmKind::NoSpace, false) => format!(
+                "Free space on each member, start them, and run {DISARM}. On this member: {compact}"
+            ),
+            (AlarmKind::Corrupt, false) => format!(
+                "Replace the member whose data differs (the alarm names {:x}), and run {DISARM}. \
+                 To find that member: boltfs check DIR1 DIR2 …",
+                alarm.member
+            ),
+            _ => format!("If the keys are right, start etcd and run: {DISARM}"),
+        }
+    }
+}
+
+/// Returns the name and the peer URLs of a member; its ID if it has never started.
+fn described(member: &Member) -> String {
+    let urls = member.peer_urls.join(",");
+    let text = match &member.name[..] {
+        "" => format!("{:x} ({urls})", member.id),
+        name => format!("{name} ({urls})"),
+    };
+    line(&text).into_owned()
+}

@@ -1,0 +1,202 @@
+//! The user that etcd runs as, and the files of a data directory that this user cannot open.
+//!
+//! A data directory does not record etcd's user, so the owner of the directory stands for it.
+
+use std::fs::{self, File, Metadata, Permissions};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+use rustix::fs::{Mode, OFlags, openat};
+
+use crate::etcd::directory::{DEBIAN_NAME, DataDir};
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::host::file::xattr::{self, POSIX_ACL};
+use crate::view::plural;
+
+/// The UIDs of people, as opposed to system accounts: `UID_MIN` to `UID_MAX` of login.defs(5).
+const PEOPLE: Range<u32> = 1000..60001;
+
+/// The account that etcd runs as, if that is not root.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EtcdUser {
+    /// The user ID.
+    pub uid: u32,
+    /// The group ID.
+    pub gid: u32,
+}
+
+impl EtcdUser {
+    /// Finds the user of the directory `member`, which need not exist. Returns `None` for root.
+    ///
+    /// A restore or a copy by root makes all of `member` root's, or all of Debian's `default`. The
+    /// directory around it then shows the user, if that is a system account. Around a `member` of
+    /// root, a person's directory is usually the volume of a container in which etcd is root.
+    pub fn of(member: &Path) -> Option<EtcdUser> {
+        let owner = |path: &Path| {
+            let metadata = fs::metadata(path).ok()?;
+            let (uid, gid) = (metadata.uid(), metadata.gid());
+            (uid != 0).then_some(EtcdUser { uid, gid })
+        };
+        let root = member.parent();
+        let debian = root.filter(|root| root.ends_with(DEBIAN_NAME));
+        let around = root.into_iter().chain(debian.and_then(Path::parent));
+        let mut around = around.filter_map(owner);
+        owner(member).or_else(|| around.find(|user| !PEOPLE.contains(&user.uid)))
+    }
+
+    /// Returns true unless the owner and mode of `path` keep this user from using it as etcd does.
+    pub fn can_open(self, path: &Path) -> bool {
+        let Ok(metadata) = fs::metadata(path) else {
+            return true;
+        };
+        let needed = needed_bits(path, &metadata);
+        let allows = |shift: u32| metadata.mode() >> shift & needed == needed;
+        if metadata.uid() == self.uid {
+            return allows(6);
+        }
+        // The supplementary groups of the service are unknown, and can include any but root's.
+        let may_be_in_group = metadata.gid() == self.gid || metadata.gid() != 0;
+        allows(0) || allows(3) && (may_be_in_group || has_acl(path))
+    }
+}
+
+/// Returns the permissions that etcd needs, as the three bits `rwx`.
+fn needed_bits(path: &Path, metadata: &Metadata) -> u32 {
+    if metadata.is_dir() {
+        0o7
+    } else if path.extension() == Some("snap".as_ref()) {
+        0o4
+    } else {
+        0o6
+    }
+}
+
+fn has_acl(path: &Path) -> bool {
+    File::open(path).is_ok_and(|file| matches!(xattr::read(&file, POSIX_ACL), Ok(Some(_))))
+}
+
+/// The files and directories that etcd's user cannot open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Inaccessible {
+    /// etcd's user.
+    pub user: EtcdUser,
+    /// The paths, each directory before its files. Never empty.
+    pub paths: Vec<PathBuf>,
+}
+
+impl Inaccessible {
+    /// Examines everything in `directory` that etcd opens at its start.
+    pub fn find(directory: &DataDir) -> Option<Inaccessible> {
+        let user = EtcdUser::of(directory.member())?;
+        let mut paths = opened_by_etcd(directory);
+        paths.retain(|path| !user.can_open(path));
+        (!paths.is_empty()).then_some(Inaccessible { user, paths })
+    }
+
+    /// Gives the paths to etcd's user, with the permissions that etcd needs.
+    ///
+    /// # Errors
+    /// Some paths are unchanged. The message has the command for them.
+    fn give_to_user(&self) -> Result<()> {
+        let failed = |path: &PathBuf| Some((path.clone(), self.give(path).err()?));
+        let (left, errors): (Vec<_>, Vec<_>) = self.paths.iter().filter_map(failed).unzip();
+        let (Some(first), Some(error)) = (left.first(), errors.first()) else {
+            return Ok(());
+        };
+        let EtcdUser { uid, gid } = self.user;
+        let all = Vec::from_iter(left.iter().map(|path| path.maybe_quote().to_string())).join(" ");
+        let what = format!(
+            "etcd's user (UID {uid}) cannot open {}, and boltfs cannot change that for {}: {error}",
+            plural::count(left.len() as u64, "file"),
+            first.maybe_quote()
+        );
+        let next = format!(
+            "If these are etcd's files, run as root: chown {uid}:{gid} {all} && chmod u+rwX {all}"
+        );
+        Err(Failure::new(what, next).with_kind(FailureKind::PermissionDenied))
+    }
+
+    /// etcd's user can create links in the directory, and root runs the repair. So no file is
+    /// changed that a symbolic link leads to, or that has another name.
+    fn give(&self, path: &Path) -> io::Result<()> {
+        let file = open_without_links(path)?;
+        let metadata = file.metadata()?;
+        if !metadata.is_dir() && metadata.nlink() > 1 {
+            return Err(io::Error::other("the file has hard links"));
+        }
+        if metadata.uid() != self.user.uid {
+            fchown(&file, Some(self.user.uid), Some(self.user.gid))?;
+        }
+        let mode = metadata.mode() & 0o3777 | needed_bits(path, &metadata) << 6;
+        file.set_permissions(Permissions::from_mode(mode))?;
+        file.sync_all()
+    }
+}
+
+impl DataDir {
+    /// Gives etcd's user the files that it cannot open; with `dry_run`, only looks for them.
+    /// Returns a note, if there are any.
+    ///
+    /// # Errors
+    /// Some files are unchanged. The message has the command for them.
+    pub fn repair_access(&self, dry_run: bool) -> Result<Option<String>> {
+        let Some(found) = Inaccessible::find(self) else {
+            return Ok(None);
+        };
+        let done = if dry_run {
+            "dry run: would correct"
+        } else {
+            found.give_to_user()?;
+            "corrected"
+        };
+        Ok(Some(format!(
+            "{done} the owner and mode of {} that etcd's user (UID {}) could not open",
+            plural::count(found.paths.len() as u64, "file"),
+            found.user.uid
+        )))
+    }
+}
+
+fn open_without_links(path: &Path) -> io::Result<File> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let mut file = File::open("/")?;
+    for component in path.components() {
+        file = openat(&file, component.as_os_str(), flags, Mode::empty())?.into();
+    }
+    Ok(file)
+}
+
+fn opened_by_etcd(directory: &DataDir) -> Vec<PathBuf> {
+    let entries = |directory: &Path| {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+        paths.sort_unstable();
+        paths
+    };
+    let (root, member) = (directory.root(), directory.member());
+    // `member` may have been copied into a directory that has other purposes.
+    let is_etcds = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+        name.starts_with(b"member") || name == b"lost+found"
+    };
+    let root = (root != member && entries(root).iter().all(is_etcds)).then(|| root.to_owned());
+    // Only the links that the user has typed as --wal-dir are resolved.
+    let wal = match directory.wal().canonicalize() {
+        Ok(resolved) if !directory.wal().starts_with(member) => resolved,
+        _ => directory.wal().to_owned(),
+    };
+    let is_opened = |path: &PathBuf| {
+        let extension = path.extension().unwrap_or_default();
+        path.is_file()
+            && (path.ends_with("db") || ["db", "snap", "wal"].iter().any(|e| extension == *e))
+    };
+    let mut paths = Vec::from_iter(root.into_iter().chain([member.to_owned()]));
+    for part in [directory.snap(), wal] {
+        let files = entries(&part).into_iter().filter(is_opened);
+        paths.extend([part].into_iter().chain(files));
+    }
+    paths
+}

@@ -1,0 +1,56 @@
+//! The obstacles that etcd meets although its data is undamaged: file permissions, alarms, and the
+//! peers that it needs for quorum.
+
+use super::access::Inaccessible;
+use crate::bolt::Snapshot;
+use crate::etcd::directory::DataDir;
+use crate::etcd::membership::members::raft;
+use crate::etcd::membership::peers::Peers;
+use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
+use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
+
+/// The conditions under which etcd serves from an undamaged data directory.
+#[derive(Debug, Clone)]
+pub struct Outlook {
+    /// The files that etcd's user cannot open.
+    pub inaccessible: Option<Inaccessible>,
+    /// The alarms that are active after the replay of the WAL.
+    pub alarms: Vec<Alarm>,
+    /// The members at the committed index.
+    pub peers: Peers,
+    /// The cluster has removed this member.
+    pub is_removed: bool,
+}
+
+impl Outlook {
+    /// Examines `directory`, from whose `database` and `wal` etcd starts.
+    pub fn of(directory: &DataDir, database: &Snapshot, wal: &Wal<'_>) -> Outlook {
+        let cluster = Cluster::read(database);
+        let applied = cluster.consistent_index.unwrap_or(0);
+        let members = raft::membership(&cluster, wal, wal.hard_state.commit.max(applied));
+        let own = wal.metadata.member;
+        Outlook {
+            inaccessible: Inaccessible::find(directory),
+            alarms: alarms_after_replay(cluster.alarms, wal, applied),
+            peers: Peers::of(members.iter(), own),
+            is_removed: members.has_removed(own),
+        }
+    }
+}
+
+/// etcd may have been killed before its database stored that an alarm was raised or disarmed.
+fn alarms_after_replay(mut alarms: Vec<Alarm>, wal: &Wal<'_>, applied: u64) -> Vec<Alarm> {
+    for entry in wal.after(applied) {
+        if let EntryData::Request(data) = entry.content
+            && let Ok(Request::Alarm { on, member, kind }) = Request::read(data)
+        {
+            let kind = AlarmKind::of(kind);
+            let alarm = Alarm { member, kind };
+            alarms.retain(|active| *active != alarm);
+            alarms.extend(on.then_some(alarm));
+        }
+    }
+    alarms
+}

@@ -1,0 +1,48 @@
+//! The other members of a cluster, as one member sees them.
+
+use crate::etcd::meta::Member;
+
+/// The members of a cluster other than the one whose data directory is examined.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Peers {
+    /// The member itself; `None` if it has been removed.
+    pub own: Option<Member>,
+    /// The other members, with learners and those that have never started.
+    pub others: Vec<Member>,
+}
+
+impl Peers {
+    /// Splits `members` at the member ID `own`. If the ID is lost (0), a voting member that has
+    /// started stands for the own one.
+    pub fn of<'m>(members: impl IntoIterator<Item = &'m Member>, own: u64) -> Peers {
+        let mut others: Vec<Member> = members.into_iter().cloned().collect();
+        let is_own = |member: &Member| match own {
+            0 => is_started_voter(member),
+            own => member.id == own,
+        };
+        let own = others.iter().position(is_own).map(|at| others.remove(at));
+        Peers { own, others }
+    }
+
+    /// Iterates over the other members that vote.
+    pub fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.others.iter().filter(|member| !member.is_learner)
+    }
+
+    /// Returns how many of the [`voters`](Self::voters) must run beside this member for a quorum.
+    /// With 0, every entry in its WAL is committed.
+    pub fn needed_for_quorum(&self) -> usize {
+        let own_vote = usize::from(self.own.as_ref().is_some_and(|own| !own.is_learner));
+        let quorum = (self.voters().count() + own_vote) / 2 + 1;
+        quorum - own_vote
+    }
+
+    /// Returns the number of other members that may have later writes: voters that have started.
+    pub fn possibly_ahead(&self) -> usize {
+        self.others.iter().filter(|m| is_started_voter(m)).count()
+    }
+}
+
+fn is_started_voter(member: &Member) -> bool {
+    !member.is_learner && !member.name.is_empty()
+}
