@@ -139,6 +139,7 @@ impl Restore {
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster));
         notes.extend(notices::alarms(state));
+        let later = self.warn_of_later_writes(target, state);
         let shown = target.root().maybe_quote();
         let identity = notices::identity(&cluster);
         if self.dry_run {
@@ -157,6 +158,12 @@ impl Restore {
         );
         let kept = kept.map_err(|e| failed(&e))?;
         notes.extend(notices::after_replacement(&layout, &kept, left_out));
+        notes.extend(self.note_on_later_writes(later, &kept));
+        notes.extend(
+            target
+                .repair_access(false)
+                .unwrap_or_else(|e| Some(e.to_string())),
+        );
         notes.push(next_step(&layout, &kept));
         let text = format!("{shown} is the data directory of {identity}");
         Ok(Message { text, notes })
@@ -290,6 +297,7 @@ impl Restore {
             return Ok(());
         }
         refuse_if_journal_exists(&target.database())?;
+        target.refuse_debian_parent()?;
         if self.wal.dir.is_none() && target.snap().exists() && !target.has_wal() {
             return Err(Failure::new(
                 format!(

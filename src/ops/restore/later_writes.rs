@@ -1,0 +1,238 @@
+//! The writes that a restore leaves out because only the replaced data directory has them, and the
+//! command that keeps them.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::steps::{Bump, Restore};
+use crate::bolt::Snapshot;
+use crate::datadir::member::Kept;
+use crate::datadir::replay::{ReplayOptions, committed_limit};
+use crate::datadir::state;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::index::Index;
+use crate::etcd::mvcc::record::Record;
+use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
+use crate::etcd::wal::{continuity, replay};
+use crate::open;
+use crate::view::plural;
+
+/// The writes of a data directory after the revision that is restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LaterWrites {
+    /// The WAL continues the restored state with this many writes, so `--log` keeps them.
+    InWal(u64),
+    /// The database and its WAL have this many writes. A compaction may have dropped more.
+    InDatabase(u64),
+    /// The database is unreadable, and the WAL has this many requests that may have written.
+    Requests(u64),
+}
+
+impl LaterWrites {
+    /// Counts the writes of `directory` after the state `restored`, if it has any.
+    fn find(directory: &DataDir, restored: &Snapshot) -> Option<LaterWrites> {
+        let revision = last_revision(restored).ok()?;
+        let database = open::peek(&directory.database());
+        let seen = database.as_ref().and_then(|db| last_revision(db).ok());
+        let continued = replayed(directory, restored);
+        // The WAL may have lost its end, so the replay must reach the database.
+        let found = match (continued, database.zip(seen)) {
+            (Some(replay), _) if Some(replay.revision) >= seen => LaterWrites::InWal(replay.writes),
+            (_, Some((database, seen))) => {
+                let in_wal = replayed(directory, &database).map_or(0, |replay| replay.writes);
+                // A write takes at most one revision, so no more than these precede `revision`.
+                let earlier = u64::try_from(revision.saturating_sub(seen)).unwrap_or(0);
+                let in_wal = in_wal.saturating_sub(earlier);
+                LaterWrites::InDatabase(records_after(&database, revision) + in_wal)
+            }
+            (_, None) => {
+                let files = state::open_wal(directory, restored).ok()?;
+                LaterWrites::Requests(requests_after(&files.read().ok()?, restored))
+            }
+        };
+        let (LaterWrites::InWal(count)
+        | LaterWrites::InDatabase(count)
+        | LaterWrites::Requests(count)) = found;
+        (count > 0).then_some(found)
+    }
+
+    fn counted(self) -> String {
+        match self {
+            LaterWrites::InWal(count) => plural::count(count, "later write"),
+            LaterWrites::InDatabase(count) => {
+                format!("at least {}", plural::count(count, "later write"))
+            }
+            LaterWrites::Requests(count) => plural::count(count, "later write request"),
+        }
+    }
+}
+
+/// The result of replaying a WAL to its end.
+struct Replay {
+    writes: u64,
+    revision: i64,
+}
+
+/// Replays the WAL of `directory` over `base`. Returns `None` unless it continues `base` without a
+/// gap.
+fn replayed(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
+    let files = state::open_wal(directory, base).ok()?;
+    let wal = files.read().ok()?;
+    state::refuse_gap(directory, &wal).ok()?;
+    let index = Index::latest(base).ok()?;
+    continuity::check(base, &index, &wal).ok()?;
+    let options = ReplayOptions {
+        include_uncommitted: true,
+        ..ReplayOptions::default()
+    };
+    let limit = committed_limit(base, &wal, options);
+    let replayed = replay::replay(base, &index, &wal, limit).ok()?;
+    Some(Replay {
+        writes: replayed.writes() as u64,
+        revision: replayed.revisions.1,
+    })
+}
+
+fn records_after(database: &Snapshot, revision: i64) -> u64 {
+    let Ok(Some(keys)) = bucket(database, KEY_BUCKET) else {
+        return 0;
+    };
+    let elements = keys.iter().flatten();
+    let records = elements.filter_map(|element| Record::read(&element).ok());
+    // The record that raises the revision has no key.
+    let later = records.filter(|r| r.key.revision.main > revision && !r.kv.key.is_empty());
+    later.count() as u64
+}
+
+fn requests_after(wal: &Wal<'_>, restored: &Snapshot) -> u64 {
+    let applied = Cluster::read(restored).consistent_index.unwrap_or(0);
+    let later = wal.all_entries().filter(|entry| entry.index > applied);
+    let writes = later.filter(|entry| match entry.content {
+        EntryData::Request(data) => matches!(
+            Request::read(data),
+            Ok(Request::Put(_) | Request::Delete(_) | Request::Transaction(_))
+        ),
+        EntryData::ConfChange(_) => false,
+    });
+    writes.count() as u64
+}
+
+impl Restore {
+    /// Warns, before `target` is replaced by the state `restored`, of the writes that are left out.
+    pub(super) fn warn_of_later_writes(
+        &self,
+        target: &DataDir,
+        restored: &Snapshot,
+    ) -> Option<LaterWrites> {
+        // A directory that is restored from itself reports its skipped requests itself.
+        if self.replaces_its_source() && self.revision.is_none() {
+            return None;
+        }
+        let later = LaterWrites::find(target, restored)?;
+        let what = format!(
+            "{} has {}, which this restore leaves out",
+            self.directory.maybe_quote(),
+            later.counted()
+        );
+        if self.dry_run {
+            log::warn!("{what}. {}", self.how_to_keep(later, &self.directory));
+        } else {
+            let option = match later {
+                LaterWrites::InWal(_) => "--log keeps them; ",
+                LaterWrites::InDatabase(_) | LaterWrites::Requests(_) => "",
+            };
+            log::warn!(
+                "{what} ({option}see the note below). They stay in the old member, which is kept"
+            );
+        }
+        Some(later)
+    }
+
+    /// Returns the note on the writes `later`, which are now in the `kept` directories.
+    pub(super) fn note_on_later_writes(
+        &self,
+        later: Option<LaterWrites>,
+        kept: &Kept,
+    ) -> Option<String> {
+        let (later, old) = later.zip(kept.member.as_ref())?;
+        let (shown, keep) = (old.maybe_quote(), self.how_to_keep(later, old));
+        Some(format!("only {shown} has {}. {keep}", later.counted()))
+    }
+
+    fn replaces_its_source(&self) -> bool {
+        let source = self.source.canonicalize().unwrap_or_default();
+        let source = DataDir::find(&source).or_else(|| DataDir::of_database(&source));
+        source.is_some() && source == DataDir::find(&self.directory)
+    }
+
+    /// `holder` is the data directory, or the replaced `member`, that has the writes.
+    fn how_to_keep(&self, later: LaterWrites, holder: &Path) -> String {
+        // Each member would replay a WAL of another length, and the members would diverge.
+        if self.members.initial_cluster.len() > 1 {
+            return "To keep them, compare the old members, and continue with the best one: boltfs \
+                    check DIR1 DIR2 …"
+                .to_owned();
+        }
+        match later {
+            LaterWrites::InWal(_) if self.dry_run || !self.replaces_its_source() => {
+                format!(
+                    "To keep them, run before etcd starts: {}",
+                    self.with_log(holder)
+                )
+            }
+            _ if self.dry_run => format!(
+                "To keep them, repair the directory instead: {}",
+                self.wal.command("check", holder)
+            ),
+            _ => format!(
+                "To keep them, go back as shown above, and repair the directory instead: {}",
+                self.wal.command("check", &self.directory)
+            ),
+        }
+    }
+
+    /// Returns this restore as a command that also replays the whole WAL of `log`.
+    fn with_log(&self, log: &Path) -> String {
+        let mut command = format!(
+            "boltfs etcd restore {} {} --log {} --include-uncommitted",
+            self.source.maybe_quote(),
+            self.directory.maybe_quote(),
+            log.maybe_quote()
+        );
+        let members = &self.members;
+        let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
+        let bump = match self.bump {
+            Bump::By(by) => Some(by.to_string()),
+            Bump::Keep | Bump::Automatic => None,
+        };
+        let wal_dir = self.wal.dir.as_ref();
+        command.extend(wal_dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));
+        let values = [
+            ("--name", members.name.clone()),
+            ("--peer-url", list(&members.peer_urls)),
+            ("--initial-cluster", list(&members.initial_cluster)),
+            ("--token", members.token.clone()),
+            ("--bump-revision", bump),
+        ];
+        for (option, value) in values {
+            command.extend(value.map(|value| format!(" {option} {}", value.maybe_quote())));
+        }
+        let flags = [
+            (" --keep-revisions", self.bump == Bump::Keep),
+            (" --skip-hash-check", self.skip_hash_check),
+            (" --force", self.force),
+        ];
+        command.extend(
+            flags
+                .into_iter()
+                .filter_map(|(flag, is_given)| is_given.then_some(flag)),
+        );
+        command
+    }
+}
