@@ -2,6 +2,7 @@
 //! starts from. A real etcd writes every directory and judges every result; the damage is
 //! simulated.
 
+mod advice;
 mod clusters;
 pub mod damage;
 mod faults;
