@@ -9,7 +9,9 @@ use std::hash::{BuildHasher, RandomState};
 
 use hashbrown::HashTable;
 
-use super::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use super::buckets::{
+    ALARM_BUCKET, CLUSTER_BUCKET, KEY_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET, bucket,
+};
 use super::meta::{self, CONSISTENT_INDEX, FINISHED, SCHEDULED, TERM};
 use super::mvcc::record::{KeyError, Record, RecordError, Revision};
 use crate::bolt::{Element, Error, Snapshot};
@@ -17,11 +19,6 @@ use crate::codec::protobuf::{Fields, WireError};
 use crate::k8s::object::MAGIC;
 use crate::k8s::schema::Schema;
 use crate::k8s::verify::{Unreadable, verify};
-
-const LEASES: &[u8] = b"lease";
-const MEMBERS: &[u8] = b"members";
-const CLUSTER: &[u8] = b"cluster";
-const ALARMS: &[u8] = b"alarm";
 
 /// The consequence of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -355,17 +352,17 @@ fn check_leases(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) -> HashSet
     let mut leases = HashSet::new();
     walk(
         snapshot,
-        LEASES,
+        LEASE_BUCKET,
         false,
         report,
         |element, report| match lease(element.value) {
             Ok(id) => {
                 leases.insert(id);
-                end(LEASES, element)
+                end(LEASE_BUCKET, element)
                     .into_iter()
-                    .for_each(|problem| report(finding(LEASES, element, problem)));
+                    .for_each(|problem| report(finding(LEASE_BUCKET, element, problem)));
             }
-            Err(e) => report(finding(LEASES, element, Problem::Message(e))),
+            Err(e) => report(finding(LEASE_BUCKET, element, Problem::Message(e))),
         },
     );
     leases
@@ -386,7 +383,7 @@ fn lease(value: &[u8]) -> Result<i64, WireError> {
 
 /// Checks the buckets `meta`, `members`, `cluster` and `alarm`.
 fn check_others(snapshot: &Snapshot, report: &mut dyn FnMut(Finding)) {
-    for name in [META_BUCKET, MEMBERS, CLUSTER, ALARMS] {
+    for name in [META_BUCKET, MEMBERS_BUCKET, CLUSTER_BUCKET, ALARM_BUCKET] {
         walk(
             snapshot,
             name,
@@ -406,8 +403,8 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
     let (key, value) = (element.key, element.value);
     let (is_right, wanted) = match (bucket, key) {
         (KEY_BUCKET, _) => return Record::read(element).err().map(Problem::Record),
-        (LEASES, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),
-        (LEASES, _) => return lease(value).err().map(Problem::Message),
+        (LEASE_BUCKET, _) if key.len() != 8 => (false, "its key must be a lease ID of 8 bytes"),
+        (LEASE_BUCKET, _) => return lease(value).err().map(Problem::Message),
         (META_BUCKET, CONSISTENT_INDEX | TERM) => {
             (value.len() == 8, "it must be a number of 8 bytes")
         }
@@ -420,15 +417,15 @@ pub fn end(bucket: &[u8], element: &Element<'_>) -> Option<Problem> {
             };
             (is_revision, "it must be a revision of 17 bytes")
         }
-        (MEMBERS, _) => (
+        (MEMBERS_BUCKET, _) => (
             meta::member(element).is_some(),
             "it must be a member in JSON, with its member ID in hex as the key",
         ),
-        (CLUSTER, b"clusterVersion") => (
+        (CLUSTER_BUCKET, b"clusterVersion") => (
             is_version(value),
             "it must be a version such as 3.5.0, without a newline",
         ),
-        (ALARMS, _) => (meta::alarm(key).is_some(), "its key must be an alarm"),
+        (ALARM_BUCKET, _) => (meta::alarm(key).is_some(), "its key must be an alarm"),
         _ => return None,
     };
     (!is_right).then_some(Problem::Form(wanted))

@@ -5,7 +5,10 @@
 
 use serde_json::Value;
 
-use super::buckets::{META_BUCKET, bucket};
+use super::buckets::{
+    ALARM_BUCKET, AUTH_BUCKET, CLUSTER_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET,
+    REMOVED_BUCKET, bucket,
+};
 use super::mvcc::record::{KEY_LEN, Revision};
 use crate::bolt::{Element, Snapshot};
 use crate::codec::protobuf::Fields;
@@ -35,10 +38,12 @@ pub struct Compaction {
 impl Compaction {
     /// Reads both revisions. A damaged one counts as missing; `etcd::check` reports it.
     pub fn read(snapshot: &Snapshot) -> Compaction {
-        let revision = |name| {
-            let value = value(snapshot, META_BUCKET, name)?;
-            Revision::from_bytes(value.get(..KEY_LEN)?).ok()
-        };
+        Compaction::of(|name| value(snapshot, META_BUCKET, name))
+    }
+
+    /// Parses both revisions. `get` looks a key of bucket `meta` up.
+    fn of<'e>(get: impl Fn(&'static [u8]) -> Option<&'e [u8]>) -> Compaction {
+        let revision = |name| Revision::from_bytes(get(name)?.get(..KEY_LEN)?).ok();
         Compaction {
             scheduled: revision(SCHEDULED),
             finished: revision(FINISHED),
@@ -151,33 +156,48 @@ pub struct Cluster {
 impl Cluster {
     /// Reads the cluster metadata.
     pub fn read(snapshot: &Snapshot) -> Cluster {
-        let number = |name| {
-            let value = value(snapshot, META_BUCKET, name)?;
-            Some(u64::from_be_bytes(value.try_into().ok()?))
+        Cluster::of(|bucket| elements(snapshot, bucket).map(|element| (element.key, element.value)))
+    }
+
+    /// Parses the cluster metadata. `entries` iterates over the keys and values of a root bucket.
+    pub(super) fn of<'e, I>(entries: impl Fn(&'static [u8]) -> I) -> Cluster
+    where
+        I: Iterator<Item = (&'e [u8], &'e [u8])>,
+    {
+        let get = |bucket, name: &[u8]| {
+            entries(bucket).find_map(|(key, value)| (key == name).then_some(value))
         };
-        let text = |bucket, name| {
-            let value = value(snapshot, bucket, name)?;
-            std::str::from_utf8(value).ok().map(str::to_owned)
-        };
-        let ids = |element: &Element<'_>| hex_id(element.key);
+        let number = |name| Some(u64::from_be_bytes(get(META_BUCKET, name)?.try_into().ok()?));
+        let text = |bucket, name| String::from_utf8(get(bucket, name)?.to_vec()).ok();
+        let member = |(id, json)| Member::from_json(hex_id(id)?, json);
         Cluster {
             consistent_index: number(CONSISTENT_INDEX),
             term: number(TERM),
-            compaction: Compaction::read(snapshot),
+            compaction: Compaction::of(|name| get(META_BUCKET, name)),
             storage_version: text(META_BUCKET, STORAGE_VERSION),
-            cluster_version: text(b"cluster", b"clusterVersion"),
-            members: elements(snapshot, b"members")
-                .filter_map(|e| member(&e))
+            cluster_version: text(CLUSTER_BUCKET, b"clusterVersion"),
+            members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
+            removed: entries(REMOVED_BUCKET)
+                .filter_map(|(id, _)| hex_id(id))
                 .collect(),
-            removed: elements(snapshot, b"members_removed")
-                .filter_map(|e| ids(&e))
+            alarms: entries(ALARM_BUCKET)
+                .filter_map(|(key, _)| alarm(key))
                 .collect(),
-            alarms: elements(snapshot, b"alarm")
-                .filter_map(|e| alarm(e.key))
-                .collect(),
-            auth: value(snapshot, b"auth", b"authEnabled") == Some(&[1]),
-            leases: elements(snapshot, b"lease").count() as u64,
+            auth: get(AUTH_BUCKET, b"authEnabled") == Some(&[1]),
+            leases: entries(LEASE_BUCKET).count() as u64,
         }
+    }
+}
+
+/// Returns the index of the last raft entry that the database has applied: 0 for a new database,
+/// which has applied none, and `None` if the index is damaged.
+pub fn applied_index(snapshot: &Snapshot) -> Option<u64> {
+    let Some(meta) = bucket(snapshot, META_BUCKET).ok()? else {
+        return Some(0);
+    };
+    match meta.get(CONSISTENT_INDEX).ok()? {
+        Some(stored) => stored.value.try_into().ok().map(u64::from_be_bytes),
+        None => Some(0),
     }
 }
 

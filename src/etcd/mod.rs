@@ -50,6 +50,7 @@ pub mod wal;
 use buckets::{KEY_BUCKET, META_BUCKET, bucket};
 
 use crate::bolt::Snapshot;
+use crate::etcd::buckets::REMOVED_BUCKET;
 
 /// Returns true if the database looks like etcd's: it has the buckets `key` and `meta`, and the
 /// first element of `key`, if any, is an MVCC record. The time does not depend on the size.
@@ -64,7 +65,7 @@ pub fn is_etcd(snapshot: &Snapshot) -> bool {
         // A new etcd has created its buckets, but no records yet.
         None => {
             matches!(meta.get(meta::CONSISTENT_INDEX), Ok(Some(_)))
-                || matches!(bucket(snapshot, b"members_removed"), Ok(Some(_)))
+                || matches!(bucket(snapshot, REMOVED_BUCKET), Ok(Some(_)))
         }
         Some(Err(_)) => false,
     }

@@ -16,7 +16,7 @@ use crate::bolt::{
     self, Bucket, BucketEdit, CommitError, Damage, DbFile, Edit, Edits, Element, Error, Snapshot,
     Source,
 };
-use crate::etcd::buckets::KEY_BUCKET;
+use crate::etcd::buckets::{KEY_BUCKET, USERS_BUCKET};
 use crate::etcd::cluster::discovery::Discovery;
 use crate::etcd::cluster::redact::{self, Redacted, RedactionContext, Remaining};
 use crate::etcd::is_etcd;
@@ -29,9 +29,6 @@ use crate::k8s::object::MAGIC;
 use crate::store::copy::{self, snapshot_hash};
 use crate::store::proof::{Proved, any};
 use crate::view::name;
-
-/// The bucket of etcd's users.
-const USERS: &[u8] = b"authUsers";
 
 /// The values to redact in addition to the secrets of etcd and Kubernetes.
 #[derive(Debug, Clone, Copy)]
@@ -221,7 +218,7 @@ impl Redaction<'_> {
     fn value<'a>(&self, element: &Element<'a>, place: &Place<'a>) -> Cow<'a, [u8]> {
         let value = match place.top_level {
             Some(bucket) if self.is_etcd && bucket == KEY_BUCKET => self.record(element),
-            Some(USERS) if self.is_etcd => Some(redact::user(element.value)),
+            Some(USERS_BUCKET) if self.is_etcd => Some(redact::user(element.value)),
             // etcd could not start without its other buckets.
             _ if self.is_etcd && self.all => self.stray(element),
             _ => {

@@ -13,7 +13,7 @@ use super::index::{Index, IndexError};
 use super::record::{Record, Revision};
 use crate::bolt::compact::{content, edit};
 use crate::bolt::{Bucket, BucketEdit, Edit, Edits, Element, Snapshot, Source};
-use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use crate::etcd::buckets::{ALARM_BUCKET, KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{AlarmKind, Compaction, FINISHED, SCHEDULED, alarm};
 use crate::view::plural;
 
@@ -139,7 +139,7 @@ impl CompactionPlan {
                 |e: &Element<'_>| alarm(e.key).is_some_and(|a| a.kind == AlarmKind::NoSpace);
             let edits = match element.key {
                 KEY_BUCKET => without(bucket, |record| self.drops(record)),
-                b"alarm" if disarm => without(bucket, is_no_space),
+                ALARM_BUCKET if disarm => without(bucket, is_no_space),
                 META_BUCKET => {
                     let all = content(bucket).chain(compacted_at(self.revision));
                     let mut meta = BTreeMap::new();

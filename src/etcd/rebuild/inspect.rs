@@ -75,9 +75,13 @@ pub(super) fn inspect_root<'a>(
         compacted: root.compacted,
         leases: buckets.lease_ids(),
         auth: buckets.auth(),
-        has_alarm: buckets.has_alarm(),
+        has_alarm: !buckets.cluster().alarms.is_empty(),
     };
-    verifier.first_unreflected(wal, &applied).map(Defect::Write)
+    let changed = verifier.changed_values(wal, Some(&applied));
+    let changed = changed.last().map(|value| value.entry);
+    changed
+        .or_else(|| verifier.first_unreflected(wal, &applied))
+        .map(Defect::Write)
 }
 
 /// Returns true if etcd has created the database anew from the `wal` of a restored cluster, after

@@ -1,396 +1,465 @@
 //! Executes the requests of the WAL on the keys that the pages show.
 //!
-//! The state before the first request is only partly known, so the outcome of a request can be a
-//! guess. A guess becomes certain in three ways: the request is an anchor; the revisions between
-//! two anchors leave no room for a failure; or the undamaged part of the B+tree shows the outcome.
-//! A key whose state still rests on a guess at the end is reported as doubtful.
+//! **Invariant.** Before and after each step, etcd's true revision lies within the bounds of the
+//! timeline, the true state of each key that has caught up is one of its `known` states, and each
+//! certain answer about a lease is true. Every step keeps this: `evaluate` draws only conclusions
+//! that hold for all known states, a change that may not have run adds its result to the states
+//! without removing one, and unseen requests make all states possible. Guesses run alongside, and
+//! no bound or known state depends on one. So the result is exact if one revision and one state of
+//! each key are left at the end; `account` reports everything else.
+//!
+//! **Premises**, which the files cannot prove:
+//!
+//! 1. An anchor was created by its request (see `anchors`).
+//! 2. Outside its gaps, the B+tree has every record that the last compaction has kept.
+//! 3. No alarm and no authentication was active that neither the buckets nor the WAL show.
+//!
+//! A false premise usually leads to a contradiction, and a result with one is never exact.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::ops::Bound;
 
-use super::key_state::{Guess, KeyState, Moment};
+use super::anchors::Anchor;
+use super::joined_key::{Change, JoinedKey, Moment};
+use super::leases::{LeaseChange, LeaseRequest};
 use super::scan::{PageRecord, PageRecords};
-use super::steps::{Anchor, Step, Steps};
+use super::steps::{Step, Steps};
 use super::tree::Ranges;
-use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::alarms::Alarms;
+use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
 use crate::etcd::wal::buckets::Buckets;
-use crate::etcd::wal::request::{CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use crate::etcd::wal::evaluate::{Action, Given, Lookup, evaluate};
+use crate::etcd::wal::key_state::{KeyState, satisfies};
+use crate::etcd::wal::request::{
+    Compare, CompareOperator, CompareTarget, KeyRange, Put, Request, Txn,
+};
+use crate::etcd::wal::timeline::{Interval, Timeline};
 
 /// An upper bound for every revision, which leaves room to count on.
 const UNBOUNDED: i64 = i64::MAX / 4;
+/// Each round narrows the timeline for the next. Stopping early only leaves more guesses.
+const MAX_ROUNDS: usize = 3;
 
-/// The facts about the cluster that decide whether etcd refused a request.
-pub struct Context {
+/// The facts from which a state is joined.
+pub struct Inputs<'p, 'a> {
+    pub pages: &'p PageRecords<'a>,
+    /// The records of `pages`, sorted by key and revision.
+    pub by_key: &'p [&'p PageRecord<'a>],
+    pub steps: &'p Steps<'a>,
+    pub anchors: &'p [Anchor<'a>],
     /// The WAL begins with an empty etcd.
     pub starts_empty: bool,
-    /// Authentication or an alarm may have been active.
-    pub has_refusals: bool,
+    /// No page is newer than the last step, as far as the files show.
+    pub has_wal_end: bool,
+    /// An alarm may have been active.
+    pub may_have_alarm: bool,
+    /// Authentication may have been enabled.
+    pub may_have_auth: bool,
     /// The leases of the newest root.
     pub leases: HashSet<i64>,
 }
 
-/// The state of the join.
-pub struct Join<'p, 'a> {
-    pub keys: BTreeMap<&'a [u8], KeyState<'p, 'a>>,
-    pub now: Moment,
+/// The result of a join.
+pub struct Joined<'p, 'a> {
+    pub keys: BTreeMap<&'a [u8], JoinedKey<'p, 'a>>,
+    /// The likeliest revision after the last step.
+    pub revision: i64,
+    pub timeline: Timeline,
     /// The revisions that neither the WAL nor the B+tree accounts for.
     pub unknown: Vec<(i64, i64)>,
-    /// The leases that the WAL grants, with raft index and TTL, or revokes.
-    pub leases: HashMap<i64, Option<(u64, i64)>>,
-    /// From this raft index on, no entry is unreadable or may have been refused.
-    pub certain_from: u64,
+    /// The requests on leases that etcd may have executed, in raft order.
+    pub lease_requests: Vec<LeaseRequest>,
     /// A record has a revision that no entry of the WAL can have created.
     pub has_later_records: bool,
-    context: Context,
-    gaps: &'p Ranges,
-    /// The keys that were ever attached to each lease.
-    attached: HashMap<i64, Vec<&'a [u8]>>,
-    alarms: Alarms,
-    /// The keys written since the last anchor, if counting can still confirm the guesses.
-    unconfirmed: Option<Vec<&'a [u8]>>,
-    /// Whether the current request has created a revision.
-    wrote: Guess,
 }
 
-impl<'p, 'a> Join<'p, 'a> {
-    /// Joins `steps` with `pages`. `by_key` has the records sorted by key and revision.
-    pub fn run(
-        (pages, by_key): (&'p PageRecords<'a>, &'p [&'p PageRecord<'a>]),
-        (steps, anchors): (&Steps<'a>, &[Anchor]),
-        context: Context,
-    ) -> Join<'p, 'a> {
-        let last = pages
-            .records
-            .last()
-            .map_or(1, |last| last.record.key.revision.main);
-        let last = last.max(pages.compacted).min(UNBOUNDED);
-        // Without an anchor the WAL is taken to begin after the last record.
-        let (min, max) = match anchors.first() {
-            _ if context.starts_empty => (1, 1),
-            Some(first) => (1, (first.revision - 1).clamp(1, UNBOUNDED)),
-            None => (last, UNBOUNDED),
-        };
-        let unknown = pages.gaps.without(&Ranges(vec![(max + 1, i64::MAX)])).0;
-        let groups = by_key.chunk_by(|one, other| one.record.kv.key == other.record.kv.key);
+/// Joins the steps with the pages.
+pub fn join<'p, 'a>(inputs: &Inputs<'p, 'a>) -> Joined<'p, 'a> {
+    let mut timeline = first_timeline(inputs);
+    let mut rounds = 0;
+    loop {
+        timeline.take_progress();
+        let mut joined = Round::new(inputs, timeline).run();
+        rounds += 1;
+        let is_decided = joined.timeline.end().exact().is_some()
+            && joined.unknown.is_empty()
+            && joined.keys.values().all(|key| key.known.is_exact());
+        if is_decided || rounds == MAX_ROUNDS || !joined.timeline.take_progress() {
+            return joined;
+        }
+        timeline = joined.timeline;
+    }
+}
+
+/// Returns the highest revision that the pages show.
+fn last_revision(pages: &PageRecords<'_>) -> i64 {
+    let last = pages.records.last();
+    let last = last.map_or(1, |last| last.record.key.revision.main);
+    last.max(pages.compacted).min(UNBOUNDED)
+}
+
+/// Bounds the revisions by counting the steps before, between and after the anchors.
+fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
+    let steps = &inputs.steps.steps;
+    let limits = steps.iter().map(|step| step.max_revisions).collect();
+    let mut timeline = Timeline::open(limits, UNBOUNDED);
+    let last = last_revision(inputs.pages);
+    if inputs.starts_empty {
+        timeline.at_most(0, 1);
+    } else if inputs.anchors.is_empty() {
+        // A guess, with which no result is exact: the WAL begins after the last record.
+        timeline.at_least(0, last);
+    }
+    for anchor in inputs.anchors {
+        timeline.at_most(anchor.step, anchor.revision.saturating_sub(1));
+        timeline.at_least(anchor.step + 1, anchor.revision);
+    }
+    timeline.count();
+    if inputs.has_wal_end && last <= timeline.end().max {
+        timeline.at_least(steps.len(), last);
+        timeline.count();
+    }
+    timeline
+}
+
+/// One pass over the steps.
+struct Round<'i, 'p, 'a> {
+    inputs: &'i Inputs<'p, 'a>,
+    timeline: Timeline,
+    /// The number of the current step.
+    step: usize,
+    /// The moment before the current step.
+    now: Moment,
+    keys: BTreeMap<&'a [u8], JoinedKey<'p, 'a>>,
+    /// The keys that a record or a put attaches to each lease.
+    attached: HashMap<i64, Vec<&'a [u8]>>,
+    /// The existence of the leases of which anything is known since the last unseen requests.
+    leases: HashMap<i64, Answer>,
+    lease_requests: Vec<LeaseRequest>,
+    /// The alarms that the WAL has raised.
+    alarms: Alarms,
+    unknown: Vec<(i64, i64)>,
+}
+
+impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
+    fn new(inputs: &'i Inputs<'p, 'a>, timeline: Timeline) -> Self {
+        let groups = inputs
+            .by_key
+            .chunk_by(|a, b| a.record.kv.key == b.record.kv.key);
         let keys =
-            groups.filter_map(|all| Some((all.first()?.record.kv.key, KeyState::before(all))));
-        let mut join = Join {
-            keys: keys.collect(),
+            groups.filter_map(|all| Some((all.first()?.record.kv.key, JoinedKey::before(all))));
+        let mut attached: HashMap<_, Vec<_>> = HashMap::new();
+        for one in inputs.by_key.iter().filter(|one| one.record.kv.lease != 0) {
+            attached
+                .entry(one.record.kv.lease)
+                .or_default()
+                .push(one.record.kv.key);
+        }
+        let start = timeline.at(0);
+        let mut round = Round {
+            inputs,
+            step: 0,
             now: Moment {
-                min,
-                max,
-                estimate: min,
-                compacted: pages.compacted,
-                last_unknown: unknown.last().map_or(0, |range| range.1),
-                last_lost_entry: 0,
+                revision: start,
+                estimate: start.min,
+                wal_end: timeline.end().max,
+                compacted: inputs.pages.compacted,
+                unseen_periods: 0,
+                last_unseen: 0,
+                last_unknown: 0,
             },
-            unknown,
+            timeline,
+            keys: keys.collect(),
+            attached,
             leases: HashMap::new(),
-            certain_from: if context.has_refusals { u64::MAX } else { 0 },
-            has_later_records: false,
-            gaps: &pages.gaps,
-            attached: HashMap::new(),
+            lease_requests: Vec::new(),
             alarms: Alarms::new(&[]),
-            unconfirmed: context.starts_empty.then(Vec::new),
-            wrote: Guess::certain(false),
-            context,
+            unknown: Vec::new(),
         };
-        for kv in by_key
-            .iter()
-            .map(|one| one.record.kv)
-            .filter(|kv| kv.lease != 0)
-        {
-            join.attached.entry(kv.lease).or_default().push(kv.key);
+        if !inputs.starts_empty {
+            round.note_unseen(Interval {
+                min: 1,
+                max: start.max,
+            });
+            let old = inputs
+                .leases
+                .iter()
+                .filter(|&&id| !inputs.steps.may_grant(id));
+            round.leases.extend(old.map(|&id| (id, Answer::Yes)));
         }
-        let mut anchors = anchors
-            .iter()
-            .filter(|anchor| anchor.revision <= UNBOUNDED)
-            .peekable();
-        for (number, step) in steps.steps.iter().enumerate() {
-            let next = anchors
-                .peek()
-                .and_then(|anchor| Some((anchor.revision, steps.steps.get(anchor.step)?)));
-            join.advance(step, next);
-            let anchor = anchors.next_if(|anchor| anchor.step == number);
-            join.execute(step, anchor.map(|anchor| anchor.has_succeeded));
-        }
-        join.skip_lost(steps.lost_at_end, UNBOUNDED);
-        join.finish(last);
-        join
+        round
     }
 
-    /// Accounts for `count` unreadable entries, which created no revision above `limit`.
-    fn skip_lost(&mut self, count: i64, limit: i64) {
-        if count == 0 {
-            return;
+    fn run(mut self) -> Joined<'p, 'a> {
+        let mut anchors = self.inputs.anchors.iter().peekable();
+        for (number, step) in self.inputs.steps.steps.iter().enumerate() {
+            self.step = number;
+            self.timeline.count_step(number);
+            self.move_to(self.timeline.at(number));
+            let anchor = anchors.next_if(|anchor| anchor.step == number);
+            match step.encoded {
+                Some(encoded) => self.execute(step, encoded, anchor.map(|anchor| anchor.put)),
+                None => self.skip_unreadable(step),
+            }
+            self.timeline.count_step(number);
         }
+        self.timeline.count();
+        let (end, last) = (self.timeline.end(), last_revision(self.inputs.pages));
+        self.move_to(end);
+        // All records are in the past now.
+        (self.now.revision, self.now.wal_end) = (Interval::exactly(i64::MAX), end.max);
+        for key in self.keys.values_mut() {
+            key.catch_up(&self.now);
+        }
+        Joined {
+            keys: self.keys,
+            revision: self.now.estimate.max(last),
+            timeline: self.timeline,
+            unknown: self.unknown,
+            lease_requests: self.lease_requests,
+            has_later_records: last > end.max,
+        }
+    }
+
+    fn move_to(&mut self, revision: Interval) {
+        self.now.revision = revision;
+        self.now.estimate = self.now.estimate.clamp(revision.min, revision.max);
+    }
+
+    /// Accounts for requests that the WAL lacks, which created no revision outside `revisions`.
+    fn note_unseen(&mut self, revisions: Interval) {
+        let all = Ranges::new(vec![(revisions.min, revisions.max)]);
+        let unknown = all.without(&all.without(&self.inputs.pages.gaps)).0;
         let now = &mut self.now;
-        now.max = now.max.saturating_add(count).min(limit);
-        now.estimate = now.estimate.saturating_add(count).min(now.max);
-        now.last_lost_entry = now.max;
-        let lost = Ranges::new(vec![(now.min + 1, now.max)]);
-        let unknown = lost.without(&lost.without(self.gaps)).0;
+        now.unseen_periods += 1;
+        now.last_unseen = revisions.max;
         now.last_unknown = unknown.last().map_or(now.last_unknown, |range| range.1);
         self.unknown.extend(unknown);
-        self.unconfirmed = None;
     }
 
-    /// Narrows the revision before `step` by the next anchor: its revision and its step.
-    fn advance(&mut self, step: &Step<'a>, next: Option<(i64, &Step<'a>)>) {
-        let limit = next.map_or(UNBOUNDED, |(revision, _)| revision - 1);
-        self.skip_lost(step.lost_before, limit);
-        if step.lost_before > 0 {
-            self.certain_from = self.certain_from.max(step.index);
-        }
-        let Some((_, anchor)) = next else {
-            return;
-        };
-        let (now, is_anchor) = (&mut self.now, anchor.index == step.index);
-        let lowest = limit - (anchor.position - step.position);
-        if now.estimate > limit || now.estimate < lowest {
-            self.unconfirmed = None;
-        }
-        if is_anchor {
-            // Every request that can have written was guessed to write, and the count agrees.
-            let confirmed = self.unconfirmed.replace(Vec::new());
-            for key in confirmed.into_iter().flatten() {
-                self.keys.entry(key).or_default().confirm();
-            }
-        }
-        now.min = now.min.max(lowest).min(limit);
-        now.max = now.max.clamp(now.min, limit);
-        now.estimate = now.estimate.clamp(now.min, now.max);
+    fn skip_unreadable(&mut self, step: &Step<'a>) {
+        self.note_unseen(self.timeline.created_by(self.step));
+        self.now.estimate = self.now.estimate.saturating_add(step.max_revisions.into());
+        self.leases.clear();
     }
 
-    /// Takes in the records after the last request.
-    fn finish(&mut self, last_record: i64) {
-        self.has_later_records = last_record > self.now.max;
-        let revision = self.now.estimate.max(last_record);
-        (self.now.min, self.now.max, self.now.estimate) = (i64::MAX, i64::MAX, revision);
-        for state in self.keys.values_mut() {
-            state.catch_up(&self.now);
-        }
-    }
-
-    fn state(&mut self, key: &'a [u8]) -> &mut KeyState<'p, 'a> {
-        let state = self.keys.entry(key).or_default();
-        state.catch_up(&self.now);
-        state
-    }
-
-    /// Executes a request. `anchored` is the branch that a record proves.
-    fn execute(&mut self, step: &Step<'a>, anchored: Option<bool>) {
-        let request = Request::read(step.encoded).unwrap_or(Request::Nothing);
-        let runs = match (anchored, self.context.has_refusals) {
-            (None, true) => Guess::likely(!self.alarms.refuse(&request)),
-            _ => Guess::YES,
-        };
-        self.wrote = Guess::certain(false);
-        let is_anchor = anchored.is_some();
+    /// Executes a request. `anchor` is the put that a record proves.
+    fn execute(&mut self, step: &Step<'a>, encoded: &'a [u8], anchor: Option<Put<'a>>) {
+        let request = Request::read(encoded).unwrap_or(Request::Nothing);
+        let is_admitted = self.admits(&request);
         match request {
-            Request::Put(put) => self.perform(&[Operation::Put(put)], runs, is_anchor),
-            Request::Delete(range) => self.delete(range, runs),
-            Request::Transaction(txn) => self.transaction(&txn, runs, anchored),
-            Request::Revoke(lease) => self.revoke(lease, runs),
-            Request::Grant { id, ttl } if runs.holds && is_valid_grant(id, ttl) => {
-                self.leases
-                    .entry(id)
-                    .or_default()
-                    .get_or_insert((step.index, ttl));
+            Request::Revoke(id) => {
+                self.revoke(id, is_admitted);
+                self.change_lease(step, id, LeaseChange::Revoke, is_admitted);
+            }
+            Request::Grant { id, ttl } if is_valid_grant(id, ttl) => {
+                self.change_lease(step, id, LeaseChange::Grant { ttl }, is_admitted);
+            }
+            Request::Checkpoint(checkpoints) => {
+                for (id, remaining) in checkpoints {
+                    self.change_lease(step, id, LeaseChange::Checkpoint { remaining }, is_admitted);
+                }
             }
             Request::Alarm { on, member, kind } => {
                 self.alarms.set(on, member, kind, &mut Buckets::default());
             }
-            _ => {}
-        }
-        let Guess { holds, is_certain } = self.wrote;
-        self.now.min += i64::from(holds && is_certain);
-        self.now.max += i64::from(holds || !is_certain);
-        self.now.estimate += i64::from(holds);
-    }
-
-    fn transaction(&mut self, txn: &Txn<'a>, runs: Guess, anchored: Option<bool>) {
-        let mut succeeds = Guess::YES;
-        for compare in &txn.comparisons {
-            let now = self.now;
-            succeeds = succeeds.and(match compare.keys.end {
-                [] => self.state(compare.keys.key).satisfies(compare, &now),
-                _ => {
-                    let keys = self.keys_in(compare.keys);
-                    let mut answers = keys
-                        .into_iter()
-                        .map(|key| self.state(key).satisfies(compare, &now));
-                    Guess::likely(answers.all(|answer| answer.holds))
+            request => {
+                if let Some(txn) = request.into_txn() {
+                    self.transaction(&txn, is_admitted, anchor);
                 }
-            });
-        }
-        let succeeds = anchored.map_or(succeeds, Guess::certain);
-        for compare in txn.comparisons.iter().filter(|_| succeeds.holds) {
-            if let (0, CompareTarget::Modified(revision)) = (compare.result, compare.with)
-                && revision <= self.now.max
-            {
-                self.now.estimate = self.now.estimate.max(revision);
-                self.state(compare.keys.key).had_revision(revision);
-            }
-        }
-        let fails = Guess {
-            holds: !succeeds.holds,
-            ..succeeds
-        };
-        let mut branches = [(&txn.success, succeeds), (&txn.failure, fails)];
-        branches.sort_by_key(|(_, is_chosen)| !is_chosen.holds);
-        for (operations, is_chosen) in branches {
-            self.perform(operations, runs.and(is_chosen), anchored.is_some());
-        }
-    }
-
-    fn perform(&mut self, operations: &[Operation<'a>], mut runs: Guess, is_anchor: bool) {
-        for operation in operations.iter().filter(|_| !is_anchor) {
-            runs = runs.and(match operation {
-                Operation::Put(put) => self.is_allowed(put),
-                // The revision may have been compacted.
-                Operation::Read(revision) if *revision != 0 => Guess::likely(true),
-                _ => Guess::YES,
-            });
-        }
-        for operation in operations.iter().filter(|_| runs != Guess::certain(false)) {
-            match operation {
-                Operation::Put(put) => self.put(put, runs),
-                Operation::Delete(range) => self.delete(*range, runs),
-                // Its compares would have to see the keys before the outer Txn.
-                Operation::Transaction(nested) => {
-                    self.transaction(nested, Guess::likely(runs.holds), None)
-                }
-                Operation::Read(_) => {}
             }
         }
     }
 
-    fn is_allowed(&mut self, put: &Put<'a>) -> Guess {
-        let has_lease = match self.leases.get(&put.lease) {
-            _ if put.lease == 0 => Guess::YES,
-            Some(state) if self.now.last_lost_entry == 0 => Guess::certain(state.is_some()),
-            Some(state) => Guess::likely(state.is_some()),
-            None if self.context.leases.contains(&put.lease) => Guess::YES,
-            None => Guess::likely(true),
+    /// Answers whether the request has passed etcd's checks of alarms and permissions.
+    fn admits(&self, request: &Request<'a>) -> Answer {
+        let may_be_refused = match request {
+            Request::Checkpoint(_) => false,
+            Request::Grant { .. } => self.inputs.may_have_alarm,
+            _ => self.inputs.may_have_alarm || self.inputs.may_have_auth,
         };
-        if !put.ignore_value && !put.ignore_lease {
-            return has_lease;
+        if may_be_refused && self.timeline.wrote(self.step) != Some(true) {
+            Answer::likely(!self.alarms.refuse(request))
+        } else {
+            Answer::Yes
         }
-        let state = self.state(put.key);
-        has_lease.and(Guess {
-            holds: state.kv.is_some(),
-            is_certain: state.is_certain,
-        })
     }
 
-    fn put(&mut self, put: &Put<'a>, runs: Guess) {
-        let before = self.state(put.key).kv.unwrap_or_default();
-        let kv = KeyValue {
-            key: put.key,
-            value: if put.ignore_value {
-                before.value
-            } else {
-                put.value
-            },
-            lease: if put.ignore_lease {
-                before.lease
-            } else {
-                put.lease
-            },
-            ..KeyValue::default()
+    fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
+        txn.visit_keys(&mut |range| self.catch_up(range));
+        let given = Given {
+            has_written: self.timeline.wrote(self.step) == Some(true),
+            put: anchor,
         };
-        if kv.lease != 0 {
-            self.attached.entry(kv.lease).or_default().push(put.key);
+        let evaluation = evaluate(txn, self, given);
+        let writes = is_admitted.and(evaluation.writes(self));
+        let held = txn
+            .comparisons
+            .iter()
+            .filter(|_| evaluation.succeeds.guess());
+        for compare in held.filter(|compare| compare.keys.end.is_empty()) {
+            self.assume(compare, evaluation.succeeds);
         }
-        if put.ignore_value || put.ignore_lease {
-            self.unconfirmed = None;
+        let mut changes = Vec::new();
+        for chosen in evaluation.actions {
+            let is_executed = is_admitted
+                .and(evaluation.is_accepted)
+                .and(chosen.is_chosen);
+            match chosen.action {
+                Action::Put(put) => changes.push((KeyRange::one(put.key), Some(put), is_executed)),
+                Action::Delete(range) => changes.push((range, None, is_executed)),
+                Action::Read(_) => {}
+            }
         }
-        self.change(put.key, Some(kv), runs);
-        self.note_write(runs);
+        if self.may_write(writes) {
+            for (range, put, is_executed) in changes {
+                self.change(range, put, is_executed);
+            }
+        }
+        self.now.estimate += i64::from(writes.guess());
     }
 
-    fn delete(&mut self, range: KeyRange<'a>, runs: Guess) {
-        if runs == Guess::certain(false) {
+    fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
+        if let (CompareOperator::Equal, CompareTarget::Modified(revision)) =
+            (compare.operator, compare.with)
+            && revision <= self.now.revision.max
+        {
+            self.now.estimate = self.now.estimate.max(revision);
+        }
+        if let Some(key) = self.keys.get_mut(compare.keys.key) {
+            key.assume(compare, has_held);
+        }
+    }
+
+    fn revoke(&mut self, lease: i64, is_admitted: Answer) {
+        let mut candidates = self.attached.remove(&lease).unwrap_or_default();
+        candidates.sort_unstable();
+        candidates.dedup();
+        let mut deletions = Vec::new();
+        for &name in &candidates {
+            let key = self.keys.entry(name).or_default();
+            key.catch_up(&self.now);
+            let guess = || Answer::likely(key.guess.is_some_and(|kv| kv.lease == lease));
+            let is_attached = key.known.is_attached(lease).unless_unknown(guess);
+            deletions.push((name, is_admitted.and(is_attached)));
+        }
+        let has_unnamed = Answer::Unlikely.and(!Answer::certain(self.has_all_keys()));
+        let writes = deletions.iter().map(|&(_, is_executed)| is_executed);
+        let writes = writes.fold(has_unnamed, Answer::or);
+        if self.may_write(writes) {
+            for (name, is_executed) in deletions {
+                self.change(KeyRange::one(name), None, is_executed);
+            }
+        }
+        self.now.estimate += i64::from(writes.guess());
+        if is_admitted != Answer::Yes {
+            self.attached.insert(lease, candidates);
+        }
+    }
+
+    fn change_lease(&mut self, step: &Step<'a>, id: i64, change: LeaseChange, is_executed: Answer) {
+        let before = self.has_lease(id);
+        let after = match change {
+            LeaseChange::Grant { .. } => Answer::Yes,
+            LeaseChange::Revoke => Answer::No,
+            LeaseChange::Checkpoint { .. } => before,
+        };
+        self.leases.insert(id, is_executed.select(after, before));
+        self.lease_requests.push(LeaseRequest {
+            index: step.index,
+            id,
+            change,
+            is_executed,
+        });
+    }
+
+    /// Tells the timeline whether the current step writes. Returns false if it certainly does not.
+    fn may_write(&mut self, writes: Answer) -> bool {
+        if writes.is_certain() {
+            self.timeline.set_wrote(self.step, writes.guess());
+            self.timeline.count_step(self.step);
+        }
+        writes == Answer::Yes
+            || writes != Answer::No && self.timeline.wrote(self.step) != Some(false)
+    }
+
+    fn catch_up(&mut self, range: KeyRange<'a>) {
+        if range.end.is_empty() {
+            self.keys.entry(range.key).or_default();
+        }
+        let keys = self.keys.range_mut(range.key..);
+        for (_, key) in keys.take_while(|(name, _)| range.contains(name)) {
+            key.catch_up(&self.now);
+        }
+    }
+
+    /// Puts a key, or deletes the keys of `range`. The keys have caught up.
+    fn change(&mut self, range: KeyRange<'a>, put: Option<Put<'a>>, is_executed: Answer) {
+        if is_executed == Answer::No {
             return;
         }
-        let is_one = range.end.is_empty();
-        let keys = if is_one {
-            vec![range.key]
+        let revision = self.timeline.created_by(self.step);
+        let change = Change {
+            put,
+            is_executed,
+            revision,
+            estimate: (self.now.estimate + 1).min(revision.max).max(revision.min),
+            is_in_gap: self.inputs.pages.gaps.overlaps(revision.min, revision.max),
+        };
+        if let Some(put) = put.filter(|put| put.lease != 0) {
+            self.attached.entry(put.lease).or_default().push(put.key);
+        }
+        let keys = self.keys.range_mut(range.key..);
+        for (_, key) in keys.take_while(|(name, _)| range.contains(name)) {
+            key.change(&change);
+        }
+    }
+
+    /// Returns true if no key exists that neither a record nor a request so far names.
+    fn has_all_keys(&self) -> bool {
+        let now = &self.now;
+        now.unseen_periods == 0 || now.compacted <= now.revision.min && now.last_unknown == 0
+    }
+
+    fn keys_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &JoinedKey<'p, 'a>> {
+        let keys = self.keys.range(range.key..);
+        keys.take_while(move |(name, _)| range.contains(name))
+            .map(|(_, key)| key)
+    }
+}
+
+/// The keys of the current request have caught up.
+impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        let has_unnamed = !range.end.is_empty() && !self.has_all_keys();
+        let named = self.keys_in(range).map(|key| key.known);
+        named.chain(has_unnamed.then_some(KeyState::Unknown))
+    }
+
+    fn has_lease(&self, id: i64) -> Answer {
+        let unnamed = Answer::Likely.and(Answer::certain(self.now.unseen_periods > 0));
+        self.leases.get(&id).copied().unwrap_or(unnamed)
+    }
+
+    fn can_read(&self, revision: i64) -> Answer {
+        // The answer is never No: members differ in whether a refused read stops the writes.
+        let lowest = self.now.compacted.max(self.inputs.steps.compacted);
+        if (lowest..=self.now.revision.min).contains(&revision) {
+            Answer::Yes
         } else {
-            self.keys_in(range)
-        };
-        for key in keys {
-            let state = self.state(key);
-            let existed = match state.is_certain {
-                true => Guess::certain(state.kv.is_some()),
-                false => Guess::likely(is_one || state.kv.is_some()),
-            };
-            if existed != Guess::certain(false) {
-                self.change(key, None, runs);
-                self.note_write(runs.and(existed));
-            }
-        }
-        if !is_one {
-            self.note_unseen_deletions();
+            Answer::likely(revision <= self.now.revision.max)
         }
     }
 
-    fn revoke(&mut self, lease: i64, runs: Guess) {
-        for key in self.attached.remove(&lease).unwrap_or_default() {
-            let state = self.state(key);
-            let is_attached = state.kv.is_some_and(|kv| kv.lease == lease);
-            let deletes = runs.and(Guess {
-                holds: is_attached,
-                is_certain: state.is_certain,
-            });
-            if is_attached {
-                // Counting proves that some key was deleted, not that this one was.
-                self.unconfirmed.take_if(|_| !deletes.is_certain);
-                self.change(key, None, deletes);
-                self.note_write(deletes);
-            }
+    fn is_likely(&self, compare: &Compare<'a>) -> bool {
+        let mut keys = self.keys_in(compare.keys);
+        if compare.keys.end.is_empty() {
+            return keys.all(|key| key.is_likely(compare, &self.now));
         }
-        self.note_unseen_deletions();
-        if runs.holds {
-            self.leases.insert(lease, None);
+        let mut live = keys.filter(|key| key.guess.is_some()).peekable();
+        if live.peek().is_none() {
+            return satisfies(None, compare);
         }
-    }
-
-    /// Notes that the request may have deleted keys whose records are compacted or lost.
-    fn note_unseen_deletions(&mut self) {
-        if !self.wrote.holds {
-            self.note_write(Guess::likely(false));
-        }
-    }
-
-    fn note_write(&mut self, writes: Guess) {
-        if !writes.holds && !writes.is_certain {
-            self.unconfirmed = None;
-        }
-        let not = |guess: Guess| Guess {
-            holds: !guess.holds,
-            ..guess
-        };
-        self.wrote = not(not(self.wrote).and(not(writes)));
-    }
-
-    fn change(&mut self, key: &'a [u8], kv: Option<KeyValue<'a>>, runs: Guess) {
-        let now = self.now;
-        let is_in_gap = self.gaps.overlaps(now.min + 1, now.max + 1);
-        let state = self.keys.entry(key).or_default();
-        if !runs.holds {
-            return state.doubt(&now, is_in_gap);
-        }
-        state.write(kv, runs.is_certain, &now, is_in_gap);
-        self.unconfirmed.iter_mut().for_each(|keys| keys.push(key));
-    }
-
-    fn keys_in(&self, range: KeyRange<'a>) -> Vec<&'a [u8]> {
-        let from = (Bound::Included(range.key), Bound::Unbounded);
-        let keys = self.keys.range::<[u8], _>(from).map(|(&key, _)| key);
-        keys.take_while(|key| range.contains(key)).collect()
+        live.all(|key| key.is_likely(compare, &self.now))
     }
 }

@@ -1,73 +1,142 @@
 //! Bucket `lease` of a state that is joined from pages. The bucket that the pages show may be lost,
 //! or be an earlier version of itself.
 
-use super::join::Join;
-use super::root::{Entries, LEASE_BUCKET, SmallBuckets};
+use std::collections::{HashMap, HashSet};
+
+use super::root::{Entries, SmallBuckets};
+use super::steps::Steps;
 use super::unproved::{LOST_TTL, Unproved};
-use crate::codec::protobuf::put_number;
+use crate::etcd::buckets::LEASE_BUCKET;
+use crate::etcd::wal::answer::Answer;
+use crate::etcd::wal::apply::leases::{checkpointed, granted};
+
+/// A request of the WAL on one lease.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaseRequest {
+    /// The raft index.
+    pub index: u64,
+    pub id: i64,
+    pub change: LeaseChange,
+    /// The request has passed etcd's checks of alarms and permissions.
+    pub is_executed: Answer,
+}
+
+/// The kind of a [`LeaseRequest`]. Times are in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaseChange {
+    Grant { ttl: i64 },
+    Revoke,
+    Checkpoint { remaining: i64 },
+}
 
 /// The leases of the new database.
 pub struct Leases<'b> {
     entries: &'b mut Entries,
     /// The bucket was lost, and the WAL does not begin with the cluster.
     is_lost: bool,
-    /// The number of leases that were added without proof.
-    guessed: u64,
+    /// The leases that were added without proof, because a live key needs them.
+    required: u64,
+    /// The leases whose last grant or revocation is not proved to be the last that etcd executed.
+    uncertain: HashSet<i64>,
 }
 
 impl<'b> Leases<'b> {
-    /// Applies the last grant or revocation of each lease in the WAL. `starts_empty` is true if the
-    /// WAL begins with the cluster.
-    pub fn update(buckets: &'b mut SmallBuckets, join: &Join<'_, '_>, starts_empty: bool) -> Self {
+    /// Applies `requests` to the bucket. `starts_empty` is true if the WAL begins with the cluster.
+    ///
+    /// If the bucket agrees with the last applied grant or revocation of a lease, it has that
+    /// lease as etcd stored it. Otherwise the page is stale or etcd refused the request, and all
+    /// requests on the lease are applied again.
+    pub fn update(
+        buckets: &'b mut SmallBuckets,
+        requests: &[LeaseRequest],
+        steps: &Steps<'_>,
+        starts_empty: bool,
+    ) -> Self {
         let is_lost = !buckets.0.contains_key(LEASE_BUCKET) && !starts_empty;
-        let applied = buckets.consistent_index();
+        let applied = buckets.cluster().consistent_index.unwrap_or(0);
         let mut leases = Leases {
             entries: buckets.0.entry(LEASE_BUCKET.to_vec()).or_default(),
             is_lost,
-            guessed: 0,
+            required: 0,
+            uncertain: HashSet::new(),
         };
-        for (&id, &state) in &join.leases {
-            match state {
-                Some((index, ttl)) => {
-                    // The bucket should have the lease, unless the grant failed or was revoked.
-                    let is_doubtful = index <= applied && index < join.certain_from;
-                    leases.guessed += u64::from(leases.add(id, ttl) && is_doubtful);
+        let mut is_outdated = HashMap::new();
+        let past = requests.iter().filter(|request| request.index <= applied);
+        for request in past.filter(|request| request.is_executed.guess()) {
+            let exists = leases.has(request.id);
+            is_outdated.extend(match request.change {
+                LeaseChange::Grant { .. } => Some((request.id, !exists)),
+                LeaseChange::Revoke => Some((request.id, exists)),
+                LeaseChange::Checkpoint { .. } => None,
+            });
+        }
+        let last_hole = steps.unreadable.last().and_then(|&at| steps.steps.get(at));
+        let last_hole = last_hole.map_or(0, |step| step.index);
+        for request in requests {
+            if request.index > applied || is_outdated.get(&request.id) == Some(&true) {
+                let may_be_undone = request.index < last_hole;
+                if request.is_executed != Answer::Yes || may_be_undone && request.index <= applied {
+                    leases.uncertain.insert(request.id);
                 }
-                None => drop(leases.entries.remove(&id.to_be_bytes()[..])),
+                leases.apply(request);
             }
         }
         leases
     }
 
+    fn apply(&mut self, request: &LeaseRequest) {
+        let key = request.id.to_be_bytes().to_vec();
+        match request.change {
+            _ if !request.is_executed.guess() => {}
+            LeaseChange::Grant { ttl } => {
+                self.entries
+                    .entry(key)
+                    .or_insert_with(|| granted(request.id, ttl));
+            }
+            LeaseChange::Revoke => {
+                self.entries.remove(&key);
+            }
+            LeaseChange::Checkpoint { remaining } => {
+                let lease = self.entries.entry(key);
+                lease.and_modify(|lease| *lease = checkpointed(lease, remaining));
+            }
+        }
+    }
+
+    fn has(&self, id: i64) -> bool {
+        self.entries.contains_key(&id.to_be_bytes()[..])
+    }
+
     /// Returns false if a key cannot be attached to the lease `id`; 0 stands for no lease.
     pub fn may_exist(&self, id: i64) -> bool {
-        id == 0 || self.is_lost || self.entries.contains_key(&id.to_be_bytes()[..])
+        id == 0 || self.is_lost || self.has(id)
     }
 
     /// Adds the lease of a live key, if it is missing.
     pub fn require(&mut self, id: i64) {
-        self.guessed += u64::from(id != 0 && self.add(id, LOST_TTL));
+        if id != 0 && !self.has(id) {
+            self.entries
+                .insert(id.to_be_bytes().to_vec(), granted(id, LOST_TTL));
+            self.required += 1;
+        }
     }
 
-    /// Returns the reason why the leases are not provably exact.
-    pub fn doubt(&self) -> Option<Unproved> {
+    /// Returns the reasons why the leases are not provably exact.
+    pub fn doubts(&self) -> Vec<Unproved> {
         if self.is_lost {
-            return Some(Unproved::LostLeases);
+            return vec![Unproved::LostLeases];
         }
-        let leases = self.guessed;
-        (leases > 0).then_some(Unproved::GuessedLeases { leases })
-    }
-
-    /// Adds a `leasepb.Lease`. Returns false if the lease exists.
-    fn add(&mut self, id: i64, ttl: i64) -> bool {
-        let key = id.to_be_bytes().to_vec();
-        let is_new = !self.entries.contains_key(&key);
-        if is_new {
-            let mut lease = Vec::new();
-            put_number(&mut lease, 1, id.cast_unsigned());
-            put_number(&mut lease, 2, ttl.cast_unsigned());
-            self.entries.insert(key, lease);
+        let mut doubts = Vec::new();
+        if self.required > 0 {
+            doubts.push(Unproved::GuessedLeases {
+                leases: self.required,
+            });
         }
-        is_new
+        if !self.uncertain.is_empty() {
+            doubts.push(Unproved::UncertainLeases {
+                leases: self.uncertain.len() as u64,
+            });
+        }
+        doubts
     }
 }

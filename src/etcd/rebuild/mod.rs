@@ -8,12 +8,16 @@
 //! | `leaf`, `root`, `tree` | one leaf, one root bucket, and the B+tree of bucket `key` |
 //! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
 //! | `scan` | the records of all pages, used or free |
-//! | `steps`, `key_state`, `join`, `leases` | the WAL's requests, executed on those records |
+//! | `steps`, `anchors` | the WAL's requests, and the revisions that records pin them to |
+//! | `joined_key`, `join`, `leases` | those requests, executed on the records; the proof |
+//! | `account` | the live keys, and whether the proof is complete |
 //! | [`report`], `unproved` | the origin of the keys, and everything that is not proved |
 
+mod account;
+mod anchors;
 pub mod inspect;
 mod join;
-mod key_state;
+mod joined_key;
 mod leaf;
 mod leases;
 pub mod report;

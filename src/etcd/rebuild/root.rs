@@ -6,17 +6,15 @@ use crate::bolt::Element;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::page::Page;
 use crate::bolt::raw::{Part, RawFile};
-use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
+use crate::etcd::buckets::{
+    ALARM_BUCKET, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET,
+    ROLES_BUCKET, USERS_BUCKET,
+};
 use crate::etcd::check;
-use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
-use crate::etcd::mvcc::record::{KEY_LEN, Revision};
+use crate::etcd::meta::Cluster;
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::request::Message;
 
-/// The name of the bucket of leases.
-pub const LEASE_BUCKET: &[u8] = b"lease";
-/// The buckets that decide who may access etcd.
-pub const AUTH_BUCKETS: [&[u8]; 3] = [b"auth", b"authRoles", b"authUsers"];
 /// The root bucket of etcd has a dozen entries, in one to four leaves.
 const MAX_ROOT_LEAVES: usize = 8;
 
@@ -27,30 +25,17 @@ pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 pub struct SmallBuckets(pub BTreeMap<Vec<u8>, Entries>);
 
 impl SmallBuckets {
-    pub fn is_auth_enabled(&self) -> bool {
-        let flag = self
-            .0
-            .get(&b"auth"[..])
-            .and_then(|auth| auth.get(&b"authEnabled"[..]));
-        flag.is_some_and(|flag| flag == &[1])
+    fn entries(&self, bucket: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> + use<'_> {
+        let entries = self.0.get(bucket).into_iter().flatten();
+        entries.map(|(key, value)| (&key[..], &value[..]))
     }
 
-    pub fn consistent_index(&self) -> u64 {
-        let meta = self.0.get(META_BUCKET);
-        let stored = meta.and_then(|meta| meta.get(CONSISTENT_INDEX)?.as_slice().try_into().ok());
-        stored.map_or(0, u64::from_be_bytes)
-    }
-
-    pub fn has_alarm(&self) -> bool {
-        let alarms = self.0.get(&b"alarm"[..]);
-        alarms.is_some_and(|alarms| !alarms.is_empty())
+    pub fn cluster(&self) -> Cluster {
+        Cluster::of(|bucket| self.entries(bucket))
     }
 
     pub fn auth(&self) -> Auth {
-        Auth::of(|bucket| {
-            let entries = self.0.get(bucket).into_iter().flatten();
-            entries.map(|(key, value)| (&key[..], &value[..]))
-        })
+        Auth::of(|bucket| self.entries(bucket))
     }
 
     pub fn lease_ids(&self) -> HashSet<i64> {
@@ -89,19 +74,15 @@ impl<'a> Root<'a> {
             .zip(named(META_BUCKET))
             .filter(|_| is_whole)?;
         let meta = values(file, meta, MAX_ROOT_LEAVES)?;
-        let get = |name| meta.iter().find(|one| one.key == name).map(|one| one.value);
-        let revision = |name| {
-            let stored = get(name).and_then(|value| value.get(..KEY_LEN));
-            stored.and_then(|bytes| Revision::from_bytes(bytes).ok())
-        };
-        let applied = get(CONSISTENT_INDEX).and_then(|bytes| bytes.try_into().ok());
+        let cluster = Cluster::of(|bucket| {
+            let entries = meta.iter().filter(move |_| bucket == META_BUCKET);
+            entries.map(|element| (element.key, element.value))
+        });
+        let compaction = cluster.compaction;
         Some(Root {
-            applied: applied.map_or(0, u64::from_be_bytes),
-            compacted: revision(SCHEDULED)
-                .max(revision(FINISHED))
-                .unwrap_or_default()
-                .main,
-            is_compaction_finished: revision(FINISHED) >= revision(SCHEDULED),
+            applied: cluster.consistent_index.unwrap_or(0),
+            compacted: compaction.lowest_shown().unwrap_or(0),
+            is_compaction_finished: compaction.finished >= compaction.scheduled,
             records,
             buckets,
         })
@@ -111,12 +92,15 @@ impl<'a> Root<'a> {
     pub fn is_candidate(page: &Page<'_>) -> bool {
         // One leaf of a larger root bucket can have `key` and `meta` too, and lack the others.
         page.key(0)
-            .is_ok_and(|first| first == b"alarm" || first == b"auth")
+            .is_ok_and(|first| first == ALARM_BUCKET || first == AUTH_BUCKET)
     }
 
     /// Returns true if bucket `members` is readable and lacks the member `id`.
     pub fn lacks_member(&self, file: &RawFile<'a>, id: u64) -> bool {
-        let bucket = self.buckets.iter().find(|bucket| bucket.key == b"members");
+        let bucket = self
+            .buckets
+            .iter()
+            .find(|bucket| bucket.key == MEMBERS_BUCKET);
         let members = bucket.and_then(|bucket| values(file, bucket, MAX_ROOT_LEAVES));
         let id = format!("{id:x}");
         members.is_some_and(|members| members.iter().all(|member| member.key != id.as_bytes()))
@@ -189,7 +173,7 @@ fn values<'a>(
 /// Returns false if etcd cannot have written `element` to this bucket.
 fn belongs(bucket: &[u8], element: &Element<'_>) -> bool {
     match bucket {
-        b"authUsers" | b"authRoles" => Message(element.value).bytes(1) == element.key,
+        USERS_BUCKET | ROLES_BUCKET => Message(element.value).bytes(1) == element.key,
         LEASE_BUCKET => element.key.len() == 8 && check::end(bucket, element).is_none(),
         // Errors in the other buckets are left to `check`: an edit repairs them.
         _ => true,

@@ -3,23 +3,27 @@
 
 use std::borrow::Cow;
 
+use super::account::Account;
+use super::anchors::Anchors;
 use super::inspect::{inspect_root, is_recreated};
-use super::join::{Context, Join};
-use super::key_state::KeyState;
+use super::join::{Inputs, join};
 use super::leaf::Trust;
 use super::leases::Leases;
-use super::report::{Doubt, Report, Unproved};
-use super::root::{AUTH_BUCKETS, LEASE_BUCKET, Root, SmallBuckets};
-use super::scan::{PageRecords, Removal, Survey};
-use super::steps::{Anchor, Steps};
+use super::report::{Report, Unproved};
+use super::root::{Root, SmallBuckets};
+use super::scan::{PageRecords, Survey};
+use super::steps::Steps;
 use super::tree::{self, Ranges};
 use crate::bolt::raw::RawFile;
 use crate::bolt::{BucketEdit, Edit, Edits, Map, Snapshot, Source};
-use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET};
+use crate::etcd::buckets::{
+    ALL_BUCKETS, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, META_BUCKET,
+};
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
-use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::verify::Verifier;
 
 /// The number of roots, newest first, that are tried.
 const MAX_ROOTS: usize = 8;
@@ -41,9 +45,9 @@ impl Content<'_> {
         });
         let mut all =
             std::collections::BTreeMap::from([(KEY_BUCKET, Box::new(records) as Edits<'_>)]);
-        let usual = "alarm auth authRoles authUsers cluster lease members members_removed meta";
-        for name in usual.split(' ') {
-            all.insert(name.as_bytes(), Box::new(std::iter::empty()));
+        for name in ALL_BUCKETS {
+            all.entry(name)
+                .or_insert_with(|| Box::new(std::iter::empty()));
         }
         for (name, entries) in &self.buckets.0 {
             let puts = entries
@@ -156,47 +160,57 @@ impl<'a> Rebuilder<'a> {
         last: u64,
         backup: Option<&Snapshot>,
     ) -> (Content<'a>, Report) {
-        let mut steps = Steps::read(wal, last);
+        let steps = Steps::read(wal, last);
         let root = self.survey.roots.first();
         let compacted = steps.compacted.max(root.map_or(0, |root| root.compacted));
         let mut pages = self.survey.records(&self.file, root, compacted);
-        let (anchors, unexplained) = steps.anchors(&pages.records);
-        drop_corrupted(&mut pages, &steps, &anchors, &unexplained);
         let starts_empty = wal.begins_with_cluster();
+        let anchors = Anchors::find(&steps, &pages.records, starts_empty);
+        drop_corrupted(&mut pages, wal, &steps, &anchors);
         let mut report = Report::default();
-        let mut buckets = self.small_buckets(wal, &steps, (starts_empty, backup), &mut report);
-        let context = Context {
-            starts_empty,
-            has_refusals: steps.has_refusals || buckets.is_auth_enabled() || buckets.has_alarm(),
-            leases: buckets.lease_ids(),
-        };
+        let mut buckets = self.small_buckets(wal, &steps, backup, &mut report);
+        let cluster = buckets.cluster();
         let mut by_key: Vec<_> = pages.records.iter().collect();
         by_key.sort_by_key(|one| one.record.kv.key);
-        let join = Join::run((&pages, &by_key), (&steps, &anchors), context);
-
-        let mut leases = Leases::update(&mut buckets, &join, starts_empty);
-        let page_size = self.file.page_size();
-        let has_lease = |kv: &KeyValue<'_>| leases.may_exist(kv.lease);
-        let records = live_records(&join, &has_lease, (compacted, page_size), &mut report);
+        let inputs = Inputs {
+            pages: &pages,
+            by_key: &by_key,
+            steps: &steps,
+            anchors: &anchors.anchors,
+            starts_empty,
+            has_wal_end: wal.unread_up_to().is_none()
+                && self.applied() <= last
+                && wal.last_entry().is_some_and(|entry| entry.index <= last),
+            may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
+            may_have_auth: steps.switches_auth || cluster.auth,
+            leases: buckets.lease_ids(),
+        };
+        let joined = join(&inputs);
+        let account = Account {
+            inputs: &inputs,
+            anchors: &anchors,
+            joined: &joined,
+            compacted,
+            page_size: self.file.page_size(),
+        };
+        let mut leases = Leases::update(&mut buckets, &joined.lease_requests, &steps, starts_empty);
+        let records = account.live_records(&leases, &mut report);
         records
             .iter()
             .for_each(|record| leases.require(record.kv.lease));
-        report.unproved.extend(leases.doubt());
+        report.unproved.extend(leases.doubts());
         if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
         }
-        if join.has_later_records {
-            report.unproved.push(Unproved::LaterRecords);
-        }
-        report_missing(&pages, &join, &anchors, &mut report);
+        account.report_missing(&mut report);
+        account.conclude(&mut report);
         let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
         let missing = lengths.fold(0, i64::saturating_add);
+        let first = anchors.anchors.first();
         report.lacks_database = root.is_none()
             && !starts_empty
-            && anchors
-                .first()
-                .is_none_or(|first| missing >= first.revision / 2);
-        let revision = Revision::first_of(join.now.estimate.max(pages.compacted)).to_bytes();
+            && first.is_none_or(|first| missing >= first.revision / 2);
+        let revision = Revision::first_of(joined.revision).to_bytes();
         let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
         meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
         (Content { records, buckets }, report)
@@ -207,9 +221,10 @@ impl<'a> Rebuilder<'a> {
         &self,
         wal: &Wal<'a>,
         steps: &Steps<'a>,
-        (starts_empty, backup): (bool, Option<&Snapshot>),
+        backup: Option<&Snapshot>,
         report: &mut Report,
     ) -> SmallBuckets {
+        let starts_empty = wal.begins_with_cluster();
         let read = |root: &Root<'a>| (root.applied, root.small_buckets(&self.file));
         let is_continued = |applied: u64| {
             let last = wal.runs().last();
@@ -241,21 +256,19 @@ impl<'a> Rebuilder<'a> {
                 .push(Unproved::OldClusterState { index: applied });
         }
         // While authentication is enabled, every request carries the name of its user.
-        let has_user = steps
-            .steps
-            .iter()
-            .any(|step| Caller::read(step.encoded).suggests_auth());
+        let mut requests = steps.steps.iter().filter_map(|step| step.encoded);
+        let has_user = requests.any(|encoded| Caller::read(encoded).suggests_auth());
         let is_lost = |name: &[u8]| lost.iter().any(|lost| lost == name);
-        report.has_lost_auth = match buckets.is_auth_enabled() {
-            true => AUTH_BUCKETS.into_iter().any(is_lost),
-            false => is_lost(b"auth") || !is_current && has_user,
+        let was_enabled = buckets.cluster().auth;
+        report.has_lost_auth = if was_enabled {
+            AUTH_BUCKETS.into_iter().any(is_lost)
+        } else {
+            is_lost(AUTH_BUCKET) || !is_current && has_user
         };
         if let Some(backup) = backup.filter(|_| report.has_lost_auth) {
-            let was_enabled = buckets.is_auth_enabled();
             let old = Root::read(&RawFile::new(backup.map()), backup.meta().root);
             let old = old.map(|root| root.small_buckets(&RawFile::new(backup.map())).0);
-            if let Some(old) = old.filter(|old| old.is_auth_enabled() || !was_enabled && !has_user)
-            {
+            if let Some(old) = old.filter(|old| old.cluster().auth || !was_enabled && !has_user) {
                 let auth = old
                     .0
                     .into_iter()
@@ -271,156 +284,28 @@ impl<'a> Rebuilder<'a> {
     }
 }
 
-/// Reports the revisions that neither the B+tree nor the WAL accounts for.
-fn report_missing(
-    pages: &PageRecords<'_>,
-    join: &Join<'_, '_>,
-    anchors: &[Anchor],
-    report: &mut Report,
+/// Removes the records whose bytes the WAL shows to be damaged, and makes gaps of their revisions.
+fn drop_corrupted<'a>(
+    pages: &mut PageRecords<'a>,
+    wal: &Wal<'a>,
+    steps: &Steps<'a>,
+    anchors: &Anchors<'a>,
 ) {
-    let unknown = Ranges::new(join.unknown.clone());
-    // With no anchor the WAL may begin anywhere after the last record.
-    let known = pages
+    let mut verifier = Verifier::new(wal);
+    pages
         .records
-        .last()
-        .map_or(1, |last| last.record.key.revision.main);
-    let end = if anchors.is_empty() {
-        known
-    } else {
-        join.now.estimate
-    };
-    let missing = unknown.without(&pages.covered);
-    report.missing = missing
-        .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
-        .0;
-    if !unknown.0.is_empty() && report.missing.is_empty() {
-        report.unproved.push(Unproved::FreePagesOnly);
-    }
-}
-
-/// Removes the records that the WAL should explain and does not: their bytes are damaged.
-fn drop_corrupted(
-    pages: &mut PageRecords<'_>,
-    steps: &Steps<'_>,
-    anchors: &[Anchor],
-    unexplained: &[usize],
-) {
+        .iter()
+        .for_each(|one| verifier.add(one.record));
+    let changed = verifier.changed_values(wal, None);
     let mut gaps = std::mem::take(&mut pages.gaps.0);
-    // The number of steps up to each one that follow unreadable entries.
-    let holes: Vec<usize> = (0..steps.steps.len())
-        .filter(|&at| steps.steps.get(at).is_some_and(|step| step.lost_before > 0))
-        .collect();
-    let mut at = 0;
     pages.records.retain(|one| {
-        at += 1;
+        let is_changed = changed
+            .binary_search_by_key(&one.record.key, |value| value.record)
+            .is_ok();
+        let is_corrupted = is_changed || anchors.rule_out(one, steps);
         let revision = one.record.key.revision.main;
-        let next = anchors.partition_point(|anchor| anchor.revision < revision);
-        let around = next
-            .checked_sub(1)
-            .and_then(|before| anchors.get(before))
-            .zip(anchors.get(next));
-        let is_in_wal = around.is_some_and(|(before, after)| {
-            holes.partition_point(|&hole| hole <= before.step)
-                == holes.partition_point(|&hole| hole <= after.step)
-        });
-        let is_corrupted = is_in_wal && unexplained.binary_search(&(at - 1)).is_ok();
         gaps.extend(is_corrupted.then_some((revision, revision)));
         !is_corrupted
     });
     pages.gaps = Ranges::new(gaps);
-}
-
-/// Returns the records of the live keys, in revision order, and accounts for each key.
-fn live_records<'a>(
-    join: &Join<'_, 'a>,
-    has_lease: &dyn Fn(&KeyValue<'_>) -> bool,
-    (compacted, page_size): (i64, usize),
-    report: &mut Report,
-) -> Vec<Record<'a>> {
-    let (mut live, mut estimated, mut unverified) = (Vec::new(), 0, 0);
-    // An empty key is the placeholder of a revision bump.
-    for (&key, state) in join.keys.iter().filter(|(key, _)| !key.is_empty()) {
-        let (kv, doubt) = judge(state, compacted);
-        report
-            .doubtful
-            .extend(doubt.map(|doubt| (key.to_vec(), doubt)));
-        match kv.filter(|kv| state.is_certain || has_lease(kv)) {
-            Some(kv) => {
-                *if state.is_from_wal {
-                    &mut report.from_wal
-                } else {
-                    &mut report.from_pages
-                } += 1;
-                estimated += u64::from(!state.has_exact_counters || !state.has_exact_revision());
-                let is_long = kv.value.len() >= page_size;
-                unverified += u64::from(is_long && !state.is_from_wal && state.highest == 0);
-                live.push(kv);
-            }
-            None if doubt.is_none() => report.deleted.push(key.to_vec()),
-            None => {}
-        }
-    }
-    if unverified > 0 {
-        report
-            .unproved
-            .push(Unproved::LongValues { values: unverified });
-    }
-    if estimated > 0 {
-        report
-            .unproved
-            .push(Unproved::EstimatedRevisions { keys: estimated });
-    }
-    live.sort_by_key(|kv| kv.mod_revision);
-    let revisions = live.chunk_by(|one, other| one.mod_revision == other.mod_revision);
-    let records = revisions
-        .flat_map(|same| (0..).zip(same))
-        .map(|(sub, &kv)| {
-            let revision = Revision {
-                main: kv.mod_revision.max(1),
-                sub,
-            };
-            Record {
-                key: RecordKey {
-                    revision,
-                    is_tombstone: false,
-                },
-                kv,
-            }
-        });
-    records.collect()
-}
-
-/// Returns the final state of a key, and the reason to doubt it.
-fn judge<'a>(state: &KeyState<'_, 'a>, compacted: i64) -> (Option<KeyValue<'a>>, Option<Doubt>) {
-    if state.is_from_wal {
-        let doubt = (!state.is_certain).then_some(Doubt::Outcome);
-        return (
-            state.kv,
-            doubt.or(state.contradicts_tree().then_some(Doubt::Contradiction)),
-        );
-    }
-    let is_guessed = state.is_guessed().then_some(Doubt::Outcome);
-    let Some(last) = state
-        .last_record
-        .filter(|last| !last.record.key.is_tombstone)
-    else {
-        return (None, is_guessed);
-    };
-    let may_be_compacted = !last.is_in_tree && last.record.key.revision.main <= compacted;
-    match last.removal {
-        Removal::ByLeaf => (
-            None,
-            is_guessed.or(last.is_in_tree.then_some(Doubt::LeftOut)),
-        ),
-        // The leaf that lacks the record could be an older version of itself.
-        Removal::ByBranch if !last.is_in_tree => (
-            None,
-            is_guessed.or((state.highest == 0).then_some(Doubt::LeftOut)),
-        ),
-        _ if last.is_suspect => (state.kv, Some(Doubt::Value)),
-        _ => (
-            state.kv,
-            is_guessed.or(may_be_compacted.then_some(Doubt::FreePage)),
-        ),
-    }
 }

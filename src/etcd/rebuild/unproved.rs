@@ -9,6 +9,21 @@ pub const LOST_TTL: i64 = 3600;
 /// A reason why a recovered state may differ from the one that etcd had.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unproved {
+    /// The records and the requests contradict each other in the number of revisions.
+    #[error("the revisions on the pages do not fit the requests of the WAL")]
+    Miscounted,
+    /// Too few records show which revisions the requests of the WAL created.
+    #[error("too few values on the pages show at which revision the WAL begins")]
+    FewAnchors,
+    /// More than one revision, or more than one state of a key, is possible.
+    #[error("some requests in the WAL may have had other outcomes")]
+    OpenOutcomes,
+    /// An alarm, a missing permission or a lost entry may have undone a request on a lease.
+    #[error("the grant or revocation of {} is not proved", plural::count(*.leases, "lease"))]
+    UncertainLeases {
+        /// The number of leases.
+        leases: u64,
+    },
     /// A root was passed over without proof that it is from before the cluster's restore.
     #[error(
         "a free page has the raft index {index}, after the end of the WAL. It was taken to be \

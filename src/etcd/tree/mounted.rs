@@ -7,7 +7,7 @@ use super::directories::{self, Children, Directory, NodeKind};
 use super::originals;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Bucket, Element, Result, Snapshot};
-use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::cluster::validation;
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
@@ -21,9 +21,6 @@ use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::keyspace::tree::{Earlier, Entries, Finished, NewValues, Original, Record, Tree};
 use crate::view::name::Style;
 use crate::view::remark::Remark;
-
-/// The bucket with a key for each lease.
-const LEASES: &[u8] = b"lease";
 
 /// The keys at one revision, as directories and files. Takes 8 bytes of memory per key.
 pub struct EtcdTree {
@@ -247,7 +244,7 @@ impl Tree for EtcdTree {
     }
 
     fn path_of_lease(&self, lease: i64) -> [Vec<u8>; 2] {
-        [LEASES.to_vec(), lease.to_be_bytes().to_vec()]
+        [LEASE_BUCKET.to_vec(), lease.to_be_bytes().to_vec()]
     }
 
     fn undecryptable(&self, snapshot: &Snapshot) -> Option<String> {

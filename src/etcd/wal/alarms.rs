@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::buckets::Buckets;
 use super::request::{Operation, Request};
 use crate::codec::protobuf::put_number;
+use crate::etcd::buckets::ALARM_BUCKET;
 use crate::etcd::meta::{Alarm, AlarmKind};
 
 /// The active alarms, as member ID and alarm type.
@@ -32,7 +33,7 @@ impl Alarms {
                 put_number(&mut key, 1, member);
             }
             put_number(&mut key, 2, kind);
-            buckets.set(b"alarm", &key, on.then(Vec::new));
+            buckets.set(ALARM_BUCKET, &key, on.then(Vec::new));
         }
     }
 

@@ -1,14 +1,11 @@
 //! Applies one WAL entry, as etcd's state machine does.
 //!
-//! The rules, as etcd 3.4 to 3.7 have them:
+//! `evaluate` chooses the operations. The other rules, as etcd 3.4 to 3.7 have them:
 //!
 //! 1. A request that changes a key takes the next revision. Its changes are numbered from 0.
-//! 2. All comparisons of a transaction, nested ones too, see the keys before the transaction.
-//! 3. A request is refused as a whole, and then changes nothing: for an alarm, a missing
-//!    permission, a missing lease, a missing key whose value or lease is to be kept, and a read of
-//!    a compacted or future revision.
-//! 4. Revoking a lease deletes its keys in their order, in one revision.
-//! 5. A compaction is only scheduled. etcd performs it when it starts.
+//! 2. A request that an alarm or a missing permission refuses changes nothing.
+//! 3. Revoking a lease deletes its keys in their order, in one revision.
+//! 4. A compaction is only scheduled. etcd performs it when it starts.
 
 mod admission;
 pub mod auth;
@@ -21,16 +18,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::auth::Auth;
 pub use self::error::ReplayError;
-use self::leases::LEASE;
 use self::rules::{Ambiguity, Assumptions, minor_version, minor_version_of};
 use super::alarms::Alarms;
+use super::answer::Answer;
 use super::buckets::Buckets;
+use super::evaluate::{Action, Evaluation, Given, Lookup, evaluate};
+use super::key_state::{KeyState, record_of_put};
 use super::keys::LiveKeys;
 use super::read::Wal;
-use super::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use super::request::{KeyRange, Put, Request, Txn};
 use super::touched_keys::TouchedKeys;
 use crate::bolt::Snapshot;
-use crate::etcd::buckets::META_BUCKET;
+use crate::etcd::buckets::{CLUSTER_BUCKET, LEASE_BUCKET, META_BUCKET};
 use crate::etcd::membership::members::Membership;
 use crate::etcd::meta::{Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::Index;
@@ -97,19 +96,9 @@ impl<'a> Applier<'a> {
 
     /// Returns true if [`perform`](Self::perform) would change anything.
     pub fn would_apply(&self, request: &Request<'a>) -> bool {
-        let operations = match request {
-            _ if self.alarms.refuse(request) => return false,
-            Request::Put(put) => vec![Operation::Put(*put)],
-            Request::Delete(span) => vec![Operation::Delete(*span)],
-            Request::Transaction(transaction) => self.chosen(transaction),
-            _ => return true,
-        };
-        let writes = |operation: &Operation<'a>| match operation {
-            Operation::Put(_) => true,
-            Operation::Delete(span) => self.keys.range(*span).next().is_some(),
-            Operation::Read(_) | Operation::Transaction(_) => false,
-        };
-        self.allows_all(&operations) && operations.iter().any(writes)
+        let txn = request.clone().into_txn();
+        !self.alarms.refuse(request)
+            && txn.is_none_or(|txn| self.evaluate(&txn).writes(self) == Answer::Yes)
     }
 
     /// Executes the request of the entry `index`, without checking permissions. Changes of the
@@ -131,7 +120,7 @@ impl<'a> Applier<'a> {
             } => {
                 self.minor = minor_version(version);
                 let version = Some(version.to_vec());
-                self.buckets.set(b"cluster", b"clusterVersion", version);
+                self.buckets.set(CLUSTER_BUCKET, b"clusterVersion", version);
                 true
             }
             Request::V2 { path, value } => {
@@ -142,9 +131,9 @@ impl<'a> Applier<'a> {
                 self.members.publish(data);
                 true
             }
-            Request::Put(put) => self.change(&[Operation::Put(put)])?,
-            Request::Delete(span) => self.change(&[Operation::Delete(span)])?,
-            Request::Transaction(transaction) => self.change(&self.chosen(&transaction))?,
+            Request::Put(put) => self.execute(&Txn::of_put(put))?,
+            Request::Delete(range) => self.execute(&Txn::of_deletion(range))?,
+            Request::Transaction(txn) => self.execute(&txn)?,
             Request::Compact(revision) => self.compact(revision),
             Request::Grant { id, ttl } => leases::grant(id, ttl, self.base, &mut self.buckets),
             Request::Checkpoint(checkpoints) => {
@@ -167,103 +156,43 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Returns the operations that the comparisons choose, with nested transactions flattened.
-    pub fn chosen(&self, transaction: &Txn<'a>) -> Vec<Operation<'a>> {
-        let mut chosen = Vec::new();
-        let holds = transaction.comparisons.iter().all(|one| self.holds(one));
-        let operations = match holds {
-            true => &transaction.success,
-            false => &transaction.failure,
-        };
-        for operation in operations {
-            match operation {
-                Operation::Transaction(nested) => chosen.extend(self.chosen(nested)),
-                other => chosen.push(other.clone()),
-            }
-        }
-        chosen
+    fn evaluate(&self, txn: &Txn<'a>) -> Evaluation<'a> {
+        evaluate(txn, self, Given::default())
     }
 
-    fn holds(&self, comparison: &Compare<'_>) -> bool {
-        let mut found = self.keys.range(comparison.keys).peekable();
-        if found.peek().is_none() {
-            let is_value = matches!(comparison.with, CompareTarget::Value(_));
-            return !is_value && compares(&KeyValue::default(), comparison);
-        }
-        found.all(|kv| compares(&kv, comparison))
-    }
-
-    /// Executes the operations in one revision. Returns false if etcd refuses them.
-    fn change(&mut self, operations: &[Operation<'a>]) -> Result<bool, ReplayError> {
-        if !self.allows_all(operations) {
+    /// Executes a Txn. Returns false if etcd refuses it.
+    fn execute(&mut self, txn: &Txn<'a>) -> Result<bool, ReplayError> {
+        let evaluation = self.evaluate(txn);
+        if evaluation.is_accepted == Answer::No {
             return Ok(false);
         }
+        self.change(evaluation.actions.iter().map(|chosen| chosen.action))?;
+        Ok(true)
+    }
+
+    /// Executes the actions in one revision.
+    fn change(&mut self, actions: impl IntoIterator<Item = Action<'a>>) -> Result<(), ReplayError> {
         let main = self.revision.checked_add(1).ok_or(ReplayError::Exhausted)?;
         let mut sub = 0;
-        for operation in operations {
-            match operation {
-                Operation::Put(put) => self.put(put, main, &mut sub)?,
-                Operation::Delete(span) => self.delete(*span, main, &mut sub),
-                Operation::Read(_) | Operation::Transaction(_) => {}
+        for action in actions {
+            match action {
+                Action::Put(put) => self.put(&put, main, &mut sub)?,
+                Action::Delete(span) => self.delete(span, main, &mut sub),
+                Action::Read(_) => {}
             }
         }
         if sub > 0 {
             self.revision = main;
         }
-        Ok(true)
-    }
-
-    fn allows_all(&self, operations: &[Operation<'a>]) -> bool {
-        (0..operations.len()).all(|number| self.allows(operations, number))
-    }
-
-    pub fn can_read(&self, revision: i64) -> bool {
-        revision == 0 || (self.compacted..=self.revision).contains(&revision)
-    }
-
-    fn allows(&self, operations: &[Operation<'a>], number: usize) -> bool {
-        match operations.get(number) {
-            Some(Operation::Put(put)) => {
-                let keeps = put.ignore_value || put.ignore_lease;
-                (put.lease == 0 || self.has_lease(put.lease))
-                    && (!keeps || self.is_live_before(put.key, operations, number))
-            }
-            Some(&Operation::Read(revision)) => self.can_read(revision),
-            _ => true,
-        }
-    }
-
-    /// Returns true if the key exists when operation `number` runs. etcd crashes if an earlier
-    /// operation has deleted the key, so it never acknowledges such a transaction.
-    fn is_live_before(&self, key: &[u8], operations: &[Operation<'a>], number: usize) -> bool {
-        let deleted = |operation: &Operation<'_>| match operation {
-            Operation::Delete(span) => span.contains(key),
-            _ => false,
-        };
-        let earlier = operations.get(..number).unwrap_or_default();
-        self.keys.get(key).is_some() && !earlier.iter().any(deleted)
+        Ok(())
     }
 
     fn put(&mut self, put: &Put<'a>, main: i64, sub: &mut i64) -> Result<(), ReplayError> {
         let before = self.keys.get(put.key);
-        let version = before.map_or(0, |kv| kv.version);
-        let kept = before.unwrap_or_default();
-        let kv = KeyValue {
-            key: put.key,
-            create_revision: before.map_or(main, |kv| kv.create_revision),
-            mod_revision: main,
-            version: version.checked_add(1).ok_or(ReplayError::Exhausted)?,
-            value: if put.ignore_value {
-                kept.value
-            } else {
-                put.value
-            },
-            lease: if put.ignore_lease {
-                kept.lease
-            } else {
-                put.lease
-            },
-        };
+        if before.is_some_and(|kv| kv.version == i64::MAX) {
+            return Err(ReplayError::Exhausted);
+        }
+        let kv = record_of_put(put, before, main);
         if let Some(keys) = self.attached.get_mut(&kv.lease) {
             keys.insert(kv.key);
         }
@@ -301,43 +230,37 @@ impl<'a> Applier<'a> {
         true
     }
 
-    fn has_lease(&self, lease: i64) -> bool {
-        leases::exists(lease, self.base, &self.buckets)
-    }
-
     /// Iterates over the keys that are attached to a lease, in their order.
     pub fn lease_keys(&self, lease: i64) -> impl Iterator<Item = KeyRange<'a>> + '_ {
         let keys = self.attached.get(&lease).into_iter().flatten();
         let keys = keys.filter(move |key| self.keys.get(key).is_some_and(|kv| kv.lease == lease));
-        keys.map(|key| KeyRange { key, end: &[] })
+        keys.map(|key| KeyRange::one(key))
     }
 
     fn revoke(&mut self, lease: i64) -> Result<bool, ReplayError> {
-        if !self.has_lease(lease) {
+        if self.has_lease(lease) == Answer::No {
             return Ok(false);
         }
-        let deletions: Vec<_> = self.lease_keys(lease).map(Operation::Delete).collect();
-        self.change(&deletions)?;
+        let deletions: Vec<_> = self.lease_keys(lease).map(Action::Delete).collect();
+        self.change(deletions)?;
         // A client can grant the same ID again.
         self.attached.entry(lease).and_modify(BTreeSet::clear);
-        self.buckets.set(LEASE, &lease.to_be_bytes(), None);
+        self.buckets.set(LEASE_BUCKET, &lease.to_be_bytes(), None);
         Ok(true)
     }
 }
 
-pub(in crate::etcd) fn compares(kv: &KeyValue<'_>, comparison: &Compare<'_>) -> bool {
-    let order = match comparison.with {
-        CompareTarget::Version(version) => kv.version.cmp(&version),
-        CompareTarget::Created(revision) => kv.create_revision.cmp(&revision),
-        CompareTarget::Modified(revision) => kv.mod_revision.cmp(&revision),
-        CompareTarget::Value(value) => kv.value.cmp(value),
-        CompareTarget::Lease(lease) => kv.lease.cmp(&lease),
-    };
-    match comparison.result {
-        0 => order.is_eq(),
-        1 => order.is_gt(),
-        2 => order.is_lt(),
-        3 => order.is_ne(),
-        _ => true,
+/// A replay knows the whole state, so every answer is certain.
+impl<'a> Lookup<'a> for Applier<'a> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        self.keys.range(range).map(|kv| KeyState::of(Some(kv)))
+    }
+
+    fn has_lease(&self, id: i64) -> Answer {
+        Answer::certain(leases::exists(id, self.base, &self.buckets))
+    }
+
+    fn can_read(&self, revision: i64) -> Answer {
+        Answer::certain((self.compacted..=self.revision).contains(&revision))
     }
 }

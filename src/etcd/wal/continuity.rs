@@ -13,13 +13,17 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
 use std::fmt;
 
+use super::answer::Answer;
 use super::apply::auth::Auth;
-use super::apply::compares;
 use super::apply::permissions::Caller;
 use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
+use super::evaluate::{Given, Lookup, evaluate};
+use super::key_state::KeyState;
 use super::read::Wal;
-use super::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use super::request::{
+    Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
+};
 use crate::bolt::Snapshot;
 use crate::etcd::membership::members::added_member;
 use crate::etcd::membership::members::raft;
@@ -249,14 +253,7 @@ impl<'a> Walk<'a> {
 
     /// Returns a request that can change keys, in the form of a transaction.
     fn transaction(&mut self, data: &'a [u8]) -> Option<Txn<'a>> {
-        let only = |operation| Txn {
-            success: vec![operation],
-            ..Txn::default()
-        };
         match Request::read(data) {
-            Ok(Request::Put(put)) => Some(only(Operation::Put(put))),
-            Ok(Request::Delete(span)) => Some(only(Operation::Delete(span))),
-            Ok(Request::Transaction(transaction)) => Some(transaction),
             Ok(Request::Alarm { .. } | Request::Auth(_) | Request::Other(_)) | Err(_) => {
                 self.can_refuse_all = true;
                 None
@@ -265,7 +262,7 @@ impl<'a> Walk<'a> {
                 self.has_revocation = true;
                 None
             }
-            Ok(_) => None,
+            Ok(request) => request.into_txn(),
         }
     }
 
@@ -281,43 +278,17 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns true if an entry certainly created a revision. Had it written nothing, its
-    /// comparisons would have seen the live keys; so it wrote if those select an unconditional put.
+    /// comparisons would have seen the live keys; so it wrote if it writes on those.
     fn has_written(&self, data: &[u8], transaction: &Txn<'a>) -> bool {
-        let holds = |comparison: &Compare<'_>| {
-            let KeyRange { key, end } = comparison.keys;
-            if !end.is_empty() || self.is_touched(key) {
-                return None;
-            }
-            match (self.live(key), comparison.with) {
-                (Some(kv), _) => Some(compares(&kv, comparison)),
-                // A revoked lease can have deleted the key since.
-                (None, _) if self.has_revocation => None,
-                (None, CompareTarget::Value(_)) => Some(false),
-                (None, _) => Some(compares(&KeyValue::default(), comparison)),
-            }
-        };
-        let outcomes: Option<Vec<_>> = transaction.comparisons.iter().map(holds).collect();
-        let branch = match outcomes {
-            Some(outcomes) if outcomes.contains(&false) => &transaction.failure,
-            Some(_) => &transaction.success,
-            None => return false,
-        };
-        let cannot_fail = |operation: &Operation<'_>| match operation {
-            Operation::Put(put) => put.lease == 0 && !put.ignore_value && !put.ignore_lease,
-            Operation::Read(revision) => *revision == 0,
-            Operation::Delete(_) => true,
-            Operation::Transaction(_) => false,
-        };
-        let is_put = |operation: &Operation<'_>| matches!(operation, Operation::Put(_));
+        let evaluation = evaluate(transaction, self, Given::default());
         !self.can_refuse_all
-            && branch.iter().all(cannot_fail)
-            && branch.iter().any(is_put)
+            && evaluation.writes(self) == Answer::Yes
             && self.auth.permits_request(data)
     }
 
     /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.
     fn is_update(&self, transaction: &Txn<'a>) -> bool {
-        matches!(transaction.comparisons[..], [Compare { keys, result: 0, with }]
+        matches!(transaction.comparisons[..], [Compare { keys, operator: CompareOperator::Equal, with }]
             if matches!(with, CompareTarget::Modified(1..)) && self.live(keys.key).is_some())
     }
 
@@ -352,6 +323,21 @@ impl<'a> Walk<'a> {
             }
         }
         self.revision >= 1
+    }
+}
+
+/// The keys before an entry, if that entry has written nothing.
+impl<'a> Lookup<'a> for Walk<'a> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        let live = self.live(range.key);
+        // A revoked lease can have deleted the key since.
+        let may_have_expired = live.is_none() && self.has_revocation;
+        let is_known = range.end.is_empty() && !self.is_touched(range.key) && !may_have_expired;
+        std::iter::once(if is_known {
+            KeyState::of(live)
+        } else {
+            KeyState::Unknown
+        })
     }
 }
 

@@ -25,9 +25,8 @@
 
 mod align;
 mod evidence;
-mod key_state;
+mod keys;
 mod simulate;
-mod timeline;
 pub mod unapplied;
 mod uncertainty;
 
@@ -36,9 +35,9 @@ use std::collections::BTreeMap;
 use self::evidence::Evidence;
 pub use self::evidence::{Database, Requests};
 use self::simulate::{Change, Outcome, Start};
-use self::timeline::Timeline;
 pub use self::uncertainty::Uncertainty;
 use self::uncertainty::UncertaintyBuilder;
+use super::timeline::Timeline;
 use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::root_edits;

@@ -11,6 +11,8 @@
 //! | [`snap`] | the raft snapshot in a `.snap` file |
 //! | `resync` | finds the next valid record after damage |
 //! | [`read`] | all segments as runs of consecutive entries, without the damaged parts |
+//! | `answer`, `timeline`, `key_state` | answers, revisions and keys that are only partly known |
+//! | `evaluate` | the operations of a request that etcd executes, for all modules below |
 //! | `buckets`, `keys`, `alarms` | the state of the database during a replay |
 //! | `apply` | etcd's state machine, with permissions and the differences between releases |
 //! | `touched_keys` | the keys that a replay needs from the database |
@@ -22,18 +24,22 @@
 //! WAL bytes are untrusted input, like database bytes. This module opens no files.
 
 pub(super) mod alarms;
+pub(super) mod answer;
 pub(super) mod apply;
 pub(super) mod buckets;
 pub mod continuity;
 pub mod entry;
+pub(super) mod evaluate;
 pub mod frame;
 pub mod history;
+pub(super) mod key_state;
 mod keys;
 pub mod read;
 pub mod replay;
 pub mod request;
 mod resync;
 pub mod snap;
+pub(super) mod timeline;
 mod touched_keys;
 pub(super) mod verify;
 

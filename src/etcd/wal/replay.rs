@@ -14,7 +14,7 @@ use crate::bolt::{Edit, Edits, Snapshot};
 use crate::etcd::buckets::META_BUCKET;
 use crate::etcd::membership::members::Membership;
 use crate::etcd::membership::members::raft;
-use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM};
+use crate::etcd::meta::{CONSISTENT_INDEX, Cluster, TERM, applied_index};
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::{KeyValue, RecordKey};
 
@@ -73,7 +73,8 @@ pub struct ReplayLimit {
 /// # Errors
 /// As for [`Index::latest`].
 pub fn index(base: &Snapshot, wal: &Wal<'_>) -> Result<Index, IndexError> {
-    let applied = Cluster::read(base).consistent_index.unwrap_or(0);
+    // With a damaged index the replay fails, and needs no key.
+    let applied = applied_index(base).unwrap_or(u64::MAX);
     let mut touched = TouchedKeys::by(wal, applied);
     Index::latest_of(base, &mut |kv| touched.has(kv))
 }
@@ -82,7 +83,7 @@ pub fn index(base: &Snapshot, wal: &Wal<'_>) -> Result<Index, IndexError> {
 /// of `base`, or the result of [`index`](fn@index).
 ///
 /// # Errors
-/// The result could differ from etcd's: bucket `key` is damaged, entries are missing, or an entry
+/// The result could differ from etcd's: the database is damaged, entries are missing, or an entry
 /// is unreadable, unsupported or ambiguous.
 pub fn replay<'a>(
     base: &'a Snapshot,
@@ -105,7 +106,7 @@ pub fn replay_assuming<'a>(
     assumptions: Assumptions,
 ) -> Result<Replayed<'a>, ReplayError> {
     let cluster = Cluster::read(base);
-    let applied = cluster.consistent_index.unwrap_or(0);
+    let applied = applied_index(base).ok_or(ReplayError::DamagedIndex)?;
     let mut state = Applier::new(base, index, &cluster);
     state.assumptions = assumptions;
     state.members = raft::membership(&cluster, wal, applied);

@@ -1,9 +1,11 @@
-//! Parses `etcdserverpb.InternalRaftRequest`, the client request in a raft entry of the WAL.
+//! The client request in a raft entry of the WAL: `etcdserverpb.InternalRaftRequest`.
 
-use crate::codec::protobuf::{Field, Fields, Payload, WireError};
+mod parse;
 
-/// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
-const MAX_DEPTH: usize = 64;
+use std::cmp::Ordering;
+
+pub use self::parse::RequestError;
+use crate::codec::protobuf::{Fields, WireError};
 
 /// An `etcdserverpb.InternalRaftRequest`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +67,18 @@ pub struct AuthChange<'a> {
     pub message: &'a [u8],
 }
 
+impl AuthChange<'_> {
+    /// The field of an `AuthEnableRequest`.
+    pub(in crate::etcd) const ENABLE: u32 = 1000;
+    /// The field of an `AuthDisableRequest`.
+    pub(in crate::etcd) const DISABLE: u32 = 1011;
+
+    /// Returns true if the request enables or disables authentication.
+    pub(in crate::etcd) fn is_switch(&self) -> bool {
+        matches!(self.field, AuthChange::ENABLE | AuthChange::DISABLE)
+    }
+}
+
 /// A protobuf message with access by field number. A missing field has its default value.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::etcd) struct Message<'a>(pub &'a [u8]);
@@ -123,7 +137,12 @@ pub struct KeyRange<'a> {
     pub end: &'a [u8],
 }
 
-impl KeyRange<'_> {
+impl<'a> KeyRange<'a> {
+    /// Returns the range of one key.
+    pub fn one(key: &'a [u8]) -> KeyRange<'a> {
+        KeyRange { key, end: &[] }
+    }
+
     /// Returns true if `key` is in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
@@ -146,12 +165,37 @@ pub struct Txn<'a> {
 }
 
 impl<'a> Txn<'a> {
+    /// Returns the Txn that has the effect of `put`.
+    pub(in crate::etcd) fn of_put(put: Put<'a>) -> Txn<'a> {
+        Txn {
+            success: vec![Operation::Put(put)],
+            ..Txn::default()
+        }
+    }
+
+    /// Returns the Txn that has the effect of deleting `range`.
+    pub(in crate::etcd) fn of_deletion(range: KeyRange<'a>) -> Txn<'a> {
+        Txn {
+            success: vec![Operation::Delete(range)],
+            ..Txn::default()
+        }
+    }
+
     /// Calls `visitor` for each read, put and delete of both branches, including nested ones.
     pub(in crate::etcd) fn visit(&self, visitor: &mut impl FnMut(&Operation<'a>)) {
+        Operation::visit(&self.success, visitor);
+        Operation::visit(&self.failure, visitor);
+    }
+
+    /// Calls `visitor` for the keys of each compare, put and delete, including nested ones.
+    pub(in crate::etcd) fn visit_keys(&self, visitor: &mut impl FnMut(KeyRange<'a>)) {
+        self.comparisons.iter().for_each(|one| visitor(one.keys));
         for operation in self.success.iter().chain(&self.failure) {
             match operation {
-                Operation::Transaction(nested) => nested.visit(visitor),
-                other => visitor(other),
+                Operation::Put(put) => visitor(KeyRange::one(put.key)),
+                Operation::Delete(range) => visitor(*range),
+                Operation::Transaction(nested) => nested.visit_keys(visitor),
+                Operation::Read(_) => {}
             }
         }
     }
@@ -168,6 +212,46 @@ pub enum Operation<'a> {
     Delete(KeyRange<'a>),
     /// A nested Txn.
     Transaction(Txn<'a>),
+}
+
+impl<'a> Operation<'a> {
+    /// Calls `visitor` for each read, put and delete of a branch, including nested ones.
+    pub(in crate::etcd) fn visit(branch: &[Self], visitor: &mut impl FnMut(&Operation<'a>)) {
+        for operation in branch {
+            match operation {
+                Operation::Transaction(nested) => nested.visit(visitor),
+                other => visitor(other),
+            }
+        }
+    }
+}
+
+/// A `Compare.CompareResult`: the order that a field must have to the operand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CompareOperator {
+    /// `EQUAL`.
+    Equal,
+    /// `GREATER`.
+    Greater,
+    /// `LESS`.
+    Less,
+    /// `NOT_EQUAL`.
+    NotEqual,
+    /// An undefined number, with which etcd accepts every order.
+    Undefined,
+}
+
+impl CompareOperator {
+    /// Returns true if a field with this order to the operand passes.
+    pub fn accepts(self, order: Ordering) -> bool {
+        match self {
+            CompareOperator::Equal => order.is_eq(),
+            CompareOperator::Greater => order.is_gt(),
+            CompareOperator::Less => order.is_lt(),
+            CompareOperator::NotEqual => order.is_ne(),
+            CompareOperator::Undefined => true,
+        }
+    }
 }
 
 /// The field of a key that a comparison tests, with the operand.
@@ -190,228 +274,20 @@ pub enum CompareTarget<'a> {
 pub struct Compare<'a> {
     /// The keys. The condition must hold for each of them.
     pub keys: KeyRange<'a>,
-    /// 0 equal, 1 greater, 2 less, 3 not equal; any other number always holds.
-    pub result: u64,
+    /// The operator.
+    pub operator: CompareOperator,
     /// The field and the operand.
     pub with: CompareTarget<'a>,
 }
 
-/// An error from parsing a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum RequestError {
-    /// The data is not a valid `InternalRaftRequest`.
-    #[error(transparent)]
-    Wire(#[from] WireError),
-    /// Transactions are nested too deeply.
-    #[error("more than {MAX_DEPTH} transactions are nested")]
-    TooDeep,
-}
-
 impl<'a> Request<'a> {
-    /// Parses the data of a raft entry.
-    ///
-    /// # Errors
-    /// The protobuf is malformed, or transactions are nested too deeply.
-    pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
-        if let Some(request) = v2store(data) {
-            return Ok(request);
-        }
-        for field in Fields::new(data) {
-            let field = field?;
-            match field.number {
-                // The request ID and the header.
-                1 | 100 => {}
-                2 => {
-                    let inner = field.bytes()?;
-                    return Ok(v2store(inner).unwrap_or(Request::Nothing));
-                }
-                _ => return request(&field),
-            }
-        }
-        Ok(Request::Nothing)
-    }
-}
-
-/// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
-/// without the `InternalRaftRequest` around it.
-fn v2store(data: &[u8]) -> Option<Request<'_>> {
-    let (mut method, mut path, mut value) = (&[][..], &[][..], &[][..]);
-    for field in Fields::new(data) {
-        let field = field.ok()?;
-        match field.number {
-            2 => method = field.bytes().ok()?,
-            3 => path = field.bytes().ok()?,
-            4 => value = field.bytes().ok()?,
-            _ => {}
+    /// Returns a put, a deletion or a Txn in the form of a Txn, and `None` for other requests.
+    pub(in crate::etcd) fn into_txn(self) -> Option<Txn<'a>> {
+        match self {
+            Request::Transaction(txn) => Some(txn),
+            Request::Put(put) => Some(Txn::of_put(put)),
+            Request::Delete(range) => Some(Txn::of_deletion(range)),
+            _ => None,
         }
     }
-    match method {
-        b"PUT" => Some(Request::V2 { path, value }),
-        b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
-        _ => None,
-    }
-}
-
-fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
-    let numbers = |wanted: [u32; 3]| -> Result<[u64; 3], WireError> {
-        let mut numbers = [0; 3];
-        for field in Fields::new(field.bytes()?) {
-            let field = field?;
-            if let Some(place) = wanted.iter().position(|&number| number == field.number) {
-                numbers[place] = field.number()?;
-            }
-        }
-        Ok(numbers)
-    };
-    Ok(match field.number {
-        4 => Request::Put(put(field.bytes()?)?),
-        5 => Request::Delete(span(field.bytes()?, 2)?),
-        6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
-        7 => Request::Compact(numbers([1, 0, 0])?[0].cast_signed()),
-        8 => {
-            let [ttl, id, _] = numbers([1, 2, 0])?.map(u64::cast_signed);
-            Request::Grant { id, ttl }
-        }
-        9 => Request::Revoke(numbers([1, 0, 0])?[0].cast_signed()),
-        10 => match numbers([1, 2, 3])? {
-            [1, member, kind] if kind != 0 => Request::Alarm {
-                on: true,
-                member,
-                kind,
-            },
-            [2, member, kind] => Request::Alarm {
-                on: false,
-                member,
-                kind,
-            },
-            _ => Request::Nothing,
-        },
-        11 => {
-            let checkpoints = Message::checked(field.bytes()?)?.repeated(1).map(Message);
-            let pair =
-                |one: Message<'_>| (one.number(1).cast_signed(), one.number(2).cast_signed());
-            Request::Checkpoint(checkpoints.map(pair).collect())
-        }
-        // Range, Authenticate, queries of users and roles, downgrades.
-        3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
-        1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
-            field: field.number,
-            message: Message::checked(field.bytes()?)?.0,
-        }),
-        1300 => {
-            let version = Fields::new(field.bytes()?).next().transpose()?;
-            let version = version.filter(|field| field.number == 1);
-            Request::ClusterVersion(match version {
-                Some(version) => version.bytes()?,
-                None => &[],
-            })
-        }
-        1301 => Request::Member(field.bytes()?),
-        other => Request::Other(other),
-    })
-}
-
-fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
-    let mut put = Put::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            1 => put.key = field.bytes()?,
-            2 => put.value = field.bytes()?,
-            3 => put.lease = field.signed()?,
-            5 => put.ignore_value = field.number()? != 0,
-            6 => put.ignore_lease = field.number()? != 0,
-            _ => {}
-        }
-    }
-    Ok(put)
-}
-
-/// Parses `key` (field 1) and `range_end` (field `end`) of a message.
-fn span(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
-    let mut span = KeyRange::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            1 => span.key = field.bytes()?,
-            number if number == end => span.end = field.bytes()?,
-            _ => {}
-        }
-    }
-    Ok(span)
-}
-
-fn transaction(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
-    let depth = depth.checked_sub(1).ok_or(RequestError::TooDeep)?;
-    let mut transaction = Txn::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            1 => transaction.comparisons.push(comparison(field.bytes()?)?),
-            2 => transaction
-                .success
-                .extend(operation(field.bytes()?, depth)?),
-            3 => transaction
-                .failure
-                .extend(operation(field.bytes()?, depth)?),
-            _ => {}
-        }
-    }
-    Ok(transaction)
-}
-
-fn operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
-    let mut last = None;
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            1 => last = Some(Operation::Read(revision_read(field.bytes()?)?)),
-            2 => last = Some(Operation::Put(put(field.bytes()?)?)),
-            3 => last = Some(Operation::Delete(span(field.bytes()?, 2)?)),
-            4 => last = Some(Operation::Transaction(transaction(field.bytes()?, depth)?)),
-            _ => {}
-        }
-    }
-    Ok(last)
-}
-
-fn revision_read(data: &[u8]) -> Result<i64, WireError> {
-    let mut revision = 0;
-    for field in Fields::new(data) {
-        let field = field?;
-        if field.number == 4 {
-            revision = field.signed()?;
-        }
-    }
-    Ok(revision)
-}
-
-fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
-    let (mut result, mut target, mut operand) = (0, 0, None);
-    let mut keys = KeyRange::default();
-    for field in Fields::new(data) {
-        let field = field?;
-        match field.number {
-            1 => result = field.number()?,
-            2 => target = field.number()?,
-            3 => keys.key = field.bytes()?,
-            4..=8 => operand = Some(field),
-            64 => keys.end = field.bytes()?,
-            _ => {}
-        }
-    }
-    // An operand whose type does not match the target counts as zero or empty.
-    let is_of = |number: u32| operand.as_ref().filter(|field| field.number == number);
-    let number = |field| match is_of(field).map(|field| &field.payload) {
-        Some(Payload::Varint(number)) => number.cast_signed(),
-        _ => 0,
-    };
-    let with = match target {
-        0 => CompareTarget::Version(number(4)),
-        1 => CompareTarget::Created(number(5)),
-        2 => CompareTarget::Modified(number(6)),
-        3 => CompareTarget::Value(is_of(7).map_or(Ok(&[][..]), Field::bytes)?),
-        _ => CompareTarget::Lease(number(8)),
-    };
-    Ok(Compare { keys, result, with })
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::apply::permissions::Caller;
 use super::entry::EntryData;
 use super::read::Wal;
-use super::request::{KeyRange, Operation, Request, Txn};
+use super::request::{KeyRange, Operation, Request};
 use crate::etcd::mvcc::record::KeyValue;
 
 /// The keys that WAL entries change or compare.
@@ -45,7 +45,9 @@ impl<'a> TouchedKeys<'a> {
         match request {
             Request::Put(put) => drop(self.keys.insert(put.key)),
             Request::Delete(span) => self.add_span(*span),
-            Request::Transaction(transaction) => self.add_transaction(transaction),
+            Request::Transaction(transaction) => {
+                transaction.visit_keys(&mut |keys| self.add_span(keys))
+            }
             Request::Revoke(lease) => drop(self.leases.insert(*lease)),
             _ => {}
         }
@@ -60,23 +62,6 @@ impl<'a> TouchedKeys<'a> {
             Request::Put(put) => add(&Operation::Put(*put)),
             Request::Transaction(transaction) => transaction.visit(&mut add),
             _ => {}
-        }
-    }
-
-    fn add_transaction(&mut self, transaction: &Txn<'a>) {
-        let Txn {
-            comparisons,
-            success,
-            failure,
-        } = transaction;
-        comparisons.iter().for_each(|one| self.add_span(one.keys));
-        for operation in success.iter().chain(failure) {
-            match operation {
-                Operation::Put(put) => drop(self.keys.insert(put.key)),
-                Operation::Delete(span) => self.add_span(*span),
-                Operation::Transaction(nested) => self.add_transaction(nested),
-                Operation::Read(_) => {}
-            }
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use super::history::{History, Start, State};
 use super::plan::{Databases, Finding, Plan, PlanError, Put, TargetOutcome};
 use super::target::Target;
-use crate::etcd::buckets::bucket;
+use crate::etcd::buckets::{LEASE_BUCKET, bucket};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::history::versions::{Version, Versions, records, versions};
 use crate::k8s::deletion_mark::unmarked;
@@ -74,7 +74,9 @@ impl<'a> Planner<'a> {
         match versions.iter().rfind(|version| !version.is_tombstone) {
             Some(put) if put.kv.lease == 0 => false,
             Some(put) => {
-                let leases = bucket(self.history.databases.live, b"lease").ok().flatten();
+                let leases = bucket(self.history.databases.live, LEASE_BUCKET)
+                    .ok()
+                    .flatten();
                 let id = put.kv.lease.to_be_bytes();
                 leases.is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
             }

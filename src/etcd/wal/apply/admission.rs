@@ -5,7 +5,9 @@ use super::permissions::{Access, Caller, Scope, required};
 use super::rules::{Ambiguity, Cause, Patch, Release};
 use super::{Applier, ReplayError};
 use crate::etcd::membership::members::ConfChangeResult;
+use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::entry::{EntryData, RaftEntry};
+use crate::etcd::wal::evaluate::{Action, Chosen, Lookup};
 use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
 
 impl<'a> Applier<'a> {
@@ -126,12 +128,11 @@ impl<'a> Applier<'a> {
         let Request::Transaction(transaction) = request else {
             return false;
         };
-        let is_unavailable = |operation: &Operation<'_>| match operation {
-            Operation::Read(revision) => !self.can_read(*revision),
-            _ => false,
-        };
-        let mut all = transaction.success.iter().chain(&transaction.failure);
-        all.any(is_unavailable) && self.chosen(transaction).iter().any(is_unavailable)
+        let is_unavailable = |revision| revision != 0 && self.can_read(revision) == Answer::No;
+        let reads = |chosen: &Chosen<'_>| matches!(chosen.action, Action::Read(revision) if is_unavailable(revision));
+        let mut outermost = transaction.success.iter().chain(&transaction.failure);
+        outermost.any(|one| matches!(*one, Operation::Read(revision) if is_unavailable(revision)))
+            && self.evaluate(transaction).actions.iter().any(reads)
     }
 }
 

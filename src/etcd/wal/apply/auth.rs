@@ -16,15 +16,13 @@ use sha2::{Digest, Sha256};
 use super::permissions::{Access, Caller, Scope, required};
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{put_bytes, put_number};
+use crate::etcd::buckets::{AUTH_BUCKET, ROLES_BUCKET, USERS_BUCKET};
 use crate::etcd::meta::elements;
 use crate::etcd::wal::buckets::Buckets;
 use crate::etcd::wal::request::{AuthChange, KeyRange, Message};
 
-const AUTH: &[u8] = b"auth";
 const ENABLED: &[u8] = b"authEnabled";
 const REVISION: &[u8] = b"authRevision";
-const USERS: &[u8] = b"authUsers";
-const ROLES: &[u8] = b"authRoles";
 /// The name of the administrator, and of the role that permits everything.
 const ROOT: &[u8] = b"root";
 /// The default of etcd's `--bcrypt-cost`.
@@ -72,10 +70,12 @@ impl Auth {
     where
         I: Iterator<Item = (&'e [u8], &'e [u8])>,
     {
-        let setting = |name| entries(AUTH).find_map(|(key, value)| (key == name).then_some(value));
+        let setting =
+            |name| entries(AUTH_BUCKET).find_map(|(key, value)| (key == name).then_some(value));
         let revision = setting(REVISION).and_then(|bytes| bytes.try_into().ok());
-        let users = entries(USERS).map(|(name, user)| (name.to_vec(), User::read(Message(user))));
-        let roles = entries(ROLES).map(|(name, role)| {
+        let users =
+            entries(USERS_BUCKET).map(|(name, user)| (name.to_vec(), User::read(Message(user))));
+        let roles = entries(ROLES_BUCKET).map(|(name, role)| {
             let permissions = Message(role).repeated(2).map(Message);
             (name.to_vec(), permissions.map(Permission::read).collect())
         });
@@ -168,7 +168,11 @@ impl Auth {
         };
         if is_changed == Some(true) {
             self.revision = self.revision.saturating_add(1);
-            buckets.set(AUTH, REVISION, Some(self.revision.to_be_bytes().to_vec()));
+            buckets.set(
+                AUTH_BUCKET,
+                REVISION,
+                Some(self.revision.to_be_bytes().to_vec()),
+            );
         }
         is_changed.is_some()
     }
@@ -184,7 +188,7 @@ impl Auth {
             return None;
         }
         self.is_enabled = is_enabled;
-        buckets.set(AUTH, ENABLED, Some(vec![u8::from(is_enabled)]));
+        buckets.set(AUTH_BUCKET, ENABLED, Some(vec![u8::from(is_enabled)]));
         Some(!is_enabled)
     }
 
@@ -210,7 +214,7 @@ impl Auth {
             // Delete {1 name}
             (1101, Some(_)) if !is_protected => {
                 self.users.remove(name);
-                buckets.set(USERS, name, None);
+                buckets.set(USERS_BUCKET, name, None);
                 return Some(true);
             }
             // ChangePassword {1 name, 2 password, 3 hash}
@@ -234,7 +238,7 @@ impl Auth {
             }
             _ => return None,
         };
-        buckets.set(USERS, name, Some(user.to_bytes(name)));
+        buckets.set(USERS_BUCKET, name, Some(user.to_bytes(name)));
         self.users.insert(name.to_vec(), user);
         Some(true)
     }
@@ -244,11 +248,11 @@ impl Auth {
             return None;
         }
         self.roles.remove(name)?;
-        buckets.set(ROLES, name, None);
+        buckets.set(ROLES_BUCKET, name, None);
         for (user_name, user) in &mut self.users {
             if let Some(position) = user.roles.iter().position(|role| role == name) {
                 user.roles.remove(position);
-                buckets.set(USERS, user_name, Some(user.to_bytes(user_name)));
+                buckets.set(USERS_BUCKET, user_name, Some(user.to_bytes(user_name)));
             }
         }
         Some(true)
@@ -280,7 +284,7 @@ impl Auth {
         for permission in &granted {
             put_bytes(&mut role, 2, &permission.to_bytes());
         }
-        buckets.set(ROLES, name, Some(role));
+        buckets.set(ROLES_BUCKET, name, Some(role));
         self.roles.insert(name.to_vec(), granted);
         true
     }

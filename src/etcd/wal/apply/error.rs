@@ -13,6 +13,9 @@ pub enum ReplayError {
     /// Bucket `key` has damaged places.
     #[error("bucket `key` is corrupted (damaged places: {0})")]
     Damaged(u64),
+    /// The `consistent_index` is damaged, so the entries that the database lacks are unknown.
+    #[error("consistent_index in bucket `meta` is corrupted")]
+    DamagedIndex,
     /// Entries between the database and the WAL are missing.
     #[error("the database ends at entry {ends}, and the WAL begins at entry {begins}")]
     Gap {

@@ -2,16 +2,16 @@
 
 use crate::bolt::Snapshot;
 use crate::codec::protobuf::{Fields, put_number};
+use crate::etcd::buckets::LEASE_BUCKET;
 use crate::etcd::wal::buckets::Buckets;
 
-pub const LEASE: &[u8] = b"lease";
 /// etcd's shortest TTL in seconds, with the default election timeout.
 const MIN_TTL: i64 = 2;
 /// etcd's longest TTL in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
 pub fn exists(id: i64, base: &Snapshot, buckets: &Buckets) -> bool {
-    buckets.get(base, LEASE, &id.to_be_bytes()).is_some()
+    buckets.get(base, LEASE_BUCKET, &id.to_be_bytes()).is_some()
 }
 
 /// Returns true if etcd accepts a grant with these arguments, unless the lease exists.
@@ -19,30 +19,41 @@ pub fn is_valid_grant(id: i64, ttl: i64) -> bool {
     id != 0 && ttl <= MAX_TTL
 }
 
-/// Creates a lease. Returns false if etcd refuses it.
-pub fn grant(id: i64, ttl: i64, base: &Snapshot, buckets: &mut Buckets) -> bool {
-    if !is_valid_grant(id, ttl) || exists(id, base, buckets) {
-        return false;
-    }
+/// Encodes the lease that a grant creates.
+pub fn granted(id: i64, ttl: i64) -> Vec<u8> {
     let mut lease = Vec::new();
     put_number(&mut lease, 1, id.cast_unsigned());
     put_number(&mut lease, 2, ttl.max(MIN_TTL).cast_unsigned());
-    buckets.set(LEASE, &id.to_be_bytes(), Some(lease));
-    true
+    lease
 }
 
-/// Stores the remaining TTL of a lease, if the lease exists. A renewal resets it to 0.
-///
-/// Without `--experimental-enable-lease-checkpoint-persist`, etcd 3.4 and 3.5 keep a checkpoint in
-/// the WAL alone. The result of a replay gets a new WAL, so the checkpoint is always stored.
-pub fn checkpoint(id: i64, remaining: i64, base: &Snapshot, buckets: &mut Buckets) {
-    let Some(stored) = buckets.get(base, LEASE, &id.to_be_bytes()) else {
-        return;
-    };
+/// Returns the encoded lease `stored` after a checkpoint. A renewal resets `remaining` to 0.
+pub fn checkpointed(stored: &[u8], remaining: i64) -> Vec<u8> {
     let kept = Fields::new(stored).flatten().filter(|f| f.number != 3);
     let mut lease: Vec<u8> = kept.flat_map(|field| field.raw).copied().collect();
     if remaining != 0 {
         put_number(&mut lease, 3, remaining.cast_unsigned());
     }
-    buckets.set(LEASE, &id.to_be_bytes(), Some(lease));
+    lease
+}
+
+/// Creates a lease. Returns false if etcd refuses it.
+pub fn grant(id: i64, ttl: i64, base: &Snapshot, buckets: &mut Buckets) -> bool {
+    if !is_valid_grant(id, ttl) || exists(id, base, buckets) {
+        return false;
+    }
+    buckets.set(LEASE_BUCKET, &id.to_be_bytes(), Some(granted(id, ttl)));
+    true
+}
+
+/// Stores the remaining TTL of a lease, if the lease exists.
+///
+/// Without `--experimental-enable-lease-checkpoint-persist`, etcd 3.4 and 3.5 keep a checkpoint in
+/// the WAL alone. The result of a replay gets a new WAL, so the checkpoint is always stored.
+pub fn checkpoint(id: i64, remaining: i64, base: &Snapshot, buckets: &mut Buckets) {
+    let Some(stored) = buckets.get(base, LEASE_BUCKET, &id.to_be_bytes()) else {
+        return;
+    };
+    let lease = checkpointed(stored, remaining);
+    buckets.set(LEASE_BUCKET, &id.to_be_bytes(), Some(lease));
 }

@@ -5,7 +5,7 @@
 //! exact.
 
 use super::evidence::{Evidence, KeyEvidence, KnownPut, PutAttempt};
-use super::timeline::Timeline;
+use crate::etcd::wal::timeline::Timeline;
 
 /// Narrows `timeline` with the known revisions of all keys. Revisions that only a Txn names are
 /// ignored unless `use_premises`.

@@ -2,22 +2,22 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::timeline::Interval;
 use crate::bolt::Snapshot;
-use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::{CompareTarget, Message, Operation, Request, Txn};
+use crate::etcd::wal::request::{
+    AuthChange, CompareOperator, CompareTarget, Message, Operation, Request, Txn,
+};
+use crate::etcd::wal::timeline::Interval;
 
 /// The numbers in the second premise (see the parent module).
 const RISING_GUARDS: usize = 3;
 const STALE_SERIES: usize = 3;
-/// Fields of `etcdserverpb.InternalRaftRequest`.
+/// The field of the header in `etcdserverpb.InternalRaftRequest`.
 const HEADER: u32 = 100;
-const AUTH_ENABLE: u32 = 1000;
-const AUTH_DISABLE: u32 = 1011;
 
 /// The contents of a compacted database.
 pub struct Database<'a> {
@@ -43,7 +43,7 @@ impl<'a> Database<'a> {
             found.into_iter().flat_map(|bucket| bucket.iter())
         };
         let records = elements(KEY_BUCKET).map(|element| Record::read(&element.ok()?).ok());
-        let leases = elements(b"lease").filter_map(|element| element.ok()?.key.try_into().ok());
+        let leases = elements(LEASE_BUCKET).filter_map(|element| element.ok()?.key.try_into().ok());
         let alarms = cluster.alarms.iter();
         Database {
             revision,
@@ -204,7 +204,7 @@ impl<'a> Evidence<'a> {
         for data in encoded {
             match Request::read(data) {
                 Ok(Request::Alarm { member, kind, .. }) => drop(alarms.insert((member, kind))),
-                Ok(Request::Auth(change)) => uses_auth |= change.field == AUTH_DISABLE,
+                Ok(Request::Auth(change)) => uses_auth |= change.field == AuthChange::DISABLE,
                 _ => {}
             }
         }
@@ -226,7 +226,7 @@ impl<'a> Evidence<'a> {
                     continue;
                 }
                 Ok(Request::Auth(change)) => {
-                    may_be_denied |= uses_auth && change.field == AUTH_ENABLE;
+                    may_be_denied |= uses_auth && change.field == AuthChange::ENABLE;
                     continue;
                 }
                 Ok(Request::Put(put)) => {
@@ -383,8 +383,10 @@ pub fn guard<'a>(txn: &Txn<'a>) -> Option<(&'a [u8], i64)> {
     };
     let only_reads = matches!(txn.failure[..], [] | [Operation::Read(0)]);
     let is_on_key = compare.keys.key == key && compare.keys.end.is_empty();
-    match (compare.result, compare.with) {
-        (0, CompareTarget::Modified(revision)) if is_on_key && only_reads => Some((key, revision)),
+    match (compare.operator, compare.with) {
+        (CompareOperator::Equal, CompareTarget::Modified(revision)) if is_on_key && only_reads => {
+            Some((key, revision))
+        }
         _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Executes the requests on partly known keys, by the rules that `wal::apply` follows.
+//! Executes the requests on partly known keys.
 //!
 //! A step that certainly changes a key has written. A step that cannot change any key has not. In
 //! turn, a step that is known to have written was not refused, and took a branch that writes.
@@ -6,13 +6,14 @@
 use std::collections::{HashMap, HashSet};
 
 use super::evidence::{Evidence, guard, is_generated_lease};
-use super::key_state::{Fields, KeyState, KeyStates, all};
-use super::timeline::{Interval, Timeline};
+use super::keys::KeyStates;
 use crate::etcd::mvcc::record::KeyValue;
-use crate::etcd::wal::request::{KeyRange, Operation, Put, Request, Txn};
-
-/// etcd refuses a lease with a longer TTL, in seconds.
-const MAX_TTL: i64 = 9_000_000_000;
+use crate::etcd::wal::answer::Answer;
+use crate::etcd::wal::apply::leases::is_valid_grant;
+use crate::etcd::wal::evaluate::{Action, Chosen, Given, Lookup, evaluate};
+use crate::etcd::wal::key_state::KeyState;
+use crate::etcd::wal::request::{KeyRange, Put, Request, Txn};
+use crate::etcd::wal::timeline::{Interval, Timeline};
 
 /// The state of etcd before the first step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,27 +66,30 @@ struct Effect<'a> {
 }
 
 /// The possible effects of a request.
-#[derive(Default)]
 struct Plan<'a> {
     effects: Vec<Effect<'a>>,
     deleted_ranges: Vec<KeyRange<'a>>,
     revokes_old_lease: bool,
-    /// True if etcd did not refuse the request.
-    is_accepted: Option<bool>,
+    /// etcd did not refuse the request.
+    is_accepted: Answer,
     /// The request writes only if its key does not exist.
     creates: bool,
 }
 
 impl Plan<'_> {
+    fn new(is_accepted: Answer) -> Self {
+        Plan {
+            effects: Vec::new(),
+            deleted_ranges: Vec::new(),
+            revokes_old_lease: false,
+            is_accepted,
+            creates: false,
+        }
+    }
+
     /// Returns true if the request may delete keys that no request names.
     fn has_unnamed_effects(&self) -> bool {
         !self.deleted_ranges.is_empty() || self.revokes_old_lease
-    }
-
-    /// Notes a condition without which etcd refuses the request, if it chooses the operation.
-    fn require(&mut self, condition: Option<bool>, is_chosen: bool) {
-        let condition = condition.filter(|&holds| holds || is_chosen);
-        self.is_accepted = all([self.is_accepted, condition].into_iter());
     }
 }
 
@@ -93,8 +97,8 @@ struct Simulation<'a, 'e> {
     evidence: &'e Evidence<'a>,
     timeline: &'e mut Timeline,
     keys: KeyStates<'a>,
-    /// True for a lease that exists, `None` for one that may exist.
-    leases: HashMap<i64, Option<bool>>,
+    /// The existence of each lease that the database or a request names.
+    leases: HashMap<i64, Answer>,
     /// Leases to which no key was attached before the WAL begins.
     new_leases: HashSet<i64>,
     /// Mod revisions that a key no longer has: an earlier Txn replaced them, or found them gone.
@@ -117,16 +121,17 @@ pub fn run<'a>(
         evidence,
         timeline,
         keys: KeyStates::new(start == Start::Unknown),
-        leases: old_leases.map(|&id| (id, Some(true))).collect(),
+        leases: old_leases.map(|&id| (id, Answer::Yes)).collect(),
         new_leases: HashSet::new(),
         replaced: HashSet::new(),
     };
     for (number, step) in steps {
         let is_accepted = match step.has_alarm {
-            Some(true) if step.needs_space => Some(false),
-            _ if step.may_be_denied => None,
-            Some(false) => Some(true),
-            _ => without_alarm.contains(&step.alarm_period).then_some(true),
+            Some(true) if step.needs_space => Answer::No,
+            _ if step.may_be_denied => Answer::UNKNOWN,
+            Some(false) => Answer::Yes,
+            _ if without_alarm.contains(&step.alarm_period) => Answer::Yes,
+            _ => Answer::UNKNOWN,
         };
         simulation.timeline.count_step(number);
         let plan = simulation.plan(number, step.encoded, is_accepted);
@@ -136,151 +141,122 @@ pub fn run<'a>(
     }
 }
 
-impl<'a> Simulation<'a, '_> {
-    fn plan(&mut self, step: usize, encoded: &'a [u8], is_accepted: Option<bool>) -> Plan<'a> {
-        let mut plan = Plan {
-            is_accepted,
-            ..Plan::default()
+impl<'a> Lookup<'a> for Simulation<'a, '_> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        self.keys.states(range)
+    }
+
+    fn has_lease(&self, id: i64) -> Answer {
+        let initially = if self.keys.has_older_keys {
+            Answer::UNKNOWN
+        } else {
+            Answer::No
         };
-        match Request::read(encoded) {
-            Ok(Request::Put(put)) => self.add(&[Operation::Put(put)], true, &mut plan),
-            Ok(Request::Delete(range)) => self.add(&[Operation::Delete(range)], true, &mut plan),
-            Ok(Request::Transaction(txn)) => self.plan_txn(step, &txn, &mut plan),
-            Ok(Request::Grant { id, ttl }) => {
+        self.leases.get(&id).copied().unwrap_or(initially)
+    }
+}
+
+impl<'a> Simulation<'a, '_> {
+    fn plan(&mut self, step: usize, encoded: &'a [u8], is_accepted: Answer) -> Plan<'a> {
+        let mut plan = Plan::new(is_accepted);
+        match Request::read(encoded).unwrap_or(Request::Nothing) {
+            Request::Grant { id, ttl } => {
                 if is_generated_lease(encoded, id) {
                     self.new_leases.insert(id);
                 }
-                plan.require((id != 0 && ttl <= MAX_TTL).then_some(true), true);
-                self.set_lease(id, true, plan.is_accepted);
+                let is_valid = Answer::certain(is_valid_grant(id, ttl));
+                self.set_lease(id, Answer::Yes, is_accepted.and(is_valid));
             }
-            Ok(Request::Revoke(id)) => self.plan_revoke(id, &mut plan),
-            _ => {}
+            Request::Revoke(id) => self.plan_revoke(id, &mut plan),
+            request => {
+                if let Some(txn) = request.into_txn() {
+                    self.plan_txn(step, &txn, &mut plan);
+                }
+            }
         }
         plan
     }
 
     fn plan_txn(&mut self, step: usize, txn: &Txn<'a>, plan: &mut Plan<'a>) {
-        let mut succeeds = self.compare(txn);
-        if succeeds.is_none() && self.timeline.wrote(step) == Some(true) {
-            let reads = |operation: &Operation<'_>| matches!(operation, Operation::Read(_));
-            let only_reads = [&txn.failure, &txn.success].map(|branch| branch.iter().all(reads));
-            succeeds = (only_reads[0] != only_reads[1]).then_some(only_reads[0]);
-        }
-        let guard = guard(txn);
-        if succeeds.is_none() && guard.is_some_and(|guard| self.replaced.contains(&guard)) {
-            succeeds = Some(false);
-        }
-        self.add_branches(txn, succeeds, true, plan);
-        let Some((key, revision)) = guard else {
-            return;
+        let given = Given {
+            has_written: self.timeline.wrote(step) == Some(true),
+            put: None,
         };
-        plan.creates = revision == 0;
-        let is_past = (1..=self.timeline.at(step).min).contains(&revision);
-        if succeeds.is_none() && is_past && plan.is_accepted == Some(true) {
-            self.replaced.insert((key, revision));
-        }
-    }
-
-    fn compare(&self, txn: &Txn<'a>) -> Option<bool> {
-        all(txn.comparisons.iter().map(|one| self.keys.satisfy(one)))
-    }
-
-    fn add_branches(
-        &self,
-        txn: &Txn<'a>,
-        succeeds: Option<bool>,
-        is_chosen: bool,
-        plan: &mut Plan<'a>,
-    ) {
-        for (branch, result) in [(&txn.success, true), (&txn.failure, false)] {
-            if succeeds != Some(!result) {
-                self.add(branch, is_chosen && succeeds.is_some(), plan);
+        let evaluation = evaluate(txn, self, given);
+        plan.is_accepted = plan.is_accepted.and(evaluation.is_accepted);
+        if let Some((key, revision)) = guard(txn) {
+            plan.creates = revision == 0;
+            let is_open = !evaluation.succeeds.is_certain();
+            if is_open && self.replaced.contains(&(key, revision)) {
+                return;
+            }
+            let is_past = (1..=self.timeline.at(step).min).contains(&revision);
+            if is_open && is_past && plan.is_accepted == Answer::Yes {
+                self.replaced.insert((key, revision));
             }
         }
+        for chosen in evaluation.actions {
+            self.add(chosen, plan);
+        }
     }
 
-    fn add(&self, operations: &[Operation<'a>], is_chosen: bool, plan: &mut Plan<'a>) {
+    fn add(&self, chosen: Chosen<'a>, plan: &mut Plan<'a>) {
         let effect = |key, put| Effect {
             key,
             put,
-            is_chosen,
+            is_chosen: chosen.is_chosen == Answer::Yes,
         };
-        for operation in operations {
-            match operation {
-                Operation::Read(0) => {}
-                // The revision may have been compacted, and etcd's versions differ on that.
-                Operation::Read(_) => plan.require(None, is_chosen),
-                Operation::Put(put) => {
-                    if put.lease != 0 {
-                        plan.require(self.has_lease(put.lease), is_chosen);
-                    }
-                    if put.ignore_value || put.ignore_lease {
-                        plan.require(self.keys.get(put.key).exists(), is_chosen);
-                    }
-                    plan.effects.push(effect(put.key, Some(*put)));
+        match chosen.action {
+            Action::Read(_) => {}
+            Action::Put(put) => plan.effects.push(effect(put.key, Some(put))),
+            Action::Delete(range) => {
+                let is_one = range.end.is_empty();
+                let mut keys: Vec<_> = self.keys.in_range(range).collect();
+                let puts = plan.effects.iter().filter(|effect| effect.put.is_some());
+                keys.extend(puts.map(|put| put.key).filter(|key| range.contains(key)));
+                if is_one && keys.is_empty() && self.keys.get(range.key) != KeyState::Absent {
+                    keys.push(range.key);
                 }
-                Operation::Delete(range) => {
-                    let is_one = range.end.is_empty();
-                    let mut keys: Vec<_> = self.keys.in_range(*range).collect();
-                    let puts = plan.effects.iter().filter(|effect| effect.put.is_some());
-                    keys.extend(puts.map(|put| put.key).filter(|key| range.contains(key)));
-                    if is_one && keys.is_empty() && self.keys.get(range.key) != KeyState::Absent {
-                        keys.push(range.key);
-                    }
-                    if !is_one && self.keys.has_older_keys {
-                        plan.deleted_ranges.push(*range);
-                    }
-                    plan.effects
-                        .extend(keys.into_iter().map(|key| effect(key, None)));
+                if !is_one && self.keys.has_older_keys {
+                    plan.deleted_ranges.push(range);
                 }
-                Operation::Transaction(nested) => {
-                    self.add_branches(nested, self.compare(nested), is_chosen, plan);
-                }
+                plan.effects
+                    .extend(keys.into_iter().map(|key| effect(key, None)));
             }
         }
     }
 
     fn plan_revoke(&mut self, id: i64, plan: &mut Plan<'a>) {
-        if self.has_lease(id) == Some(false) {
+        if self.has_lease(id) == Answer::No {
             return;
         }
         plan.revokes_old_lease = self.keys.has_older_keys && !self.new_leases.contains(&id);
         for &key in self.keys.attached.get(&id).into_iter().flatten() {
-            let is_chosen = match self.keys.get(key) {
-                KeyState::Present(fields) if fields.lease.contains(id) => {
-                    fields.lease.exact().is_some()
-                }
-                KeyState::Unknown => false,
-                _ => continue,
-            };
-            plan.effects.push(Effect {
-                key,
-                put: None,
-                is_chosen,
-            });
+            let is_attached = self.keys.get(key).is_attached(id);
+            if is_attached != Answer::No {
+                plan.effects.push(Effect {
+                    key,
+                    put: None,
+                    is_chosen: is_attached == Answer::Yes,
+                });
+            }
         }
-        self.set_lease(id, false, plan.is_accepted);
-        if plan.is_accepted == Some(true) {
+        self.set_lease(id, Answer::No, plan.is_accepted);
+        if plan.is_accepted == Answer::Yes {
             self.keys.attached.remove(&id);
             self.new_leases.insert(id);
         }
     }
 
-    fn has_lease(&self, id: i64) -> Option<bool> {
-        let initially = (!self.keys.has_older_keys).then_some(false);
-        self.leases.get(&id).copied().unwrap_or(initially)
-    }
-
-    fn set_lease(&mut self, id: i64, exists: bool, is_accepted: Option<bool>) {
-        if is_accepted != Some(false) && self.has_lease(id) != Some(exists) {
-            self.leases.insert(id, is_accepted.map(|_| exists));
-        }
+    fn set_lease(&mut self, id: i64, exists: Answer, is_accepted: Answer) {
+        let exists = is_accepted.select(exists, self.has_lease(id));
+        self.leases.insert(id, exists);
     }
 
     /// Decides whether the step wrote, and applies its effects.
     fn execute(&mut self, step: usize, mut plan: Plan<'a>) -> Option<Outcome<'a>> {
-        if plan.is_accepted == Some(false) {
-            plan = Plan::default();
+        if plan.is_accepted == Answer::No {
+            plan = Plan::new(Answer::No);
         }
         self.decide(step, &mut plan);
         self.timeline.count_step(step);
@@ -289,7 +265,7 @@ impl<'a> Simulation<'a, '_> {
         let mut changes = Vec::new();
         for effect in &plan.effects {
             let mut before = self.keys.get(effect.key);
-            let is_executed = effect.is_chosen && plan.is_accepted == Some(true);
+            let is_executed = effect.is_chosen && plan.is_accepted == Answer::Yes;
             if plan.creates && is_executed {
                 before = KeyState::Absent;
             }
@@ -325,7 +301,7 @@ impl<'a> Simulation<'a, '_> {
     /// Exchanges conclusions between the plan and the timeline.
     fn decide(&mut self, step: usize, plan: &mut Plan<'a>) {
         if self.timeline.wrote(step) == Some(true) {
-            plan.is_accepted = Some(true);
+            plan.is_accepted = Answer::Yes;
         }
         // If a request changes a key twice, neither change is followed.
         if plan.effects.len() > 1 {
@@ -338,10 +314,10 @@ impl<'a> Simulation<'a, '_> {
             }
         }
         let revision = self.timeline.created_by(step);
-        let is_accepted = plan.is_accepted == Some(true);
+        let is_accepted = plan.is_accepted == Answer::Yes;
         plan.effects.retain(|effect| {
             let latest = self.evidence.latest_write(effect.key, revision.max);
-            let exists = self.keys.get(effect.key).exists() == Some(true);
+            let exists = self.keys.get(effect.key).exists() == Answer::Yes;
             if is_accepted && effect.is_chosen && (effect.put.is_some() || exists) {
                 self.timeline.set_wrote(step, true);
                 self.timeline.at_most(step + 1, latest);
@@ -366,32 +342,9 @@ impl<'a> Simulation<'a, '_> {
         before: KeyState<'a>,
         revision: Interval,
     ) -> (KeyState<'a>, Change<'a>) {
-        let kept = match before {
-            KeyState::Present(fields) => fields,
-            _ => Fields::ANY,
-        };
-        let mut fields = Fields {
-            value: match put.ignore_value {
-                true => kept.value,
-                false => Some(put.value),
-            },
-            create_revision: kept.create_revision,
-            mod_revision: revision,
-            version: Interval {
-                min: kept
-                    .version
-                    .min
-                    .saturating_add(before.exists().is_some().into()),
-                max: kept.version.max.saturating_add(1),
-            },
-            lease: match put.ignore_lease {
-                true => kept.lease,
-                false => Interval::exactly(put.lease),
-            },
-        };
-        if before == KeyState::Absent {
-            (fields.create_revision, fields.version) = (revision, Interval::exactly(1));
-        } else if let Some(main) = revision.exact()
+        let mut fields = before.after_put(put, revision);
+        if before != KeyState::Absent
+            && let Some(main) = revision.exact()
             && let Some(next) = self.evidence.records_from(put.key, main).first()
             && (1..=main).contains(&next.kv.create_revision)
         {
@@ -405,22 +358,14 @@ impl<'a> Simulation<'a, '_> {
         }
         let change = Change {
             kv: KeyValue {
-                key: put.key,
-                create_revision: fields.create_revision.exact().unwrap_or(0),
                 mod_revision: 0,
-                version: fields.version.exact().unwrap_or(0),
-                value: fields.value.unwrap_or_default(),
-                lease: fields.lease.exact().unwrap_or(0),
+                ..fields.record(put.key)
             },
             is_deletion: false,
-            is_certain: fields.value.is_some() && fields.lease.exact().is_some(),
+            is_certain: fields.has_content(),
             was_absent: fields.version.exact() == Some(1),
         };
-        match put.ignore_lease && before == KeyState::Unknown {
-            // The end of any older lease could delete the key.
-            true => (KeyState::Unknown, change),
-            false => (KeyState::Present(fields), change),
-        }
+        (KeyState::present(fields), change)
     }
 }
 
@@ -428,7 +373,7 @@ fn deletion<'a>(key: &'a [u8], before: KeyState<'a>) -> (KeyState<'a>, Change<'a
     let change = Change {
         kv: KeyValue::tombstone(key),
         is_deletion: true,
-        is_certain: before.exists() == Some(true),
+        is_certain: before.exists() == Answer::Yes,
         was_absent: before == KeyState::Absent,
     };
     (KeyState::Absent, change)

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 
 use super::records::Records;
 use crate::etcd::wal::apply::leases::is_valid_grant;
+use crate::etcd::wal::evaluate::{Action, Chosen};
 use crate::etcd::wal::request::{KeyRange, Operation, Request, Txn};
 
 /// With this many range deletions, every key counts as changed.
@@ -61,7 +62,10 @@ impl<'a> Later<'a> {
             [Operation::Delete(range)] => range.key,
             _ => return false,
         };
-        let is_simple = txn.comparisons.iter().all(|one| one.keys.key == key)
+        let is_simple = txn
+            .comparisons
+            .iter()
+            .all(|one| one.keys == KeyRange::one(key))
             && txn
                 .failure
                 .iter()
@@ -73,14 +77,24 @@ impl<'a> Later<'a> {
         if !is_simple || is_compared && (self.has(key) || may_have_expired) {
             return false;
         }
-        match records.branch(txn, FINAL) {
-            Some([Operation::Put(put)]) => {
+        match records.evaluate(txn, FINAL).actions[..] {
+            [
+                Chosen {
+                    action: Action::Put(put),
+                    ..
+                },
+            ] => {
                 let can_fail = put.lease != 0 || put.ignore_value || put.ignore_lease;
                 !can_fail && !self.has(key) && live.is_none_or(|kv| kv.value != put.value)
             }
             // A range deletion that has succeeded leaves compares that no longer show it.
-            Some([Operation::Delete(range)]) if !is_compared || range.end.is_empty() => {
-                records.live(*range, FINAL).any(|key| !self.has(key))
+            [
+                Chosen {
+                    action: Action::Delete(range),
+                    ..
+                },
+            ] if !is_compared || range.end.is_empty() => {
+                records.live(range, FINAL).any(|key| !self.has(key))
             }
             _ => false,
         }

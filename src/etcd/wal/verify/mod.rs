@@ -4,44 +4,35 @@
 //! every state, so an entry either created the current revision, or must have written nothing in
 //! it. Both can be true, so a set of possible revisions is followed; an empty set is a proof of
 //! damage. Before the compaction only the last request on each key and lease can be verified.
+//!
+//! The walk proves nothing where requests may have failed. `values` needs no outcomes.
 
+mod applied;
 mod last_writes;
 mod records;
+mod values;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
+pub(in crate::etcd) use self::applied::Applied;
 use self::last_writes::Later;
 use self::records::Records;
-use super::apply::auth::Auth;
+use self::values::ChangedValue;
 use super::entry::{EntryData, RaftEntry};
 use super::read::Wal;
-use super::request::{Operation, Request, Txn};
+use super::request::{Request, Txn};
 use super::touched_keys::TouchedKeys;
 use crate::etcd::mvcc::record::Record;
 
 /// The walk proves nothing more once it follows this many revisions.
 const MAX_REVISIONS: usize = 64;
 
-/// The state of a database.
-pub(in crate::etcd) struct Applied {
-    /// The `consistent_index`.
-    pub index: u64,
-    /// The current revision.
-    pub revision: i64,
-    /// The compact revision, or 0.
-    pub compacted: i64,
-    /// The lease IDs.
-    pub leases: HashSet<i64>,
-    /// The users and roles.
-    pub auth: Auth,
-    /// An alarm is active, so etcd may have refused any request.
-    pub has_alarm: bool,
-}
-
 /// Collects the records of the keys that a WAL names, and compares them with its entries.
 pub(in crate::etcd) struct Verifier<'a> {
     touched: TouchedKeys<'a>,
     records: Records<'a>,
+    /// The revision of the last put of a key that the WAL does not name.
+    last_foreign: Option<i64>,
 }
 
 impl<'a> Verifier<'a> {
@@ -50,6 +41,7 @@ impl<'a> Verifier<'a> {
         Verifier {
             touched: TouchedKeys::by(wal, 0),
             records: Records::default(),
+            last_foreign: None,
         }
     }
 
@@ -57,7 +49,15 @@ impl<'a> Verifier<'a> {
     pub fn add(&mut self, record: Record<'a>) {
         if self.touched.has(&record.kv) {
             self.records.add(record);
+        } else if !record.key.is_tombstone {
+            self.last_foreign = Some(record.key.revision.main);
         }
+    }
+
+    /// Returns the records whose values are not the ones that the WAL has put, in revision order.
+    /// `applied` is `None` if records may be missing.
+    pub fn changed_values(&self, wal: &Wal<'a>, applied: Option<&Applied>) -> Vec<ChangedValue> {
+        values::changed(wal, &self.records, self.last_foreign, applied)
     }
 
     /// Iterates over the stored values of a key that the WAL names.
@@ -98,8 +98,8 @@ impl<'a> Verifier<'a> {
                 return Some(index);
             }
             let (txn, revoked) = match request {
-                Request::Put(put) => (only(Operation::Put(put)), None),
-                Request::Delete(range) => (only(Operation::Delete(range)), None),
+                Request::Put(put) => (Txn::of_put(put), None),
+                Request::Delete(range) => (Txn::of_deletion(range), None),
                 Request::Transaction(txn) => (txn, None),
                 Request::Revoke(lease) => (Txn::default(), Some(lease)),
                 Request::Grant { id, .. } => {
@@ -147,12 +147,4 @@ fn request_of(entry: RaftEntry<'_>) -> Option<(u64, &[u8], Request<'_>)> {
 
 fn changes_admission(request: &Request<'_>) -> bool {
     matches!(request, Request::Alarm { .. } | Request::Auth(_))
-}
-
-/// Returns the Txn that consists of one operation.
-fn only(operation: Operation<'_>) -> Txn<'_> {
-    Txn {
-        success: vec![operation],
-        ..Txn::default()
-    }
 }

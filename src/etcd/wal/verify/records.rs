@@ -4,8 +4,10 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use crate::etcd::mvcc::record::{KeyValue, Record};
-use crate::etcd::wal::apply::compares;
-use crate::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Txn};
+use crate::etcd::wal::answer::Answer;
+use crate::etcd::wal::evaluate::{Action, Evaluation, Given, Lookup, evaluate};
+use crate::etcd::wal::key_state::KeyState;
+use crate::etcd::wal::request::{KeyRange, Txn};
 
 /// The number of times, on average, that searches by range or lease may visit each record. Many
 /// deletions of one prefix would otherwise take quadratic time.
@@ -32,6 +34,11 @@ impl<'a> Records<'a> {
             self.by_lease.entry(lease).or_default().push(key);
         }
         self.records.push(record);
+    }
+
+    /// Returns the records, in revision order.
+    pub fn all(&self) -> &[Record<'a>] {
+        &self.records
     }
 
     /// Iterates over the values of all records of `key`.
@@ -78,26 +85,14 @@ impl<'a> Records<'a> {
             .map(|record| record.kv)
     }
 
-    /// Returns the branch that `txn` takes at `revision`; `None` for a form that is not followed.
-    pub fn branch<'t>(&self, txn: &'t Txn<'a>, revision: i64) -> Option<&'t [Operation<'a>]> {
-        let holds =
-            |compare: &Compare<'_>| match (self.state(compare.keys.key, revision), compare.with) {
-                (None, CompareTarget::Value(_)) => false,
-                (kv, _) => compares(&kv.unwrap_or_default(), compare),
-            };
-        let branch = if txn.comparisons.iter().all(holds) {
-            &txn.success
-        } else {
-            &txn.failure
+    /// Evaluates `txn` on the keys at `revision`.
+    pub fn evaluate(&self, txn: &Txn<'a>, revision: i64) -> Evaluation<'a> {
+        let state = StateAt {
+            records: self,
+            revision,
+            leases: None,
         };
-        let is_nested = branch
-            .iter()
-            .any(|one| matches!(one, Operation::Transaction(_)));
-        let has_range = txn
-            .comparisons
-            .iter()
-            .any(|compare| !compare.keys.end.is_empty());
-        (!is_nested && !has_range).then_some(branch)
+        evaluate(txn, &state, Given::default())
     }
 
     /// Returns true if the request can have written nothing at `revision`. `leases` certainly
@@ -112,24 +107,12 @@ impl<'a> Records<'a> {
         if let Some(lease) = revoked {
             return self.attached(lease, revision).next().is_none();
         }
-        let Some(branch) = self.branch(txn, revision) else {
-            return true;
+        let state = StateAt {
+            records: self,
+            revision,
+            leases: Some(leases),
         };
-        let can_fail = |operation: &Operation<'_>| match operation {
-            Operation::Put(put) => {
-                put.ignore_value
-                    || put.ignore_lease
-                    || put.lease != 0 && !leases.contains(&put.lease)
-            }
-            Operation::Read(revision) => *revision != 0,
-            _ => false,
-        };
-        let writes = |operation: &Operation<'_>| match operation {
-            Operation::Put(_) => true,
-            Operation::Delete(range) => self.live(*range, revision).next().is_some(),
-            _ => false,
-        };
-        branch.iter().any(can_fail) || !branch.iter().any(writes)
+        evaluate(txn, &state, Given::default()).writes(&state) != Answer::Yes
     }
 
     /// Returns true if the request can have created the records of `revision`.
@@ -147,19 +130,41 @@ impl<'a> Records<'a> {
         if revoked.is_some() {
             return records.all(|record| record.key.is_tombstone);
         }
-        let Some(branch) = self.branch(txn, revision - 1) else {
-            return true;
-        };
-        records.all(|Record { key, kv }| {
-            branch.iter().any(|operation| match operation {
-                Operation::Put(put) => {
-                    !key.is_tombstone
-                        && put.key == kv.key
-                        && (put.ignore_value || put.value == kv.value)
-                }
-                Operation::Delete(range) => key.is_tombstone && range.contains(kv.key),
-                _ => false,
+        let evaluation = self.evaluate(txn, revision - 1);
+        evaluation.is_accepted != Answer::No
+            && records.all(|Record { key, kv }| {
+                evaluation.actions.iter().any(|chosen| match chosen.action {
+                    Action::Put(put) => {
+                        !key.is_tombstone
+                            && put.key == kv.key
+                            && (put.ignore_value || put.value == kv.value)
+                    }
+                    Action::Delete(range) => key.is_tombstone && range.contains(kv.key),
+                    Action::Read(_) => false,
+                })
             })
-        })
+    }
+}
+
+/// The state at one revision that is not compacted.
+struct StateAt<'r, 'a> {
+    records: &'r Records<'a>,
+    revision: i64,
+    /// Leases that certainly exist.
+    leases: Option<&'r HashSet<i64>>,
+}
+
+impl<'a> Lookup<'a> for StateAt<'_, 'a> {
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
+        let live = self.records.live(range, self.revision);
+        let live = live.map(|key| KeyState::of(self.records.state(key, self.revision)));
+        let is_cut_short = move || !range.end.is_empty() && !self.records.may_visit();
+        let unvisited = std::iter::once_with(move || is_cut_short().then_some(KeyState::Unknown));
+        live.chain(unvisited.flatten())
+    }
+
+    fn has_lease(&self, id: i64) -> Answer {
+        let exists = self.leases.is_some_and(|leases| leases.contains(&id));
+        if exists { Answer::Yes } else { Answer::UNKNOWN }
     }
 }

@@ -1,6 +1,8 @@
 //! Clients of the model: kube-apiserver, and one that sends requests of every kind.
 
-use boltfs::etcd::wal::request::{Compare, CompareTarget, KeyRange, Operation, Put, Request, Txn};
+use boltfs::etcd::wal::request::{
+    Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
+};
 
 use super::model::{GENERATED, Model, one};
 use crate::common::Rng;
@@ -10,6 +12,8 @@ pub struct Words {
     pub objects: Vec<Vec<u8>>,
     plain: Vec<Vec<u8>>,
     values: Vec<Vec<u8>>,
+    /// The number of values that requests of every kind choose from.
+    pub random_values: usize,
 }
 
 impl Words {
@@ -22,6 +26,7 @@ impl Words {
             objects: words("/registry/pods/shop/", 30),
             plain: words("k", 8),
             values: words("v", 1000),
+            random_values: 4,
         }
     }
 }
@@ -46,7 +51,7 @@ impl<'a> Clients<'a, '_> {
     pub fn guarded(&mut self, key: &'a [u8], revision: i64, operation: Operation<'a>) -> bool {
         let compare = Compare {
             keys: one(key),
-            result: 0,
+            operator: CompareOperator::Equal,
             with: CompareTarget::Modified(revision),
         };
         self.send(&Request::Transaction(Txn {
@@ -139,7 +144,9 @@ impl<'a> Clients<'a, '_> {
     }
 
     fn value(&mut self) -> &'a [u8] {
-        &self.rng.pick(&self.words.values[..4])[..]
+        &self
+            .rng
+            .pick(&self.words.values[..self.words.random_values])[..]
     }
 
     fn range(&mut self) -> KeyRange<'a> {
@@ -180,8 +187,15 @@ impl<'a> Clients<'a, '_> {
             true => CompareTarget::Value(self.value()),
             false => self.rng.pick(&sides)(operand),
         };
-        let result = *self.rng.pick(&[0, 0, 0, 1, 2, 3]);
-        Compare { keys, result, with }
+        use CompareOperator::{Equal, Greater, Less, NotEqual};
+        let operator = *self
+            .rng
+            .pick(&[Equal, Equal, Equal, Greater, Less, NotEqual]);
+        Compare {
+            keys,
+            operator,
+            with,
+        }
     }
 
     /// etcd crashes if a Txn deletes a key and then keeps its value, so a Txn never does both.

@@ -103,7 +103,7 @@ impl<'a> Model<'a> {
                 Ordering::is_lt,
                 Ordering::is_ne,
             ];
-            results[compare.result as usize](order)
+            results[compare.operator as usize](order)
         })
     }
 
@@ -206,13 +206,13 @@ pub fn one(key: &[u8]) -> KeyRange<'_> {
 /// Lease IDs from this one on are encoded as if etcd had generated them.
 pub const GENERATED: i64 = 1 << 40;
 
-fn bytes(field: u32, bytes: &[u8]) -> Vec<u8> {
+pub fn bytes(field: u32, bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     put_bytes(&mut out, field, bytes);
     out
 }
 
-fn number(field: u32, number: i64) -> Vec<u8> {
+pub fn number(field: u32, number: i64) -> Vec<u8> {
     let mut out = Vec::new();
     put_number(&mut out, field, number as u64);
     out
@@ -265,7 +265,7 @@ fn encode_txn(txn: &Txn<'_>) -> Vec<u8> {
             CompareTarget::Lease(operand) => (4, number(8, operand)),
         };
         let (key, end) = (bytes(3, compare.keys.key), bytes(64, compare.keys.end));
-        let result = number(1, compare.result as i64);
+        let result = number(1, compare.operator as i64);
         out.extend(bytes(
             1,
             &[result, number(2, target), key, operand, end].concat(),

@@ -33,6 +33,14 @@ impl Interval {
         (self.min..=self.max).contains(&number)
     }
 
+    /// Returns the interval of the number plus 1.
+    pub fn next(self) -> Interval {
+        Interval {
+            min: self.min.saturating_add(1),
+            max: self.max.saturating_add(1),
+        }
+    }
+
     /// Returns the smallest interval that includes both.
     pub fn hull(self, other: Interval) -> Interval {
         Interval {
@@ -48,6 +56,8 @@ pub struct Timeline {
     revisions: Vec<Interval>,
     /// For each step, true if it created a revision; `None` while that is unknown.
     wrote: Vec<Option<bool>>,
+    /// For each step, the most revisions that it can create.
+    limits: Vec<u32>,
     is_consistent: bool,
     has_progress: bool,
 }
@@ -55,17 +65,31 @@ pub struct Timeline {
 impl Timeline {
     /// Creates the timeline of `steps` requests that end at revision `last`.
     pub fn new(steps: usize, last: i64) -> Timeline {
-        // An empty etcd is at revision 1.
-        let mut revisions = vec![Interval { min: 1, max: last }; steps];
-        revisions.push(Interval::exactly(last));
-        let mut timeline = Timeline {
-            revisions,
-            wrote: vec![None; steps],
-            is_consistent: true,
-            has_progress: false,
-        };
+        let mut timeline = Timeline::open(vec![1; steps], last);
+        timeline.revisions[steps] = Interval::exactly(last);
         timeline.count();
         timeline
+    }
+
+    /// Creates a timeline with no revision above `max`. Each step creates at most as many revisions
+    /// as its limit: more than one if it stands for several unreadable entries.
+    pub fn open(limits: Vec<u32>, max: i64) -> Timeline {
+        Timeline {
+            // An empty etcd is at revision 1.
+            revisions: vec![Interval { min: 1, max }; limits.len() + 1],
+            wrote: limits
+                .iter()
+                .map(|&limit| (limit == 0).then_some(false))
+                .collect(),
+            limits,
+            is_consistent: true,
+            has_progress: false,
+        }
+    }
+
+    /// Returns the revision after the last step.
+    pub fn end(&self) -> Interval {
+        self.at(self.wrote.len())
     }
 
     /// Returns the revision at `position`.
@@ -133,7 +157,7 @@ impl Timeline {
         }
     }
 
-    /// Narrows the bounds on both sides of `step`, which creates at most one revision.
+    /// Narrows the bounds on both sides of `step`.
     pub fn count_step(&mut self, step: usize) {
         let (before, after) = (self.at(step), self.at(step + 1));
         if before.max < after.min {
@@ -142,7 +166,7 @@ impl Timeline {
             self.set_wrote(step, false);
         }
         let least = i64::from(self.wrote(step) == Some(true));
-        let most = i64::from(self.wrote(step) != Some(false));
+        let most = i64::from(self.wrote(step) != Some(false)) * i64::from(self.limits[step]);
         self.at_least(step + 1, before.min.saturating_add(least));
         self.at_most(step + 1, before.max.saturating_add(most));
         self.at_least(step, after.min - most);

@@ -1,0 +1,151 @@
+//! Turns the result of a join into records, and reports everything that the join has not proved.
+
+use super::anchors::Anchors;
+use super::join::{Inputs, Joined};
+use super::joined_key::JoinedKey;
+use super::leases::Leases;
+use super::report::{Doubt, Report, Unproved};
+use super::scan::Removal;
+use super::tree::Ranges;
+use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+
+/// The inputs and the result of a join.
+pub struct Account<'r, 'p, 'a> {
+    pub inputs: &'r Inputs<'p, 'a>,
+    pub anchors: &'r Anchors<'a>,
+    pub joined: &'r Joined<'p, 'a>,
+    /// The highest revision up to which any compaction can have removed records.
+    pub compacted: i64,
+    pub page_size: usize,
+}
+
+impl<'a> Account<'_, '_, 'a> {
+    /// Returns the records of the live keys, in revision order, and accounts for each key.
+    pub fn live_records(&self, leases: &Leases<'_>, report: &mut Report) -> Vec<Record<'a>> {
+        let (mut live, mut estimated, mut unverified) = (Vec::new(), 0, 0);
+        // An empty key is the placeholder of a revision bump.
+        for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
+            let (kv, doubt) = self.judge(name, key);
+            let doubt = doubt.or(key.is_contradicted.then_some(Doubt::Contradiction));
+            report
+                .doubtful
+                .extend(doubt.map(|doubt| (name.to_vec(), doubt)));
+            let Some(kv) = kv.filter(|kv| key.known.has_content() || leases.may_exist(kv.lease))
+            else {
+                report
+                    .deleted
+                    .extend(doubt.is_none().then(|| name.to_vec()));
+                continue;
+            };
+            if key.is_from_wal {
+                report.from_wal += 1;
+                estimated += u64::from(!key.known.is_exact());
+            } else {
+                report.from_pages += 1;
+            }
+            let is_verified = || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty();
+            unverified += u64::from(kv.value.len() >= self.page_size && !is_verified());
+            live.push(kv);
+        }
+        if unverified > 0 {
+            report
+                .unproved
+                .push(Unproved::LongValues { values: unverified });
+        }
+        if estimated > 0 {
+            report
+                .unproved
+                .push(Unproved::EstimatedRevisions { keys: estimated });
+        }
+        in_revision_order(live)
+    }
+
+    /// Returns the final state of a key, and the reason to doubt it. A key that is unknown only
+    /// because revisions are missing gets no doubt of its own: that would list every key.
+    fn judge(
+        &self,
+        name: &'a [u8],
+        key: &JoinedKey<'_, 'a>,
+    ) -> (Option<KeyValue<'a>>, Option<Doubt>) {
+        let (kv, is_proved) = (key.result(name), key.known.has_content());
+        if key.is_from_wal {
+            return (kv, (!is_proved).then_some(Doubt::Outcome));
+        }
+        let outcome = key.has_open_change().then_some(Doubt::Outcome);
+        let last = key.last_record.filter(|last| !last.record.key.is_tombstone);
+        let Some(last) = last else {
+            return (kv, outcome);
+        };
+        let may_be_compacted = !last.is_in_tree && last.record.key.revision.main <= self.compacted;
+        let (kv, doubt) = match last.removal {
+            Removal::ByLeaf => (None, last.is_in_tree.then_some(Doubt::LeftOut)),
+            // The leaf that lacks the record could be an older version of itself.
+            Removal::ByBranch if !last.is_in_tree => {
+                (None, (!key.is_touched()).then_some(Doubt::LeftOut))
+            }
+            _ if last.is_suspect => return (kv, Some(Doubt::Value)),
+            _ => (
+                kv,
+                (may_be_compacted && !is_proved).then_some(Doubt::FreePage),
+            ),
+        };
+        (kv, outcome.or(doubt))
+    }
+
+    /// Reports the revisions that neither the B+tree nor the WAL accounts for.
+    pub fn report_missing(&self, report: &mut Report) {
+        let pages = self.inputs.pages;
+        let unknown = Ranges::new(self.joined.unknown.clone());
+        // With no anchor the WAL may begin anywhere after the last record.
+        let end = if self.anchors.anchors.is_empty() {
+            pages
+                .records
+                .last()
+                .map_or(1, |last| last.record.key.revision.main)
+        } else {
+            self.joined.revision
+        };
+        let missing = unknown.without(&pages.covered);
+        report.missing = missing
+            .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
+            .0;
+        if !unknown.0.is_empty() && report.missing.is_empty() {
+            report.unproved.push(Unproved::FreePagesOnly);
+        }
+    }
+
+    /// Decides exactness, after all specific doubts are in `report`: the invariant of `join` must
+    /// leave one state, and no premise may have failed.
+    pub fn conclude(&self, report: &mut Report) {
+        let Joined { keys, timeline, .. } = self.joined;
+        if self.joined.has_later_records {
+            report.unproved.push(Unproved::LaterRecords);
+        }
+        if !report.is_exact() {
+            return;
+        }
+        let mut keys = keys.iter().filter(|(name, _)| !name.is_empty());
+        if !timeline.is_consistent() {
+            report.unproved.push(Unproved::Miscounted);
+        } else if self.anchors.are_too_few {
+            report.unproved.push(Unproved::FewAnchors);
+        } else if timeline.end().exact().is_none() || keys.any(|(_, key)| !key.known.is_exact()) {
+            report.unproved.push(Unproved::OpenOutcomes);
+        }
+    }
+}
+
+fn in_revision_order(mut live: Vec<KeyValue<'_>>) -> Vec<Record<'_>> {
+    live.sort_by_key(|kv| kv.mod_revision);
+    let revisions = live.chunk_by(|one, other| one.mod_revision == other.mod_revision);
+    let numbered = revisions.flat_map(|same| (0..).zip(same));
+    let records = numbered.map(|(sub, &kv)| {
+        let main = kv.mod_revision.max(1);
+        let key = RecordKey {
+            revision: Revision { main, sub },
+            is_tombstone: false,
+        };
+        Record { key, kv }
+    });
+    records.collect()
+}

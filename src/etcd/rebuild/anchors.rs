@@ -1,0 +1,119 @@
+//! Pins the steps of a WAL to revisions.
+//!
+//! A WAL entry does not say which revision it created. But a record whose key and value only one
+//! request has put was created by that request: an *anchor*. The exception is a record from before
+//! the WAL whose value a request repeats, if that request has failed or its own record is lost.
+//! Such false anchors rarely fit the count of the steps, and come before all true ones. So the
+//! first [`DISTRUSTED`] anchors are not used.
+
+use std::collections::HashMap;
+
+use super::scan::PageRecord;
+use super::steps::Steps;
+use crate::etcd::wal::request::Put;
+
+const DISTRUSTED: usize = 2;
+
+/// A step that is known to have created a revision.
+#[derive(Debug, Clone, Copy)]
+pub struct Anchor<'a> {
+    pub step: usize,
+    pub revision: i64,
+    /// The put that the step has executed.
+    pub put: Put<'a>,
+}
+
+/// The anchors of a WAL.
+pub struct Anchors<'a> {
+    /// In step order.
+    pub anchors: Vec<Anchor<'a>>,
+    /// There are too few anchors to rule out that all are false. They still serve as a guess.
+    pub are_too_few: bool,
+}
+
+impl<'a> Anchors<'a> {
+    /// Finds the anchors among `records`. `starts_empty` says that no record is older than the WAL.
+    pub fn find(steps: &Steps<'a>, records: &[PageRecord<'a>], starts_empty: bool) -> Anchors<'a> {
+        let mut by_step = HashMap::new();
+        for PageRecord { record, .. } in records.iter().filter(|one| !one.record.key.is_tombstone) {
+            if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
+                && steps.puts_of(record.kv.key, None).is_empty()
+            {
+                // Of several records with that value, the earlier ones are older than the WAL.
+                let (step, revision, put) = (only.step, record.key.revision.main, only.put);
+                by_step.insert(
+                    step,
+                    Anchor {
+                        step,
+                        revision,
+                        put,
+                    },
+                );
+            }
+        }
+        let mut anchors: Vec<_> = by_step.into_values().collect();
+        anchors.sort_unstable_by_key(|anchor| anchor.step);
+        // Revisions rise with the steps, and by at most one in each.
+        let anchors = longest_rising(anchors, |anchor| (anchor.revision, 0));
+        let idle = |anchor: &Anchor<'_>| {
+            let position = steps.steps.get(anchor.step).map_or(0, |step| step.position);
+            (position.saturating_sub(anchor.revision), anchor.step)
+        };
+        let mut anchors = longest_rising(anchors, idle);
+        let are_too_few = !starts_empty && anchors.len() <= DISTRUSTED;
+        if !starts_empty && !are_too_few {
+            anchors.drain(..DISTRUSTED);
+        }
+        Anchors {
+            anchors,
+            are_too_few,
+        }
+    }
+
+    /// Returns true if a readable request must have created `record`, and none has its value.
+    pub fn rule_out(&self, record: &PageRecord<'a>, steps: &Steps<'a>) -> bool {
+        let (key, kv) = (record.record.key, record.record.kv);
+        let next = self
+            .anchors
+            .partition_point(|anchor| anchor.revision < key.revision.main);
+        let before = next.checked_sub(1).and_then(|at| self.anchors.get(at));
+        let holes_before =
+            |anchor: &Anchor<'_>| steps.unreadable.partition_point(|&hole| hole < anchor.step);
+        let is_in_wal = before
+            .zip(self.anchors.get(next))
+            .is_some_and(|(before, after)| holes_before(before) == holes_before(after));
+        is_in_wal
+            && !key.is_tombstone
+            && steps.puts_of(kv.key, Some(kv.value)).is_empty()
+            && steps.puts_of(kv.key, None).is_empty()
+    }
+}
+
+/// Returns the longest subsequence of `items` whose keys rise strictly.
+fn longest_rising<T: Copy>(items: Vec<T>, key: impl Fn(&T) -> (i64, usize)) -> Vec<T> {
+    // The last item of the best subsequence of each length, and the predecessor of each item.
+    let (mut ends, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
+    for (at, item) in items.iter().enumerate() {
+        let length = ends.partition_point(|&end| key(&items[end]) < key(item));
+        before.push(length.checked_sub(1).map(|shorter| ends[shorter]));
+        match ends.get_mut(length) {
+            Some(end) => *end = at,
+            None => ends.push(at),
+        }
+    }
+    let chain = std::iter::successors(ends.last().copied(), |&at| before[at]);
+    let mut chain: Vec<_> = chain.map(|at| items[at]).collect();
+    chain.reverse();
+    chain
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outliers_are_dropped_from_a_rising_sequence() {
+        let rising = longest_rising(vec![5, 6, 1, 7, 7, 90, 8, 9], |&number| (number, 0));
+        assert_eq!(rising, [5, 6, 7, 8, 9]);
+    }
+}

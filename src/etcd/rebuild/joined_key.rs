@@ -1,0 +1,290 @@
+//! One key while the WAL is joined with the pages: the states that it can be in, and a guess.
+//!
+//! [`JoinedKey::known`] keeps the invariant that `join` states. Only requests and the two rules of
+//! [`JoinedKey::proved_state`] narrow it. The guess decides the result if several states are left,
+//! and never enters a proof.
+
+use super::scan::{PageRecord, Removal};
+use crate::etcd::mvcc::record::KeyValue;
+use crate::etcd::wal::answer::Answer;
+use crate::etcd::wal::key_state::{KeyState, record_of_put, satisfies};
+use crate::etcd::wal::request::{Compare, CompareOperator, CompareTarget, Put};
+use crate::etcd::wal::timeline::Interval;
+
+/// One point of the WAL, and what the pages show of the time up to it.
+#[derive(Debug, Clone, Copy)]
+pub struct Moment {
+    /// The bounds of the revision.
+    pub revision: Interval,
+    /// The likeliest revision.
+    pub estimate: i64,
+    /// The highest revision that the whole WAL can have reached.
+    pub wal_end: i64,
+    /// The compact revision of the newest B+tree. The tree shows no earlier state.
+    pub compacted: i64,
+    /// The number of times so far that unseen requests have run: before the WAL, and in each place
+    /// where its entries are unreadable.
+    pub unseen_periods: u32,
+    /// The last revision that an unseen request can have created so far, or 0.
+    pub last_unseen: i64,
+    /// The last of those revisions that lies in a gap of the B+tree, or 0.
+    pub last_unknown: i64,
+}
+
+/// A request that may put or delete a key.
+#[derive(Debug, Clone, Copy)]
+pub struct Change<'a> {
+    /// `None` for a deletion.
+    pub put: Option<Put<'a>>,
+    pub is_executed: Answer,
+    /// The revision that the request created, if it wrote.
+    pub revision: Interval,
+    /// The likeliest of those revisions.
+    pub estimate: i64,
+    /// The B+tree may lack the records of that revision.
+    pub is_in_gap: bool,
+}
+
+/// The state of a key.
+#[derive(Debug, Clone, Default)]
+pub struct JoinedKey<'p, 'a> {
+    /// The states that the key can be in.
+    pub known: KeyState<'a>,
+    /// The likeliest of them; `None` if the key does not exist.
+    pub guess: Option<KeyValue<'a>>,
+    /// The guess comes from a request of the WAL, not from a record.
+    pub is_from_wal: bool,
+    /// The pages show a state that the requests rule out, so a premise is false.
+    pub is_contradicted: bool,
+    /// The key's last record so far.
+    pub last_record: Option<&'p PageRecord<'a>>,
+    /// The key's records that are not known to be in the past yet.
+    later: &'p [&'p PageRecord<'a>],
+    /// The [`Moment::unseen_periods`] that `known` accounts for.
+    unseen_periods: u32,
+    /// Unseen requests have run since the last request that probably changed the key.
+    is_interrupted: bool,
+    /// The highest revision at which the last request on the key can have changed it, or 0.
+    last_change: i64,
+    /// The same for all requests before that one.
+    earlier_change: i64,
+    /// The highest revision of a request whose record of the key the B+tree may have lost, or 0.
+    change_in_gap: i64,
+    /// A guess of the lowest `mod_revision` that the key can have.
+    lowest: i64,
+}
+
+impl<'p, 'a> JoinedKey<'p, 'a> {
+    /// Creates the state before all of the key's `records`, which are in revision order.
+    pub fn before(records: &'p [&'p PageRecord<'a>]) -> JoinedKey<'p, 'a> {
+        JoinedKey {
+            later: records,
+            ..JoinedKey::default()
+        }
+    }
+
+    /// Returns true if a request of the WAL may have changed the key.
+    pub fn is_touched(&self) -> bool {
+        self.last_change > 0
+    }
+
+    /// Returns true if a request may have changed the key, and the B+tree cannot show that.
+    pub fn has_open_change(&self) -> bool {
+        !self.known.has_content() && self.change_in_gap > 0
+    }
+
+    /// Brings the key to `now`: accounts for unseen requests, and takes in the records so far.
+    pub fn catch_up(&mut self, now: &Moment) {
+        if self.unseen_periods != now.unseen_periods {
+            (self.known, self.unseen_periods) = (KeyState::Unknown, now.unseen_periods);
+            self.is_interrupted = true;
+        }
+        while let Some((&next, rest)) = self.later.split_first()
+            && revision_of(next) <= now.revision.min
+        {
+            (self.later, self.last_record) = (rest, Some(next));
+            self.take_in(next, now);
+        }
+        let proved = self.proved_state(now);
+        if let Some(state) = proved.filter(|&state| self.known.admits(state)) {
+            self.is_from_wal &= self.known.has_content();
+            (self.known, self.guess) = (KeyState::of(state), state);
+            return;
+        }
+        self.is_contradicted |= proved.is_some();
+        if !self.known.has_content() && self.change_in_gap == 0 && self.is_tree_current(now) {
+            self.guess_from_record();
+        }
+    }
+
+    fn take_in(&mut self, next: &PageRecord<'a>, now: &Moment) {
+        let (revision, kv) = (revision_of(next), next.record.kv);
+        let is_put = !next.record.key.is_tombstone;
+        let is_same = |own: KeyValue<'_>| (own.value, own.lease) == (kv.value, kv.lease);
+        if revision > self.last_change {
+            // The end of a lease deletes a key whose state is unknown without a change of its own.
+            let needs_request = is_put || self.known.exists() == Answer::Yes;
+            let is_of_wal = revision > now.last_unseen && revision <= now.wal_end;
+            self.is_contradicted |= needs_request && is_of_wal;
+            (self.known, self.change_in_gap) = (KeyState::Unknown, 0);
+            self.guess_from_record();
+        } else if is_put && revision >= self.lowest && self.guess.is_some_and(is_same) {
+            (self.guess, self.lowest) = (Some(kv), revision);
+        }
+    }
+
+    /// Returns the state that the pages prove at `now`, if any. There are two rules:
+    ///
+    /// 1. A record on any page is the state if only the key's last request can have created it, or
+    ///    if no request can have changed the key after it.
+    /// 2. The B+tree shows the state if it has every change of the key since the record.
+    fn proved_state(&self, now: &Moment) -> Option<Option<KeyValue<'a>>> {
+        let last_missing = self.change_in_gap.max(now.last_unknown);
+        let is_tree_current = self.is_tree_current(now);
+        let Some(last) = self.last_record else {
+            return (is_tree_current && last_missing == 0).then_some(None);
+        };
+        let (revision, state) = (revision_of(last), self.recorded());
+        if last.is_suspect && !(self.known.has_content() && self.known.admits(state)) {
+            return None;
+        }
+        let is_latest = revision > now.last_unseen.max(self.earlier_change)
+            && if last.record.key.is_tombstone {
+                revision >= self.last_change
+            } else {
+                state.is_some()
+            };
+        let has_all_changes = if last.is_in_tree {
+            revision > last_missing
+        } else {
+            state.is_none() && last_missing == 0
+        };
+        (is_latest && self.has_no_record_near(now) || is_tree_current && has_all_changes)
+            .then_some(state)
+    }
+
+    /// Returns true if the B+tree has the revision of `now`, apart from its gaps.
+    fn is_tree_current(&self, now: &Moment) -> bool {
+        now.compacted <= now.revision.min && self.has_no_record_near(now)
+    }
+
+    /// Returns true if the next record is certainly in the future.
+    fn has_no_record_near(&self, now: &Moment) -> bool {
+        let next = self.later.first();
+        next.is_none_or(|next| revision_of(next) > now.revision.max)
+    }
+
+    /// Returns the state that the last record shows.
+    fn recorded(&self) -> Option<KeyValue<'a>> {
+        let last = self
+            .last_record
+            .filter(|last| !last.record.key.is_tombstone)?;
+        (last.is_in_tree || last.removal == Removal::None).then_some(last.record.kv)
+    }
+
+    fn guess_from_record(&mut self) {
+        (self.guess, self.is_from_wal) = (self.recorded(), false);
+        self.lowest = self.last_record.map_or(0, revision_of);
+    }
+
+    /// Applies a change. The key has caught up with the moment before the request.
+    pub fn change(&mut self, change: &Change<'a>) {
+        let Change { put, revision, .. } = *change;
+        if put.is_none() && self.known == KeyState::Absent {
+            return;
+        }
+        let after = put.map_or(KeyState::Absent, |put| {
+            KeyState::present(self.known.after_put(&put, revision))
+        });
+        let is_certain = change.is_executed == Answer::Yes;
+        // A lost tombstone matters only if a record could take its place.
+        let has_record = self.recorded().is_some() || !self.later.is_empty();
+        if change.is_in_gap && (put.is_some() || has_record) {
+            self.change_in_gap = revision.max;
+        } else if is_certain && (put.is_some() || self.known.exists() == Answer::Yes) {
+            self.change_in_gap = 0;
+        }
+        self.known = if is_certain {
+            after
+        } else {
+            self.known.or(after)
+        };
+        (self.earlier_change, self.last_change) = (self.last_change, revision.max);
+        if change.is_executed.guess() {
+            self.guess = put.map(|put| record_of_put(&put, self.guess, change.estimate));
+            (self.is_from_wal, self.is_interrupted) = (true, false);
+            self.lowest = match put {
+                Some(_) => self
+                    .lowest
+                    .saturating_add(1)
+                    .max(revision.min)
+                    .min(revision.max),
+                None => revision.max.saturating_add(1),
+            };
+        }
+    }
+
+    /// Notes that `compare`, on this key alone, has held: certainly, or by a guess.
+    pub fn assume(&mut self, compare: &Compare<'a>, has_held: Answer) {
+        if compare.operator != CompareOperator::Equal {
+            return;
+        }
+        match compare.with {
+            target if means_absent(target) && has_held == Answer::Yes => {
+                (self.known, self.guess) = (KeyState::Absent, None);
+            }
+            CompareTarget::Modified(revision) => self.lowest = self.lowest.max(revision),
+            CompareTarget::Version(version @ 1..) => {
+                self.guess.iter_mut().for_each(|kv| kv.version = version);
+            }
+            _ => {}
+        }
+    }
+
+    /// Guesses the result of a compare on this key. Clients compare with a number that they have
+    /// read, so a possible number is the right one.
+    pub fn is_likely(&self, compare: &Compare<'_>, now: &Moment) -> bool {
+        let holds = satisfies(self.guess, compare);
+        let is_open = !self.is_from_wal || self.is_interrupted;
+        match (compare.operator, compare.with) {
+            (CompareOperator::Greater, CompareTarget::Version(0)) => holds || is_open,
+            (CompareOperator::Equal, target) if means_absent(target) => {
+                holds || is_open && !self.last_record.is_some_and(|last| last.is_in_tree)
+            }
+            (CompareOperator::Equal, CompareTarget::Modified(revision)) => {
+                let lowest = self.lowest.max(self.last_record.map_or(0, revision_of));
+                let highest = if is_open {
+                    now.revision.max
+                } else {
+                    self.last_change
+                };
+                (lowest..=highest).contains(&revision)
+            }
+            (CompareOperator::Equal, CompareTarget::Version(version)) => {
+                version >= self.guess.map_or(0, |kv| kv.version)
+            }
+            _ => holds,
+        }
+    }
+
+    /// Returns the record of the result: the only possible one, or else the guess.
+    pub fn result(&self, key: &'a [u8]) -> Option<KeyValue<'a>> {
+        match self.known {
+            KeyState::Absent => None,
+            KeyState::Present(fields) if self.known.is_exact() => Some(fields.record(key)),
+            _ => self.guess,
+        }
+    }
+}
+
+fn revision_of(record: &PageRecord<'_>) -> i64 {
+    record.record.key.revision.main
+}
+
+/// Returns true if only a missing key is equal to `target`.
+fn means_absent(target: CompareTarget<'_>) -> bool {
+    matches!(
+        target,
+        CompareTarget::Version(0) | CompareTarget::Created(0) | CompareTarget::Modified(0)
+    )
+}

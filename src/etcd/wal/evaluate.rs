@@ -1,0 +1,218 @@
+//! Decides which operations of a request etcd executes. Replay, history, verification, continuity
+//! and the rebuild all call [`evaluate`]; they differ only in how much their [`Lookup`] knows.
+//!
+//! The rules, as etcd 3.4 to 3.7 have them:
+//!
+//! 1. A put or a deletion is a Txn with that one operation.
+//! 2. All compares of a Txn, nested ones too, see the keys before the Txn. So the lookup is
+//!    borrowed for the whole evaluation, and no operation can be applied before it has ended.
+//! 3. A compare on a range must hold for each key in it; on an empty range, for a missing key.
+//! 4. etcd refuses the whole Txn if a chosen operation needs a missing lease, keeps the value or
+//!    the lease of a missing key, or reads a compacted or future revision.
+//!
+//! If every certain answer of the lookup is true, so is every certain answer of the result.
+
+use super::answer::Answer;
+use super::key_state::{KeyState, satisfies};
+use super::request::{Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Txn};
+
+/// The state of etcd before a request, as far as it is known.
+pub trait Lookup<'a> {
+    /// Iterates over the states of the keys in `range`. Absent keys may be left out, and one
+    /// [`KeyState::Unknown`] stands for any number of keys about which nothing is known.
+    fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>>;
+
+    /// Answers whether the lease exists.
+    fn has_lease(&self, _id: i64) -> Answer {
+        Answer::UNKNOWN
+    }
+
+    /// Answers whether `revision`, which is not 0, is neither compacted nor in the future.
+    fn can_read(&self, _revision: i64) -> Answer {
+        Answer::UNKNOWN
+    }
+
+    /// Guesses the result of a compare that the states leave open.
+    fn is_likely(&self, _compare: &Compare<'a>) -> bool {
+        true
+    }
+}
+
+/// Facts about the outcome of a request. They settle only the answers that the lookup leaves open,
+/// so that the caller sees a contradiction between the two.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Given<'a> {
+    /// The request has created a revision.
+    pub has_written: bool,
+    /// The request has executed this put, which it holds only once.
+    pub put: Option<Put<'a>>,
+}
+
+/// An operation other than a nested Txn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action<'a> {
+    Read(i64),
+    Put(Put<'a>),
+    Delete(KeyRange<'a>),
+}
+
+/// An action that the compares may have chosen.
+#[derive(Debug, Clone, Copy)]
+pub struct Chosen<'a> {
+    pub action: Action<'a>,
+    /// Never [`Answer::No`].
+    pub is_chosen: Answer,
+}
+
+/// The outcome of a Txn.
+#[derive(Debug, Clone)]
+pub struct Evaluation<'a> {
+    /// The result of the outermost compares.
+    pub succeeds: Answer,
+    /// The actions of all branches that may be taken, flattened, in the order of execution.
+    pub actions: Vec<Chosen<'a>>,
+    /// etcd executes the chosen actions. Alarms and permissions are left to the caller.
+    pub is_accepted: Answer,
+}
+
+/// Evaluates `txn` on the state of `lookup`.
+pub fn evaluate<'a>(txn: &Txn<'a>, lookup: &impl Lookup<'a>, given: Given<'a>) -> Evaluation<'a> {
+    let mut actions = Vec::new();
+    let succeeds = choose(txn, Answer::Yes, lookup, given, &mut actions);
+    let mut is_accepted = Answer::Yes;
+    for (position, chosen) in actions.iter().enumerate() {
+        let earlier = actions.get(..position).unwrap_or_default();
+        let is_allowed = is_allowed(chosen.action, earlier, lookup);
+        is_accepted = is_accepted.and(is_allowed.or(!chosen.is_chosen));
+    }
+    if given.has_written {
+        is_accepted = is_accepted.unless_unknown(|| Answer::Yes);
+    }
+    Evaluation {
+        succeeds,
+        actions,
+        is_accepted,
+    }
+}
+
+impl<'a> Evaluation<'a> {
+    /// Answers whether the Txn creates a revision. `lookup` is the one that it was evaluated on.
+    pub fn writes(&self, lookup: &impl Lookup<'a>) -> Answer {
+        let writes = self.actions.iter().map(|chosen| {
+            chosen.is_chosen.and(match chosen.action {
+                Action::Read(_) => Answer::No,
+                Action::Put(_) => Answer::Yes,
+                Action::Delete(range) => has_keys(range, lookup),
+            })
+        });
+        self.is_accepted.and(writes.fold(Answer::No, Answer::or))
+    }
+}
+
+/// Appends the actions of `txn`, and returns the result of its compares. `is_reached` answers
+/// whether the outer Txns choose `txn`.
+fn choose<'a>(
+    txn: &Txn<'a>,
+    is_reached: Answer,
+    lookup: &impl Lookup<'a>,
+    given: Given<'a>,
+    actions: &mut Vec<Chosen<'a>>,
+) -> Answer {
+    let compares = txn.comparisons.iter().map(|one| holds(one, lookup));
+    let compared = compares.fold(Answer::Yes, Answer::and);
+    let succeeds = compared.unless_unknown(|| given.branch(txn).map_or(compared, Answer::certain));
+    // Another operation may have created the revision, so it shows nothing of a nested Txn.
+    let given = Given {
+        has_written: false,
+        ..given
+    };
+    for (branch, is_taken) in [(&txn.success, succeeds), (&txn.failure, !succeeds)] {
+        let is_chosen = is_reached.and(is_taken);
+        for operation in branch.iter().filter(|_| is_chosen != Answer::No) {
+            let action = match operation {
+                Operation::Read(revision) => Action::Read(*revision),
+                Operation::Put(put) => Action::Put(*put),
+                Operation::Delete(range) => Action::Delete(*range),
+                Operation::Transaction(nested) => {
+                    choose(nested, is_chosen, lookup, given, actions);
+                    continue;
+                }
+            };
+            actions.push(Chosen { action, is_chosen });
+        }
+    }
+    succeeds
+}
+
+impl<'a> Given<'a> {
+    /// Returns true if the facts fit only the `success` branch, and false if only `failure`.
+    fn branch(&self, txn: &Txn<'a>) -> Option<bool> {
+        let is_given = |operation: &Operation<'a>| match (self.put, operation) {
+            (Some(given), Operation::Put(put)) => given == *put,
+            (None, Operation::Put(_) | Operation::Delete(_)) => self.has_written,
+            _ => false,
+        };
+        let [success, failure] = [&txn.success, &txn.failure].map(|branch| {
+            let mut fits = false;
+            Operation::visit(branch, &mut |operation| fits |= is_given(operation));
+            fits
+        });
+        (success != failure).then_some(success)
+    }
+}
+
+fn holds<'a>(compare: &Compare<'a>, lookup: &impl Lookup<'a>) -> Answer {
+    let (mut each, mut has_keys) = (Answer::Yes, Answer::No);
+    for state in lookup.states(compare.keys) {
+        has_keys = has_keys.or(state.exists());
+        each = each.and(match state {
+            KeyState::Absent => Answer::Yes,
+            KeyState::Present(fields) => fields.satisfy(compare),
+            KeyState::Unknown => Answer::UNKNOWN,
+        });
+        if each == Answer::No {
+            break;
+        }
+    }
+    let holds = each.and(has_keys.or(Answer::certain(satisfies(None, compare))));
+    holds.unless_unknown(|| Answer::likely(lookup.is_likely(compare)))
+}
+
+fn has_keys<'a>(keys: KeyRange<'a>, lookup: &impl Lookup<'a>) -> Answer {
+    let mut exists = Answer::No;
+    for state in lookup.states(keys) {
+        exists = exists.or(state.exists());
+        if exists == Answer::Yes {
+            break;
+        }
+    }
+    let compare = Compare {
+        keys,
+        operator: CompareOperator::Greater,
+        with: CompareTarget::Version(0),
+    };
+    exists.unless_unknown(|| Answer::likely(lookup.is_likely(&compare)))
+}
+
+fn is_allowed<'a>(action: Action<'a>, earlier: &[Chosen<'a>], lookup: &impl Lookup<'a>) -> Answer {
+    let put = match action {
+        Action::Read(0) | Action::Delete(_) => return Answer::Yes,
+        Action::Read(revision) => return lookup.can_read(revision),
+        Action::Put(put) => put,
+    };
+    let has_lease = match put.lease {
+        0 => Answer::Yes,
+        id => lookup.has_lease(id),
+    };
+    if !put.ignore_value && !put.ignore_lease {
+        return has_lease;
+    }
+    // etcd crashes if an earlier action has deleted the key, so it never acknowledges that Txn.
+    let deletions = earlier.iter().map(|chosen| match chosen.action {
+        Action::Delete(range) if range.contains(put.key) => chosen.is_chosen,
+        _ => Answer::No,
+    });
+    let is_deleted = deletions.fold(Answer::No, Answer::or);
+    let exists = has_keys(KeyRange::one(put.key), lookup);
+    has_lease.and(exists).and(!is_deleted)
+}

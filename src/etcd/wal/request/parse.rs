@@ -1,0 +1,241 @@
+//! Parses the protobuf encoding of a request.
+
+use super::{
+    AuthChange, Compare, CompareOperator, CompareTarget, KeyRange, Message, Operation, Put,
+    Request, Txn,
+};
+use crate::codec::protobuf::{Field, Fields, Payload, WireError};
+
+/// The deepest Txn nesting that is parsed. Real clients nest one or two levels.
+const MAX_DEPTH: usize = 64;
+
+/// An error from parsing a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// The data is not a valid `InternalRaftRequest`.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// Transactions are nested too deeply.
+    #[error("more than {MAX_DEPTH} transactions are nested")]
+    TooDeep,
+}
+
+impl<'a> Request<'a> {
+    /// Parses the data of a raft entry.
+    ///
+    /// # Errors
+    /// The protobuf is malformed, or transactions are nested too deeply.
+    pub fn read(data: &'a [u8]) -> Result<Request<'a>, RequestError> {
+        if let Some(request) = v2store(data) {
+            return Ok(request);
+        }
+        for field in Fields::new(data) {
+            let field = field?;
+            match field.number {
+                // The request ID and the header.
+                1 | 100 => {}
+                2 => {
+                    let inner = field.bytes()?;
+                    return Ok(v2store(inner).unwrap_or(Request::Nothing));
+                }
+                _ => return request(&field),
+            }
+        }
+        Ok(Request::Nothing)
+    }
+}
+
+/// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it
+/// without the `InternalRaftRequest` around it.
+fn v2store(data: &[u8]) -> Option<Request<'_>> {
+    let (mut method, mut path, mut value) = (&[][..], &[][..], &[][..]);
+    for field in Fields::new(data) {
+        let field = field.ok()?;
+        match field.number {
+            2 => method = field.bytes().ok()?,
+            3 => path = field.bytes().ok()?,
+            4 => value = field.bytes().ok()?,
+            _ => {}
+        }
+    }
+    match method {
+        b"PUT" => Some(Request::V2 { path, value }),
+        b"POST" | b"DELETE" | b"QGET" | b"SYNC" | b"GET" | b"HEAD" => Some(Request::Nothing),
+        _ => None,
+    }
+}
+
+fn request<'a>(field: &Field<'a>) -> Result<Request<'a>, RequestError> {
+    let numbers = |wanted: [u32; 3]| -> Result<[u64; 3], WireError> {
+        let mut numbers = [0; 3];
+        for field in Fields::new(field.bytes()?) {
+            let field = field?;
+            if let Some(place) = wanted.iter().position(|&number| number == field.number) {
+                numbers[place] = field.number()?;
+            }
+        }
+        Ok(numbers)
+    };
+    Ok(match field.number {
+        4 => Request::Put(put(field.bytes()?)?),
+        5 => Request::Delete(span(field.bytes()?, 2)?),
+        6 => Request::Transaction(transaction(field.bytes()?, MAX_DEPTH)?),
+        7 => Request::Compact(numbers([1, 0, 0])?[0].cast_signed()),
+        8 => {
+            let [ttl, id, _] = numbers([1, 2, 0])?.map(u64::cast_signed);
+            Request::Grant { id, ttl }
+        }
+        9 => Request::Revoke(numbers([1, 0, 0])?[0].cast_signed()),
+        10 => match numbers([1, 2, 3])? {
+            [1, member, kind] if kind != 0 => Request::Alarm {
+                on: true,
+                member,
+                kind,
+            },
+            [2, member, kind] => Request::Alarm {
+                on: false,
+                member,
+                kind,
+            },
+            _ => Request::Nothing,
+        },
+        11 => {
+            let checkpoints = Message::checked(field.bytes()?)?.repeated(1).map(Message);
+            let pair =
+                |one: Message<'_>| (one.number(1).cast_signed(), one.number(2).cast_signed());
+            Request::Checkpoint(checkpoints.map(pair).collect())
+        }
+        // Range, Authenticate, queries of users and roles, downgrades.
+        3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1302 | 9900 => Request::Nothing,
+        1000 | 1011 | 1100..=1105 | 1200..=1204 => Request::Auth(AuthChange {
+            field: field.number,
+            message: Message::checked(field.bytes()?)?.0,
+        }),
+        1300 => {
+            let version = Fields::new(field.bytes()?).next().transpose()?;
+            let version = version.filter(|field| field.number == 1);
+            Request::ClusterVersion(match version {
+                Some(version) => version.bytes()?,
+                None => &[],
+            })
+        }
+        1301 => Request::Member(field.bytes()?),
+        other => Request::Other(other),
+    })
+}
+
+fn put(data: &[u8]) -> Result<Put<'_>, WireError> {
+    let mut put = Put::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => put.key = field.bytes()?,
+            2 => put.value = field.bytes()?,
+            3 => put.lease = field.signed()?,
+            5 => put.ignore_value = field.number()? != 0,
+            6 => put.ignore_lease = field.number()? != 0,
+            _ => {}
+        }
+    }
+    Ok(put)
+}
+
+/// Parses `key` (field 1) and `range_end` (field `end`) of a message.
+fn span(data: &[u8], end: u32) -> Result<KeyRange<'_>, WireError> {
+    let mut span = KeyRange::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => span.key = field.bytes()?,
+            number if number == end => span.end = field.bytes()?,
+            _ => {}
+        }
+    }
+    Ok(span)
+}
+
+fn transaction(data: &[u8], depth: usize) -> Result<Txn<'_>, RequestError> {
+    let depth = depth.checked_sub(1).ok_or(RequestError::TooDeep)?;
+    let mut transaction = Txn::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => transaction.comparisons.push(comparison(field.bytes()?)?),
+            2 => transaction
+                .success
+                .extend(operation(field.bytes()?, depth)?),
+            3 => transaction
+                .failure
+                .extend(operation(field.bytes()?, depth)?),
+            _ => {}
+        }
+    }
+    Ok(transaction)
+}
+
+fn operation(data: &[u8], depth: usize) -> Result<Option<Operation<'_>>, RequestError> {
+    let mut last = None;
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => last = Some(Operation::Read(revision_read(field.bytes()?)?)),
+            2 => last = Some(Operation::Put(put(field.bytes()?)?)),
+            3 => last = Some(Operation::Delete(span(field.bytes()?, 2)?)),
+            4 => last = Some(Operation::Transaction(transaction(field.bytes()?, depth)?)),
+            _ => {}
+        }
+    }
+    Ok(last)
+}
+
+fn revision_read(data: &[u8]) -> Result<i64, WireError> {
+    let mut revision = 0;
+    for field in Fields::new(data) {
+        let field = field?;
+        if field.number == 4 {
+            revision = field.signed()?;
+        }
+    }
+    Ok(revision)
+}
+
+fn comparison(data: &[u8]) -> Result<Compare<'_>, WireError> {
+    let (mut result, mut target, mut operand) = (0, 0, None);
+    let mut keys = KeyRange::default();
+    for field in Fields::new(data) {
+        let field = field?;
+        match field.number {
+            1 => result = field.number()?,
+            2 => target = field.number()?,
+            3 => keys.key = field.bytes()?,
+            4..=8 => operand = Some(field),
+            64 => keys.end = field.bytes()?,
+            _ => {}
+        }
+    }
+    // An operand whose type does not match the target counts as zero or empty.
+    let is_of = |number: u32| operand.as_ref().filter(|field| field.number == number);
+    let number = |field| match is_of(field).map(|field| &field.payload) {
+        Some(Payload::Varint(number)) => number.cast_signed(),
+        _ => 0,
+    };
+    let with = match target {
+        0 => CompareTarget::Version(number(4)),
+        1 => CompareTarget::Created(number(5)),
+        2 => CompareTarget::Modified(number(6)),
+        3 => CompareTarget::Value(is_of(7).map_or(Ok(&[][..]), Field::bytes)?),
+        _ => CompareTarget::Lease(number(8)),
+    };
+    let operator = match result {
+        0 => CompareOperator::Equal,
+        1 => CompareOperator::Greater,
+        2 => CompareOperator::Less,
+        3 => CompareOperator::NotEqual,
+        _ => CompareOperator::Undefined,
+    };
+    Ok(Compare {
+        keys,
+        operator,
+        with,
+    })
+}

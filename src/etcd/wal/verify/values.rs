@@ -1,0 +1,259 @@
+//! Finds values that have changed on the disk, by comparing them with the puts of the WAL.
+//!
+//! A record that a request of the WAL created has the value of one of its puts, whatever the
+//! outcome of all other requests was. So no request needs to be evaluated. The records are matched
+//! with puts from the newest backwards, each with the latest put that is left, which never fails
+//! for an intact record of the WAL's time. A record without a match is changed or is older than the
+//! WAL. It counts as changed if a put has its key and length, and one of these rules out its age:
+//!
+//! 1. The WAL begins with the cluster, and has a put for every record.
+//! 2. [`WITNESSES`] earlier records are *witnesses*: each has the value of exactly one put, which is
+//!    unconditional or names the key's revision. An older record matches only by a failed
+//!    repetition of its request, and clients repeat "create if missing", but hardly these.
+//! 3. The put cannot have failed, and no record has its value.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+
+use super::applied::Applied;
+use super::records::Records;
+use crate::etcd::mvcc::record::{Record, RecordKey};
+use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::{CompareOperator, CompareTarget, Operation, Request, Txn};
+
+/// The number of witnesses after which every record counts as created by the WAL.
+const WITNESSES: usize = 3;
+/// The number of times, on average, that the search may compare each put. Many records of one key
+/// without a match would otherwise take quadratic time.
+const VISITS: usize = 64;
+
+/// A record whose value is not the one that etcd wrote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChangedValue {
+    pub record: RecordKey,
+    /// The last entry that can have written the record.
+    pub entry: u64,
+}
+
+/// A put of the WAL.
+#[derive(Clone, Copy)]
+struct Attempt<'a> {
+    /// The raft index.
+    index: u64,
+    value: &'a [u8],
+    /// A record with this value is a witness, if no other put has the value.
+    can_witness: bool,
+    /// Only an alarm or a missing permission makes the put fail.
+    is_unconditional: bool,
+}
+
+/// The puts of the selected run of a WAL.
+#[derive(Default)]
+struct Attempts<'a> {
+    /// By key and length of the value, in raft order.
+    by_length: HashMap<(&'a [u8], usize), Vec<Attempt<'a>>>,
+    /// The indexes of the puts with `ignore_value`, by key.
+    keeping: HashMap<&'a [u8], Vec<u64>>,
+    /// The indexes of the entries that raise or disarm an alarm.
+    alarms: Vec<u64>,
+    switches_auth: bool,
+    /// The first put was applied to an empty etcd.
+    starts_empty: bool,
+    visits_left: Cell<usize>,
+}
+
+/// A record, and the latest put of its key and length that can have created it.
+struct Match<'a> {
+    record: Record<'a>,
+    attempt: Attempt<'a>,
+    /// A later put with `ignore_value` may have created the record, and copied the value.
+    may_be_copy: bool,
+}
+
+impl Match<'_> {
+    fn is_equal(&self) -> bool {
+        self.record.kv.value == self.attempt.value
+    }
+
+    /// Returns the lowest revision at which the value can have been written.
+    fn written_from(&self) -> i64 {
+        if self.may_be_copy {
+            self.record.kv.create_revision
+        } else {
+            self.record.key.revision.main
+        }
+    }
+}
+
+/// Returns the changed values of `records`, in revision order. `last_foreign` is the revision of
+/// the last put whose key the WAL does not name. `applied` is `None` if records may be missing.
+pub fn changed<'a>(
+    wal: &Wal<'a>,
+    records: &Records<'a>,
+    last_foreign: Option<i64>,
+    applied: Option<&Applied>,
+) -> Vec<ChangedValue> {
+    let attempts = Attempts::read(wal);
+    let (mut matches, has_all) = attempts.match_backwards(records.all(), last_foreign);
+    if matches.iter().all(Match::is_equal) {
+        return Vec::new();
+    }
+    matches.reverse();
+    let is_applied = |attempt: &Attempt<'_>| applied.is_none_or(|db| attempt.index <= db.index);
+    let witnesses = matches.iter().filter(|one| is_applied(&one.attempt));
+    let witnesses = witnesses.filter(|one| attempts.is_witness(one));
+    let witnesses: Vec<_> = witnesses.take(WITNESSES).collect();
+    let last_witness = witnesses.get(WITNESSES - 1);
+    let cannot_have_failed = |one: &Match<'a>| {
+        let Some(applied) = applied.filter(|db| !db.auth.is_enabled && !attempts.switches_auth)
+        else {
+            return false;
+        };
+        // A put that has succeeded under the same alarms shows that none was active.
+        let period = |one: &Match<'_>| attempts.alarms.partition_point(|&i| i < one.attempt.index);
+        let had_no_alarm = attempts.alarms.is_empty() && !applied.has_alarm
+            || last_witness.is_some() && witnesses.iter().all(|w| period(w) == period(one));
+        let mut stored = records.values(one.record.kv.key);
+        had_no_alarm
+            && one.attempt.is_unconditional
+            && is_applied(&one.attempt)
+            && !one.may_be_copy
+            && stored.all(|value| attempts.may_visit() && value != one.attempt.value)
+    };
+    let is_of_wal = |one: &&Match<'a>| {
+        attempts.starts_empty && has_all
+            || last_witness.is_some_and(|last| last.record.key.revision.main < one.written_from())
+            || cannot_have_failed(one)
+    };
+    let differing = matches.iter().filter(|one| !one.is_equal());
+    let changed = differing.filter(is_of_wal).map(|one| ChangedValue {
+        record: one.record.key,
+        entry: one.attempt.index,
+    });
+    changed.collect()
+}
+
+impl<'a> Attempts<'a> {
+    fn read(wal: &Wal<'a>) -> Attempts<'a> {
+        // Entries before a snapshot from the leader may never have been committed.
+        let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+        let is_first_run = wal.range().is_some_and(|(first, _)| first == 1);
+        let mut all = Attempts {
+            starts_empty: wal.begins_with_cluster() && is_first_run && superseded == 0,
+            ..Attempts::default()
+        };
+        for entry in wal.after(superseded) {
+            let (index, EntryData::Request(data)) = (entry.index, entry.content) else {
+                continue;
+            };
+            match Request::read(data).unwrap_or(Request::Other(0)) {
+                Request::Alarm { .. } => all.alarms.push(index),
+                Request::Auth(change) => all.switches_auth |= change.is_switch(),
+                // An unknown request may have written any value.
+                Request::Other(_) => {
+                    all.by_length.clear();
+                    all.starts_empty = false;
+                }
+                request => request
+                    .into_txn()
+                    .iter()
+                    .for_each(|txn| all.add(index, txn)),
+            }
+        }
+        all
+    }
+
+    fn add(&mut self, index: u64, txn: &Txn<'a>) {
+        let can_witness = txn.comparisons.iter().all(|compare| {
+            compare.operator == CompareOperator::Equal
+                && matches!(compare.with, CompareTarget::Modified(1..))
+        });
+        let is_plain = txn.comparisons.is_empty()
+            && txn.failure.is_empty()
+            && matches!(txn.success[..], [Operation::Put(_)]);
+        txn.visit(&mut |operation| match operation {
+            Operation::Put(put) if put.ignore_value => {
+                self.keeping.entry(put.key).or_default().push(index);
+            }
+            Operation::Put(put) => {
+                let attempts = self.by_length.entry((put.key, put.value.len()));
+                attempts.or_default().push(Attempt {
+                    index,
+                    value: put.value,
+                    can_witness,
+                    is_unconditional: is_plain && put.lease == 0 && !put.ignore_lease,
+                });
+                *self.visits_left.get_mut() += VISITS;
+            }
+            _ => {}
+        });
+    }
+
+    fn may_visit(&self) -> bool {
+        let left = self.visits_left.get();
+        self.visits_left.set(left.saturating_sub(1));
+        left > 0
+    }
+
+    fn of_length(&self, record: &Record<'a>) -> &[Attempt<'a>] {
+        let attempts = self.by_length.get(&(record.kv.key, record.kv.value.len()));
+        attempts.map_or(&[], Vec::as_slice)
+    }
+
+    /// Matches `records`, newest first, up to one that no put resembles. Returns true as well if
+    /// there is no such record.
+    fn match_backwards(
+        &self,
+        records: &[Record<'a>],
+        last_foreign: Option<i64>,
+    ) -> (Vec<Match<'a>>, bool) {
+        let mut matches = Vec::new();
+        // The entry and the revision of the last match. One entry creates one revision.
+        let (mut entry, mut revision) = (u64::MAX, i64::MAX);
+        for &record in records.iter().rev().filter(|one| !one.key.is_tombstone) {
+            let main = record.key.revision.main;
+            if last_foreign.is_some_and(|foreign| main <= foreign) {
+                return (matches, false);
+            }
+            let is_left = |index: u64| index < entry || index == entry && main == revision;
+            let attempts = self.of_length(&record);
+            let attempts = attempts
+                .split_at(attempts.partition_point(|a| is_left(a.index)))
+                .0;
+            let mut search = attempts.iter().rev().take_while(|_| self.may_visit());
+            let equal = search.find(|attempt| attempt.value == record.kv.value);
+            let keeping = self
+                .keeping
+                .get(record.kv.key)
+                .map_or(&[][..], Vec::as_slice);
+            let keeping = keeping.split_at(keeping.partition_point(|&i| is_left(i))).0;
+            let kept = keeping.last().copied();
+            let attempt = equal.or(attempts.last());
+            let is_cut_short = equal.is_none() && self.visits_left.get() == 0;
+            if is_cut_short || attempt.is_none() && kept.is_none() {
+                return (matches, false);
+            }
+            if let Some(index) = attempt.map(|attempt| attempt.index).max(kept) {
+                (entry, revision) = (index, main);
+            }
+            matches.extend(attempt.map(|&attempt| Match {
+                record,
+                attempt,
+                may_be_copy: kept.is_some(),
+            }));
+        }
+        (matches, last_foreign.is_none())
+    }
+
+    fn is_witness(&self, one: &Match<'a>) -> bool {
+        let is_other = |other: &Attempt<'a>| {
+            other.index == one.attempt.index || other.value != one.attempt.value
+        };
+        let mut all = self.of_length(&one.record).iter();
+        one.is_equal()
+            && one.attempt.can_witness
+            && !one.may_be_copy
+            && all.all(|other| self.may_visit() && is_other(other))
+    }
+}
