@@ -5,6 +5,7 @@ use crate::common;
 mod authenticated;
 mod cluster_state;
 mod continued;
+mod differential;
 mod edited;
 #[path = "../fuzz/src/log.rs"]
 mod fuzzed;

@@ -1,8 +1,8 @@
 //! The history that a watching client saw, and a WAL that begins in the middle of it.
 
 mod attribution;
-mod clients;
-mod model;
+pub mod clients;
+pub mod model;
 mod proved;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,91 @@
+//! Random requests of every kind, without a server: the rebuild from pages and the comparison of
+//! values are judged by a replay of the whole WAL, and that replay by the model.
+
+mod member;
+
+use boltfs::bolt::Map;
+use boltfs::etcd::mvcc::record::Record;
+use boltfs::etcd::rebuild::Rebuilder;
+use boltfs::etcd::rebuild::inspect::{Defect, inspect};
+
+use self::member::{Member, PAGE, State, read_wal, write_content};
+use super::history::clients::Words;
+use crate::common::Rng;
+use crate::common::rng::seeded;
+
+fn words(rng: &mut Rng) -> Words {
+    let mut words = Words::new();
+    words.random_values = *rng.pick(&[4, 30, 1000]);
+    words
+}
+
+// Proves K57.
+#[test]
+fn an_exact_rebuild_equals_the_replay() {
+    let (mut damaged, mut exact) = (0, 0);
+    seeded(150, |_, rng| {
+        let words = words(rng);
+        let member = Member::random(&words, rng);
+        for _ in 0..8 {
+            let mut segment = member.wal_from(member.random_start(rng));
+            if rng.one_in(10) {
+                let at = rng.range(segment.len() / 4, segment.len() * 3 / 4);
+                segment[at] ^= 0x55;
+            }
+            let wal = read_wal(&segment);
+            let mut file = member.file.clone();
+            for _ in 0..rng.range(1, 4) {
+                let page = rng.range(2, file.len() / PAGE - 1);
+                file[page * PAGE..][..PAGE].fill(0);
+            }
+            let map = Map::from(file);
+            let rebuilder = Rebuilder::new(&map, &wal, &|| {});
+            let (content, report) = rebuilder.join(&wal, member.last_entry(), None);
+            if report.is_exact() {
+                let rebuilt = State::of(&write_content(&content).snapshot());
+                assert_eq!(rebuilt, member.replayed, "{:?}", wal.range());
+            }
+            if inspect(&map, member.root, &wal, &|| {}).is_some() {
+                damaged += 1;
+                exact += usize::from(report.is_exact());
+            }
+        }
+    });
+    println!("{exact} of {damaged} damaged databases are rebuilt exactly");
+    assert!(exact * 100 >= damaged * 30, "{exact} of {damaged}");
+}
+
+// Proves K58.
+#[test]
+fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
+    let (mut changed, mut found) = (0, 0);
+    seeded(100, |_, rng| {
+        let words = words(rng);
+        let member = Member::random(&words, rng);
+        for _ in 0..8 {
+            let first = member.random_start(rng);
+            let segment = member.wal_from(first);
+            let wal = read_wal(&segment);
+            let defect =
+                |file: &[u8]| inspect(&Map::from(file.to_vec()), member.root, &wal, &|| {});
+            assert_eq!(defect(&member.file), None, "WAL from {first}");
+
+            let start = member.revision_before(first);
+            let is_of_wal = |(record, _): &&(Record<'_>, usize)| record.kv.create_revision > start;
+            let values = member.values();
+            let values: Vec<_> = values.iter().filter(is_of_wal).collect();
+            if values.is_empty() {
+                continue;
+            }
+            let (record, offset) = rng.pick(&values);
+            let mut file = member.file.clone();
+            file[*offset] ^= 0x20;
+            let is_found = matches!(defect(&file), Some(Defect::Write(_)));
+            assert!(is_found || first > 1, "{record:?}");
+            changed += usize::from(first > 1);
+            found += usize::from(first > 1 && is_found);
+        }
+    });
+    println!("{found} of {changed} changed values are found with a WAL that lacks its start");
+    assert!(found * 100 >= changed * 80, "{found} of {changed}");
+}
