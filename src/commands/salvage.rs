@@ -84,8 +84,9 @@ impl SalvageArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let options = self.wal.opening(&self.lock);
+        let around = open::directory_with_wal(&self.database, &options);
         let request = directory::Request {
-            given: &self.database,
+            given: around.as_ref().unwrap_or(&self.database),
             output: &self.output,
             report: self.report.as_deref(),
             likely: self.likely,

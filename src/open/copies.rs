@@ -8,6 +8,7 @@ use super::data_dir::{
     data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
     warn_of_v2_keys,
 };
+use super::rebuilt_file;
 use super::{Access, Opened, Options, WalMode};
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
@@ -40,8 +41,13 @@ pub fn in_use(path: &Path, options: &Options) -> Result<Opened> {
 /// # Errors
 /// Nothing can be salvaged.
 pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses)> {
-    let (original, copy, snapshot, lost) =
-        salvaged::open_copy(path, options.state.meta, options.wait)?;
+    let state = SalvageOptions {
+        meta: options.state.meta,
+        ..SalvageOptions::default()
+    };
+    let place = copy::temporary();
+    let salvaged = rebuilt_file::salvage(path, &place, state, options, &Progress::default())?;
+    let (original, copy, snapshot, lost) = salvaged::open_copy(path, &place, salvaged)?;
     let opened = Opened {
         original: Some(original),
         ..Opened::alone(copy, snapshot)
@@ -91,7 +97,7 @@ pub fn salvage(
     let is_latest = state.meta.is_none() && state.root.is_none();
     let waiting = pending_snap_db(path, &options.wal).filter(|_| is_latest);
     let source = waiting.as_deref().unwrap_or(path);
-    let mut salvaged = salvaged::salvage(source, place, state, options.wait, progress)?;
+    let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
     let replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
     let missing = match add_wal(path, &salvaged.new.1, replay, &options.wal) {
         Ok(FromWal::Nothing) => return Ok(salvaged),

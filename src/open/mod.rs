@@ -11,6 +11,7 @@ mod etcd;
 mod member;
 mod opened;
 mod options;
+mod rebuilt_file;
 mod store;
 
 #[cfg(mounts)]
@@ -22,4 +23,5 @@ pub use etcd::verify_etcd;
 pub use member::find_member;
 pub use opened::{Opened, open, to_check, to_replace};
 pub use options::{Access, Options, WalMode};
+pub use rebuilt_file::directory_with_wal;
 pub use store::transaction;

@@ -6,8 +6,8 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
 
-use boltfs::bolt::salvage::{Options, Salvage, Start};
-use boltfs::bolt::{Map, OpenOptions, Snapshot};
+use boltfs::bolt::writer::{Shape, write_whole};
+use boltfs::bolt::{Map, Snapshot};
 use boltfs::etcd;
 use boltfs::etcd::meta::Compaction;
 use boltfs::etcd::mvcc::index::Index;
@@ -46,20 +46,14 @@ fn pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
 /// is wanted.
 fn salvaged(bytes: Vec<u8>, likely: bool) -> Snapshot {
     let map = Map::from(bytes);
-    let state = |slot| {
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated: false,
-        };
-        Snapshot::open(map.clone(), options).unwrap()
+    let salvaged = etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("it is damaged");
+    let shape = Shape {
+        page_size: 4096,
+        txid: 2,
+        fill: 90,
     };
-    let start = Start::find(&map, Options::default()).unwrap();
-    let slot = start.slot.unwrap();
-    let log = etcd::salvage::log(&state(slot), Some(&state(1 - slot)), likely);
-    let tick = || ();
-    let salvage = Salvage::plan(&map, &start, log.as_ref(), &tick);
     let disk = MemDisk::new(Vec::new());
-    salvage.write(&disk, &mut || ()).unwrap();
+    write_whole(&disk, shape, salvaged.content.edits(), &mut || ()).unwrap();
     disk.snapshot()
 }
 
@@ -277,25 +271,76 @@ fn a_real_etcd_serves_what_was_salvaged() {
     assert_eq!(found.trim(), then.len().to_string());
 }
 
-/// Follows the recipe in docs/damage.md.
+/// Salvages `file` with `options`. Returns the exit status and the keys of the new file.
+fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String>) {
+    let dir = TempDir::new("salvaged-keys");
+    let saved = dir.join("saved");
+    let output = boltfs()
+        .arg("salvage")
+        .args(options)
+        .arg(file)
+        .arg(&saved)
+        .run();
+    let get = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&saved);
+    let keys = get.run().text();
+    println!("{output}");
+    (output.code(), keys.lines().map(str::to_owned).collect())
+}
+
+// Proves R10.
 #[test]
-fn the_records_of_a_file_that_was_cut_off_are_put_together() {
+fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
     let dir = TempDir::new("salvaged-cut");
     let file = unpack("k136.snap.db", &dir);
-    fs::File::options()
-        .write(true)
-        .open(&file)
-        .and_then(|file| file.set_len(70 * 4096))
-        .unwrap();
-    // Here no earlier root page is left.
-    let saved = dir.join("saved");
-    let salvaged = boltfs().arg("salvage").arg(&file).arg(&saved).run();
-    assert_eq!(salvaged.code(), Some(1), "{salvaged}");
-    let mount = Mount::new(&saved, &[]);
-    mount.sh("mkdir key meta; find lost+found -name '0x*' -exec cp -t key {} +");
-    mount.umount();
-    let get = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&saved);
-    let keys = get.run().expect_success().text();
-    // Of 227.
-    assert_eq!(keys.lines().count(), 220);
+    let (status, all) = salvaged_keys(&file, &[]);
+    assert_eq!((status, all.len()), (Some(0), 227));
+    let bytes = fs::read(&file).unwrap();
+    fs::write(&file, &bytes[..70 * 4096]).unwrap();
+    let (status, likely) = salvaged_keys(&file, &["--likely"]);
+    assert_eq!(status, Some(1));
+    let (found, extra) = (
+        likely.intersection(&all).count(),
+        likely.difference(&all).count(),
+    );
+    assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
+}
+
+// Proves R10.
+#[test]
+fn a_stale_top_page_costs_no_key_of_a_file_alone_or_in_its_directory() {
+    let dir = TempDir::new("salvaged-stale");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for number in 0..30 {
+        etcd.ask(&["put", &format!("/key/{number}"), &"x".repeat(900)]);
+    }
+    etcd.stop();
+    let file = dir.join("data/member/snap/db");
+    let (_, all) = salvaged_keys(&file, &[]);
+    assert_eq!(all.len(), 30);
+
+    // The top page is the first leaf again, as it was before the first split.
+    let sound = open(&file);
+    let (size, pages) = (sound.page_size(), pages(&sound));
+    let (top, (leaf, _)) = (pages[0].0, pages[pages.len() - 1]);
+    let mut bytes = fs::read(&file).unwrap();
+    drop(sound);
+    bytes.copy_within(
+        leaf as usize * size..(leaf as usize + 1) * size,
+        top as usize * size,
+    );
+    bytes[top as usize * size..][..8].copy_from_slice(&top.to_le_bytes());
+    let alone = dir.join("alone.db");
+    for path in [&file, &alone] {
+        fs::write(path, &bytes).unwrap();
+    }
+    assert_eq!(
+        salvaged_keys(&dir.join("data"), &[]),
+        (Some(0), all.clone())
+    );
+    assert_eq!(salvaged_keys(&file, &[]), (Some(0), all.clone()));
+    assert_eq!(
+        salvaged_keys(&file, &["--ignore-wal"]),
+        (Some(1), all.clone())
+    );
+    assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
 }

@@ -11,6 +11,7 @@
 //! | `steps`, `anchors` | the WAL's requests, and the revisions that records pin them to |
 //! | `joined_key`, `join`, `leases` | those requests, executed on the records; the proof |
 //! | `account` | the live keys, and whether the proof is complete |
+//! | [`salvage`] | the records of a database without a WAL, with their history |
 //! | [`report`], `unproved` | the origin of the keys, and everything that is not proved |
 
 mod account;
@@ -22,10 +23,11 @@ mod leaf;
 mod leases;
 pub mod report;
 mod root;
+pub mod salvage;
 mod scan;
 mod state;
 mod steps;
 mod tree;
 mod unproved;
 
-pub use state::{Content, Rebuilder};
+pub use state::{Content, LOST_AND_FOUND, Rebuilder};

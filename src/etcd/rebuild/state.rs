@@ -2,6 +2,7 @@
 //! from the join of all pages with the WAL.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use super::account::Account;
 use super::anchors::Anchors;
@@ -28,23 +29,37 @@ use crate::etcd::wal::verify::Verifier;
 /// The number of roots, newest first, that are tried.
 const MAX_ROOTS: usize = 8;
 
+/// The root bucket for the records that a salvage has not restored.
+pub const LOST_AND_FOUND: &[u8] = b"lost+found";
+
 /// The content of a new database.
 #[derive(Debug, Clone, Default)]
 pub struct Content<'a> {
     /// The MVCC records, in revision order.
     pub records: Vec<Record<'a>>,
+    /// Other records, in revision order, for bucket `key` inside [`LOST_AND_FOUND`].
+    pub strays: Vec<Record<'a>>,
     buckets: SmallBuckets,
 }
 
 impl Content<'_> {
+    pub(super) fn of_buckets(buckets: SmallBuckets) -> Self {
+        Content {
+            buckets,
+            ..Content::default()
+        }
+    }
+
+    /// Records a finished compaction at `revision`.
+    pub(super) fn mark_compacted(&mut self, revision: i64) {
+        let revision = Revision::first_of(revision).to_bytes();
+        let meta = self.buckets.0.entry(META_BUCKET.to_vec()).or_default();
+        meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
+    }
+
     /// Returns the content as edits of an empty database. Every bucket of etcd is created.
     pub fn edits(&self) -> Edits<'_> {
-        let records = self.records.iter().map(|record| {
-            let put = Edit::Put(Cow::Owned(record.kv.to_bytes()));
-            Ok((Cow::Owned(record.key.to_bytes()), put))
-        });
-        let mut all =
-            std::collections::BTreeMap::from([(KEY_BUCKET, Box::new(records) as Edits<'_>)]);
+        let mut all = BTreeMap::from([(KEY_BUCKET, puts_of(&self.records))]);
         for name in ALL_BUCKETS {
             all.entry(name)
                 .or_insert_with(|| Box::new(std::iter::empty()));
@@ -55,24 +70,39 @@ impl Content<'_> {
                 .map(|(key, value)| Ok((key.into(), Edit::Put(value.into()))));
             all.insert(name, Box::new(puts));
         }
-        Box::new(all.into_iter().map(|(name, edits)| {
-            let (source, sequence) = (Source::New, None);
-            Ok((
-                name.into(),
-                Edit::Bucket(BucketEdit {
-                    source,
-                    sequence,
-                    edits,
-                }),
-            ))
-        }))
+        if !self.strays.is_empty() {
+            all.insert(
+                LOST_AND_FOUND,
+                new_buckets([(KEY_BUCKET, puts_of(&self.strays))]),
+            );
+        }
+        new_buckets(all)
     }
+}
+
+fn puts_of<'e>(records: &'e [Record<'_>]) -> Edits<'e> {
+    Box::new(records.iter().map(|record| {
+        let put = Edit::Put(Cow::Owned(record.kv.to_bytes()));
+        Ok((Cow::Owned(record.key.to_bytes()), put))
+    }))
+}
+
+/// Returns the edits that create `buckets`, which are in the order of their names.
+fn new_buckets<'e>(buckets: impl IntoIterator<Item = (&'e [u8], Edits<'e>)> + 'e) -> Edits<'e> {
+    Box::new(buckets.into_iter().map(|(name, edits)| {
+        let edit = BucketEdit {
+            source: Source::New,
+            sequence: None,
+            edits,
+        };
+        Ok((name.into(), Edit::Bucket(edit)))
+    }))
 }
 
 /// A damaged database whose pages have been surveyed.
 pub struct Rebuilder<'a> {
-    file: RawFile<'a>,
-    survey: Survey<'a>,
+    pub(super) file: RawFile<'a>,
+    pub(super) survey: Survey<'a>,
     /// The `consistent_index` of a root that was passed over without proof.
     passed_over: Option<u64>,
     /// The pages are those of a database that etcd has created in place of the lost one.
@@ -148,7 +178,10 @@ impl<'a> Rebuilder<'a> {
             .last
             .is_none_or(|last| last.revision.main <= root.compacted);
         let buckets = root.small_buckets(&self.file).0;
-        (tree.gaps.is_empty() && !is_suspect).then_some(Content { records, buckets })
+        (tree.gaps.is_empty() && !is_suspect).then(|| Content {
+            records,
+            ..Content::of_buckets(buckets)
+        })
     }
 
     /// Joins the records of all pages with the entries of `wal` up to the index `last`. The result
@@ -210,14 +243,16 @@ impl<'a> Rebuilder<'a> {
         report.lacks_database = root.is_none()
             && !starts_empty
             && first.is_none_or(|first| missing >= first.revision / 2);
-        let revision = Revision::first_of(joined.revision).to_bytes();
-        let meta = buckets.0.entry(META_BUCKET.to_vec()).or_default();
-        meta.extend([SCHEDULED, FINISHED].map(|name| (name.to_vec(), revision.to_vec())));
-        (Content { records, buckets }, report)
+        let mut content = Content {
+            records,
+            ..Content::of_buckets(buckets)
+        };
+        content.mark_compacted(joined.revision);
+        (content, report)
     }
 
     /// Returns the buckets other than `key`, from the newest root that has all of them but `lease`.
-    fn small_buckets(
+    pub(super) fn small_buckets(
         &self,
         wal: &Wal<'a>,
         steps: &Steps<'a>,

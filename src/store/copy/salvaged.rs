@@ -144,28 +144,23 @@ pub fn salvage(
     })
 }
 
-/// Salvages the database at `path` into a temporary file. Returns the database, unlocked; the new
-/// file, which stands in for it under the same path; and the losses.
+/// Opens the result of salvaging the database at `path` into a temporary file for `place`. Returns
+/// the database, unlocked; the new file, which stands in for it under the same path; and the
+/// losses.
 ///
 /// # Errors
-/// As [`salvage`].
+/// A file cannot be opened.
 pub fn open_copy(
     path: &Path,
-    meta: Option<u8>,
-    wait: Duration,
+    place: &Path,
+    salvaged: Salvaged,
 ) -> Result<(DbFile, DbFile, Snapshot, SalvageLosses)> {
-    let place = copy::temporary();
-    let state = Options {
-        meta,
-        ..Options::default()
-    };
-    let salvaged = salvage(path, &place, state, wait, &Progress::default())?;
     let open = || -> Result<_, CommitError> {
         let file = copy::stand_in(salvaged.new, &salvaged.source)?;
         let map = file.map().map_err(|e| Error::io("map the new file", e))?;
         Ok((file, Snapshot::open(map, OpenOptions::default())?))
     };
-    let (file, snapshot) = open().map_err(|e| copy::failed(&place, &e))?;
+    let (file, snapshot) = open().map_err(|e| copy::failed(place, &e))?;
     // Reopened without the lock: the mount does not depend on the original.
     let source = database::open_file(path, false)?;
     Ok((source, file, snapshot, salvaged.lost))

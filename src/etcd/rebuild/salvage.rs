@@ -1,0 +1,164 @@
+//! Salvages bucket `key` of a database that has no WAL, with its history.
+//!
+//! etcd never modifies an MVCC record. Only a compaction removes records, up to its revision. So a
+//! later record belongs to the database, on whichever page it is found. An earlier record may have
+//! been removed, and restoring it could resurrect a deleted key, so that is done only on request.
+
+use std::collections::{HashMap, HashSet};
+
+use super::report::Report;
+use super::root::Root;
+use super::scan::{PageRecord, PageRecords, Removal};
+use super::state::{Content, Rebuilder};
+use super::steps::Steps;
+use super::tree::{self, Ranges, Tree};
+use crate::bolt::raw::RawFile;
+use crate::bolt::{Map, OpenOptions, Snapshot};
+use crate::etcd::mvcc::record::RecordKey;
+use crate::etcd::wal::read::Wal;
+
+/// The content of a damaged database, and its losses.
+pub struct SalvagedRecords<'a> {
+    /// The new database. Records that were not restored are its strays.
+    pub content: Content<'a>,
+    /// The damaged or stale pages of bucket `key`, as far as they are known.
+    pub damaged_pages: Vec<u64>,
+    /// The inclusive ranges of revisions that the B+tree has lost, each with the number of its
+    /// records that were restored from other pages. A range up to `i64::MAX` has no known end.
+    pub gaps: Vec<((i64, i64), usize)>,
+    /// The number of records from before the last compaction that were probably still live.
+    pub probable: usize,
+    /// The keys whose restored values may have a stale overflow page.
+    pub suspect: Vec<&'a [u8]>,
+    /// No root bucket was found, so members, leases and users are lost.
+    pub has_lost_root: bool,
+    /// The losses of the buckets other than `key`.
+    pub report: Report,
+}
+
+/// The decision about a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Restore,
+    /// The record was probably live.
+    Probable,
+    LeaveOut,
+}
+
+/// Salvages `map`. With `likely`, probable records are restored too. Returns `None` unless `map` is
+/// an etcd database whose bucket `key` is damaged. `tick` is called for each page.
+pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<SalvagedRecords<'a>> {
+    let rebuilder = rebuilder_of(map, tick)?;
+    let (file, survey) = (&rebuilder.file, &rebuilder.survey);
+    let root = survey.roots.first();
+    let tree = root.map_or_else(Tree::default, |root| tree::walk(file, root, &mut |_| {}));
+    // Without a root, any record may have been compacted.
+    let compacted = root.map_or(survey.last_revision, |root| root.compacted);
+    let pages = survey.records(file, root, compacted);
+    let verdicts = judge(&pages, compacted);
+    let judged = || pages.records.iter().zip(verdicts.iter().copied());
+    // A stale page can be well-formed. Then other pages have records that the B+tree must have.
+    let has_stale_page = judged().any(|(one, verdict)| {
+        !one.is_in_tree && verdict == Verdict::Restore && revision_of(one) > compacted
+    });
+    if root.is_some() && tree.damaged_pages.is_empty() && !has_stale_page {
+        return None;
+    }
+    let mut report = Report::default();
+    let buckets = rebuilder.small_buckets(&Wal::default(), &Steps::default(), None, &mut report);
+    let mut content = Content::of_buckets(buckets);
+    if root.is_none() {
+        content.mark_compacted(compacted);
+    }
+    let (mut found, mut suspect) = (Vec::new(), Vec::new());
+    for (one, verdict) in judged() {
+        if verdict == Verdict::Restore || verdict == Verdict::Probable && likely {
+            content.records.push(one.record);
+            found.extend((!one.is_in_tree).then_some(revision_of(one)));
+            suspect.extend(one.is_suspect.then_some(one.record.kv.key));
+        } else {
+            content.strays.push(one.record);
+        }
+    }
+    let count = |(first, last): (i64, i64)| {
+        found.partition_point(|&at| at <= last) - found.partition_point(|&at| at < first)
+    };
+    // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
+    let Ranges(gaps) = &pages.gaps;
+    let gaps = gaps.iter().map(|&gap| (gap, count(gap)));
+    let gaps = gaps.filter(|&((_, last), found)| last < i64::MAX || found > 0 || !tree.has_end);
+    Some(SalvagedRecords {
+        gaps: gaps.collect(),
+        probable: judged().filter(|(_, is)| *is == Verdict::Probable).count(),
+        damaged_pages: tree.damaged_pages,
+        has_lost_root: root.is_none(),
+        content,
+        suspect,
+        report,
+    })
+}
+
+/// Surveys `map`. Returns `None` if it is not etcd's.
+fn rebuilder_of<'a>(map: &'a Map, tick: &dyn Fn()) -> Option<Rebuilder<'a>> {
+    let file = RawFile::new(map);
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    let named = Snapshot::open(map.clone(), options).ok();
+    let named = named.map(|state| state.meta().root);
+    let current = named.and_then(|pgid| Root::read(&file, pgid));
+    let is_foreign = named.and_then(|pgid| file.page(pgid)).is_some_and(|page| {
+        let is_record = page
+            .key(0)
+            .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
+        current.is_none() && !Root::is_candidate(&page) && !is_record
+    });
+    let mut rebuilder = Rebuilder::new(map, &Wal::default(), tick);
+    let survey = &mut rebuilder.survey;
+    if survey.last_revision == 0 || is_foreign && survey.roots.is_empty() {
+        return None;
+    }
+    // A restore or an edit leaves roots with the same or a higher raft index on free pages.
+    let newest = survey.roots.first().map_or(0, |root| root.compacted);
+    if let Some(current) = current.filter(|current| current.compacted >= newest) {
+        survey.roots.insert(0, current);
+    }
+    Some(rebuilder)
+}
+
+/// Returns a verdict for each record.
+fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
+    let old = pages
+        .records
+        .iter()
+        .filter(|one| revision_of(one) <= compacted);
+    let last_old = old.clone().map(|one| (one.record.kv.key, one.record.key));
+    let last_old: HashMap<_, _> = last_old.collect();
+    let in_tree = old
+        .filter(|one| one.is_in_tree)
+        .map(|one| one.record.kv.key);
+    let in_tree: HashSet<_> = in_tree.collect();
+    let verdict = |one: &PageRecord<'_>| {
+        let (revision, key) = (revision_of(one), one.record.kv.key);
+        let is_lost = one.removal == Removal::None && pages.gaps.overlaps(revision, revision);
+        if one.is_in_tree && one.removal != Removal::ByLeaf || is_lost && revision > compacted {
+            Verdict::Restore
+        } else if !is_lost || last_old.get(key) != Some(&one.record.key) {
+            // A compaction keeps only the last old record of each key.
+            Verdict::LeaveOut
+        } else if !one.record.key.is_tombstone {
+            Verdict::Probable
+        } else if in_tree.contains(key) {
+            // An unfinished compaction has left the put that this tombstone ends.
+            Verdict::Restore
+        } else {
+            Verdict::LeaveOut
+        }
+    };
+    pages.records.iter().map(verdict).collect()
+}
+
+fn revision_of(record: &PageRecord<'_>) -> i64 {
+    record.record.key.revision.main
+}

@@ -1,0 +1,187 @@
+//! Salvages an etcd database file without its WAL, from the records on all of its pages.
+
+use std::path::{Path, PathBuf};
+
+use super::options::Options;
+use crate::bolt::salvage::{Kind, Missing, Options as SalvageOptions, Start, Stray};
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{CommitError, Disk, Snapshot};
+use crate::datadir::layer::state_of;
+use crate::etcd::buckets::KEY_BUCKET;
+use crate::etcd::directory::DataDir;
+use crate::etcd::mvcc::record::Revision;
+use crate::etcd::rebuild::salvage::SalvagedRecords;
+use crate::etcd::rebuild::{self, LOST_AND_FOUND, Rebuilder};
+use crate::etcd::salvage::missing_revisions;
+use crate::host::failure::Result;
+use crate::host::file::lock;
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
+use crate::store::proof::{Proved, any};
+use crate::store::{copy, database};
+use crate::view::{plural, visible};
+
+/// Returns the path of the data directory whose WAL belongs to the database `file`. Returns `None`
+/// if there is no WAL, or if `options` ask for the file alone.
+pub fn directory_with_wal(file: &Path, options: &Options) -> Option<PathBuf> {
+    let file = file.canonicalize().ok().filter(|_| !options.wal.ignore)?;
+    let directory = DataDir::of_database(&file)?.with_wal_dir(options.wal.dir.as_deref());
+    // A kept `member.old-…` is a data directory by itself.
+    let is_own = |path: &&Path| DataDir::find(path).is_some_and(|found| found.database() == file);
+    let paths = [directory.root(), file.parent()?.parent()?];
+    let path = paths
+        .into_iter()
+        .find(is_own)
+        .filter(|_| directory.has_wal());
+    path.map(Path::to_owned)
+}
+
+/// Salvages the `state` of the database at `path` into an unnamed file for `place`: with the
+/// rebuild if it is an etcd database that has lost records and has no WAL, and else page by page.
+///
+/// # Errors
+/// As [`salvaged::salvage`].
+pub(super) fn salvage(
+    path: &Path,
+    place: &Path,
+    state: SalvageOptions,
+    options: &Options,
+    progress: &Progress,
+) -> Result<Salvaged> {
+    if state.meta.is_none()
+        && state.root.is_none()
+        && directory_with_wal(path, options).is_none()
+        && let Some(rebuilt) = rebuilt(path, place, state.likely, options, progress)?
+    {
+        return Ok(rebuilt);
+    }
+    salvaged::salvage(path, place, state, options.wait, progress)
+}
+
+fn rebuilt(
+    path: &Path,
+    place: &Path,
+    likely: bool,
+    options: &Options,
+    progress: &Progress,
+) -> Result<Option<Salvaged>> {
+    let source = database::open_file(path, false)?;
+    lock::take(&source, options.wait)?;
+    let Ok(map) = source.map() else {
+        return Ok(None);
+    };
+    let tick = progress.each(Phase::Searching, Rebuilder::pages(&map));
+    let Some(records) = map.steady(|| rebuild::salvage::salvage(&map, likely, &tick)) else {
+        return Ok(None);
+    };
+    let start = map.steady(|| Start::find(&map, SalvageOptions::default()));
+    let write = || -> std::result::Result<_, CommitError> {
+        let new = copy::start_empty(place)?;
+        let shape = Shape {
+            page_size: start.as_ref().map_or(4096, |start| start.page_size),
+            txid: start.as_ref().map_or(0, |start| start.txid).max(2),
+            fill: 90,
+        };
+        let tick = progress.each(Phase::Salvaging, records.content.records.len() as u64);
+        let disk = Proved::empty(&new.1, &any, progress);
+        let meta = write_whole(&disk, shape, records.content.edits(), &mut || tick());
+        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        let written = state_of(&new.1)?;
+        let mut start = start.or_else(|_| Start::find(written.map(), SalvageOptions::default()))?;
+        // The rebuild has chosen its own root.
+        start.candidates.clear();
+        Ok((new, meta, start, losses(&records, &written, likely)))
+    };
+    let (new, meta, start, lost) = write().map_err(|e| copy::failed(place, &e))?;
+    Ok(Some(Salvaged {
+        source,
+        new,
+        meta,
+        start,
+        lost,
+    }))
+}
+
+fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> SalvageLosses {
+    let key_of = |main| Revision::first_of(main).to_bytes().to_vec();
+    let page = records.damaged_pages.first().copied();
+    let why = match page {
+        Some(page) => format!(
+            "the bucket has {}; the first is page {page}",
+            plural::count(records.damaged_pages.len() as u64, "damaged or stale page")
+        ),
+        None if records.has_lost_root => "the root bucket is lost".to_owned(),
+        None => "a page is stale".to_owned(),
+    };
+    let missing = records.gaps.iter().map(|&((first, last), found)| Missing {
+        bucket: vec![KEY_BUCKET.to_vec()],
+        from: Some(key_of(first)),
+        to: last.checked_add(1).map(key_of),
+        page: page.unwrap_or(0),
+        keys: None,
+        why: why.clone(),
+        found: None,
+        records: found,
+    });
+    let strays = &records.content.strays;
+    let stray = strays
+        .first()
+        .zip(strays.last())
+        .map(|(first, last)| Stray {
+            name: KEY_BUCKET.to_vec(),
+            page: 0,
+            keys: (first.key.to_bytes(), last.key.to_bytes()),
+            kind: Kind::Free,
+        });
+    let older = older_values(records, written, likely).into_iter();
+    SalvageLosses {
+        is_whole: false,
+        missing: missing.collect(),
+        older: older.map(|line| format!("etcd: {line}")).collect(),
+        strays: Vec::from_iter(stray),
+        lost_and_found: LOST_AND_FOUND.to_vec(),
+    }
+}
+
+/// Describes the effect of the losses on etcd's keys.
+fn older_values(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    let probable = plural::count(records.probable as u64, "record");
+    if records.probable > 0 && likely {
+        lines.push(format!(
+            "restored {probable} from before the last compaction that probably belong there: a key \
+             that was deleted long ago may be among them"
+        ));
+    } else if records.probable > 0 {
+        lines.push(format!(
+            "records that may have been compacted are not restored but in lost+found; --likely \
+             restores the ones that were probably still live: {probable}"
+        ));
+    }
+    if records.has_lost_root {
+        lines.push("members, leases, users and the authentication setting are lost".to_owned());
+    }
+    lines.extend(records.report.unproved.iter().map(ToString::to_string));
+    if records.gaps.iter().any(|&((_, last), _)| last == i64::MAX) {
+        lines.push(
+            "the latest revisions may be missing: keys that were changed there have their previous \
+             value, and deleted keys are back"
+                .to_owned(),
+        );
+    }
+    for revisions in missing_revisions(written) {
+        let (first, last) = revisions.into_inner();
+        let which = if first == last {
+            format!("revision {first} is missing")
+        } else {
+            format!("revisions {first} to {last} are missing")
+        };
+        lines.push(format!(
+            "{which}: keys that were created there may be missing, and changed keys have their \
+             previous value"
+        ));
+    }
+    let suspect = records.suspect.iter().map(|key| visible::key(key));
+    lines.extend(suspect.map(|key| format!("a part of a value of {key} may be damaged")));
+    lines
+}
