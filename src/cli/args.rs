@@ -124,6 +124,10 @@ pub struct Cli {
     #[arg(long, conflicts_with_all = ["read_only", "create", "recover", "discard"])]
     pub dry_run: bool,
 
+    /// Edit a damaged etcd data directory as it is, without `boltfs repair`
+    #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
+    pub force: bool,
+
     /// Mount only etcd's keys, at MOUNTPOINT instead of MOUNTPOINT/.etcd
     #[arg(long, conflicts_with = "create", hide_short_help = true)]
     pub etcd: bool,

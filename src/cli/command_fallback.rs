@@ -48,6 +48,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
         || cli.recover_partial
         || cli.discard
         || cli.strict
+        || cli.force
         || cli.bump_revision.is_some()
         || !cli.options.is_empty();
     if cli.run.is_empty() || needs_mount {
@@ -59,6 +60,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
             database: cli.database.clone()?,
             view: look(cli, ViewOptions::default()),
             wait,
+            force: false,
         },
         command: cli.run.clone(),
         apply: ApplyRequest {

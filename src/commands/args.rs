@@ -98,7 +98,8 @@ impl WalArgs {
 // For the commands that rewrite a database in place.
 #[derive(Debug, Args)]
 pub struct ForceArgs {
-    /// Write even if that destroys a commit whose meta page is damaged
+    /// Write even if that destroys a commit whose meta page is damaged, or the keys that a repair
+    /// of an etcd data directory would recover
     #[arg(long, hide_short_help = true)]
     pub force: bool,
 }

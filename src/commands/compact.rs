@@ -11,7 +11,7 @@ use crate::bolt::compact::{compact, compact_in_place};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
 use crate::commands::args::{ForceArgs, LockArgs, WalArgs};
 use crate::commands::etcd::compact::remaining_values;
-use crate::commands::exit::SUCCESS;
+use crate::commands::exit::copied;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::process::signals;
@@ -23,10 +23,10 @@ use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::commit::output_lock;
+use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::proof::Proved;
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
-use crate::store::{copy, database};
 
 /// Shrink a database by removing free pages (defragment)
 ///
@@ -74,13 +74,14 @@ impl CompactArgs {
     /// database is unchanged.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = database::find(&self.database, false)?;
+        let path = open::find(&self.database)?;
         let output = self.output.as_deref();
         let output = output
             .map(|output| destination::resolve_new(output, NewFileOption::Output, &path, None))
             .transpose()?;
         let options = open::Options {
             overwrite_lost_commit: self.overwrite.force,
+            force: self.overwrite.force,
             ..self.wal.opening(&self.lock)
         };
         let opened = match output {
@@ -120,7 +121,7 @@ impl CompactArgs {
         let (len, mut notes) = job.write(output.is_none(), &progress)?;
         notes.extend(opened.note_on_copy().into_iter().chain(names).chain(old));
         say(&job.summary(output.is_some(), len, notes));
-        Ok(SUCCESS)
+        Ok(copied(output.is_some() && opened.is_inexact()))
     }
 }
 

@@ -41,3 +41,12 @@ pub fn usage(mut e: clap::Error) -> u8 {
         _ => USAGE,
     }
 }
+
+/// Returns the exit status of a command that has made a copy, and says why it is not 0.
+pub fn copied(is_inexact: bool) -> u8 {
+    if !is_inexact {
+        return SUCCESS;
+    }
+    log::warn!("the copy was made, but may lack writes: the data directory is damaged");
+    FAILURE
+}

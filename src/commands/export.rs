@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::exit::SUCCESS;
+use super::exit::copied;
 use super::source_args::SourceArgs;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
@@ -44,7 +44,7 @@ impl ExportArgs {
     pub fn run(self) -> Result<u8> {
         let mut source = self.source.source();
         source.view.keys_only = self.etcd;
-        let ([written, keys], _) = export_to(&source, &self.directory, &self.buckets)?;
+        let exported = export_to(&source, &self.directory, &self.buckets)?;
         let shown = self.directory.maybe_quote();
         let what = if self.buckets.is_empty() {
             "all"
@@ -55,9 +55,9 @@ impl ExportArgs {
             "{shown} has {what} of {}: {}, {}. Edit it with any tool, and commit with: \
          boltfs apply {shown}",
             source.database.maybe_quote(),
-            plural::count(written, "bucket"),
-            plural::count(keys, "key"),
+            plural::count(exported.buckets, "bucket"),
+            plural::count(exported.keys, "key"),
         ));
-        Ok(SUCCESS)
+        Ok(copied(exported.is_inexact))
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use os_display::Quotable;
 
-use super::exit::SUCCESS;
+use super::exit::copied;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
 use crate::datadir::key_files::read_keys;
 use crate::etcd::cluster::redact::{Remaining, Sensitive};
@@ -16,7 +16,6 @@ use crate::open::{self, Access, WalMode};
 use crate::ops::redact::{Selection, redact};
 use crate::store::commit::destination::{NewFileOption, resolve_new};
 use crate::store::commit::output_lock;
-use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 use crate::view::plural;
 use crate::view::visible::line;
@@ -78,7 +77,7 @@ impl RedactArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let keys = read_keys(&self.encryption.key_files)?;
-        let path = database::find(&self.database, false)?;
+        let path = open::find(&self.database)?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let options = self.wal.opening(&self.lock);
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;
@@ -112,7 +111,7 @@ impl RedactArgs {
         if !self.all {
             say(&still_readable(&done.remaining));
         }
-        Ok(SUCCESS)
+        Ok(copied(opened.is_inexact()))
     }
 }
 

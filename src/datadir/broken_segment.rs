@@ -19,11 +19,47 @@ const BROKEN: &str = "wal.broken";
 const TRUNCATED: &str = "wal.truncated";
 
 /// Committed entries that etcd has removed from the WAL.
+#[derive(Debug, Clone)]
 pub struct Discarded {
-    /// The fault, as a sentence.
-    pub cause: String,
-    /// The next step. Its paths are valid only until `member` is replaced.
-    pub advice: String,
+    /// The truncated segment.
+    segment: PathBuf,
+    /// The raft commit index in the copy.
+    committed: u64,
+    /// etcd has taken other writes since, so the entries cannot be put back.
+    is_overwritten: bool,
+}
+
+impl Discarded {
+    /// States the fault, without a full stop.
+    pub fn what(&self) -> String {
+        format!(
+            "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
+             index {}. They are in {}",
+            self.committed,
+            self.segment.with_extension(BROKEN).maybe_quote()
+        )
+    }
+
+    /// Returns the next step. Its paths are valid only until `member` is replaced.
+    pub fn advice(&self) -> String {
+        let (segment, copy) = (&self.segment, self.segment.with_extension(BROKEN));
+        let shown = copy.maybe_quote();
+        if self.is_overwritten {
+            format!(
+                "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
+                 accept their loss, move the .broken file out of the WAL directory. To read their \
+                 keys: mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{} && boltfs etcd get \
+                 OLD",
+                segment.file_name().unwrap_or_default().maybe_quote()
+            )
+        } else {
+            format!(
+                "Put the entries back, and check again: mv {0} {1} && mv {shown} {0}",
+                segment.maybe_quote(),
+                segment.with_extension(TRUNCATED).maybe_quote()
+            )
+        }
+    }
 }
 
 impl DataDir {
@@ -45,30 +81,14 @@ impl DataDir {
         if commit <= cut || is_back {
             return None;
         }
-        let shown = path.maybe_quote();
-        let cause = format!(
-            "etcd has truncated the WAL at damage, and discarded committed entries up to raft \
-             index {commit}. They are in {shown}."
-        );
         // etcd does not apply new entries until the WAL has reached the `consistent_index`.
         let reaches_database = wal.last_entry().is_some_and(|last| last.index >= applied);
         let mut later = wal.all_entries().filter(|entry| entry.index > cut);
-        let advice = if reaches_database && later.any(is_client_write) {
-            format!(
-                "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
-                 accept their loss, move the .broken file out of the WAL directory. To read their \
-                 keys: mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{} && boltfs etcd get \
-                 OLD",
-                segment.file_name()?.maybe_quote()
-            )
-        } else {
-            format!(
-                "Put the entries back, and check again: mv {0} {1} && mv {shown} {0}",
-                segment.maybe_quote(),
-                segment.with_extension(TRUNCATED).maybe_quote()
-            )
-        };
-        Some(Discarded { cause, advice })
+        Some(Discarded {
+            is_overwritten: reaches_database && later.any(is_client_write),
+            committed: commit,
+            segment,
+        })
     }
 
     /// Returns true if the `.broken` copy was put back, and the database may have applied entries

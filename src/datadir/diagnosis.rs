@@ -3,15 +3,19 @@
 use super::broken_segment::Discarded;
 use super::wal_files::WalFiles;
 use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use crate::etcd::audit::history::{ends_like_wal, foreign};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::rebuild::inspect::inspect;
+use crate::etcd::rebuild::inspect::{Defect, inspect};
 use crate::etcd::startup::{Fault, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
+
+/// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
+const SMALL: u64 = 16 << 20;
 
 /// The locked files of a data directory, any of which may be missing or damaged.
 pub struct DirectoryFiles {
@@ -34,6 +38,12 @@ pub struct Diagnosis {
     pub faults: Vec<Fault>,
     /// The database that etcd starts with, if it is undamaged.
     pub database: Option<(DbFile, Snapshot)>,
+    /// That database, if its only defect is that it does not reflect an applied entry.
+    pub contradicted: Option<(DbFile, Snapshot)>,
+    /// The database is provably not the one to which the WAL was applied.
+    pub is_foreign: bool,
+    /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
+    pub has_damaged_data: bool,
     /// The members at the committed index, if the database is undamaged.
     pub members: Membership,
     /// The entries that etcd has removed from the WAL. They are among the faults.
@@ -49,20 +59,48 @@ impl DirectoryFiles {
         self.wal.as_ref().map_or(Ok(Wal::default()), WalFiles::read)
     }
 
-    /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).
-    pub fn diagnose(&self, wal: &mut Wal<'_>, progress: &Progress) -> Diagnosis {
+    /// Opens the database, even if it is truncated. Returns `None` if it is unreadable.
+    pub fn peek(&self) -> Option<Snapshot> {
+        let options = OpenOptions {
+            meta: None,
+            allow_truncated: true,
+        };
+        Snapshot::open(self.map.clone(), options).ok()
+    }
+
+    /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few
+    /// pages find nothing.
+    pub fn is_large_and_plausible(&self, wal: &Wal<'_>) -> bool {
+        let Ok((_, state)) = self.starting_database(wal) else {
+            return false;
+        };
+        let in_use = state.meta().bytes_in_use().unwrap_or(u64::MAX);
+        let size = in_use.saturating_add(self.wal.as_ref().map_or(0, WalFiles::written));
+        let Some(applied) = Cluster::read(&state).consistent_index else {
+            return false;
+        };
+        let wal = wal.continuing(applied);
+        let is_continued =
+            (wal.range()).is_none_or(|(first, _)| first <= applied.saturating_add(1));
+        size > SMALL
+            && is_continued
+            && wal.behind_gap().next().is_none()
+            && ends_like_wal(&state, applied, &wal)
+    }
+
+    /// Returns the database that etcd starts with.
+    fn starting_database(&self, wal: &Wal<'_>) -> Result<(DbFile, Snapshot), Fault> {
         let snapshot = self.directory.starting_snapshot(wal);
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
-        let index = |state: &Snapshot| Cluster::read(state).consistent_index.unwrap_or(0);
         let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
-        let own = opened.as_ref().map_or(0, index);
+        let own = opened.as_ref().map_or(0, applied_of);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
         let received = self
             .received
             .iter()
             .find(|(index, ..)| can_open && *index == snapshot && own < snapshot);
-        let database = match (received, &self.database, opened) {
+        match (received, &self.database, opened) {
             (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
             // A failed start leaves a new, empty database in place of a missing one.
             (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
@@ -71,16 +109,15 @@ impl DirectoryFiles {
             (None, Some(file), Ok(state)) => Ok((file.clone(), state)),
             (None, Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
             _ => Err(Fault::no_database(self.database.is_some(), snapshot, wal)),
-        };
-        let applied = database.as_ref().map_or(0, |(_, state)| index(state));
-        wal.select(applied);
-        let database = database.and_then(|(file, state)| {
-            let tick = progress.each(Phase::Checking, state.meta().hwm);
-            match inspect(state.map(), state.meta().root, wal, &tick) {
-                Some(defect) => Err(Fault::of_defect(&defect)),
-                None => Ok((file, state)),
-            }
-        });
+        }
+    }
+
+    /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).
+    pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
+        let snapshot = self.directory.starting_snapshot(wal);
+        let database = self.starting_database(wal);
+        let applied = database.as_ref().map_or(0, |(_, state)| applied_of(state));
+        let wal = &wal.continuing(applied);
         let mut diagnosis = Diagnosis {
             faults: wal_faults(wal, (snapshot, self.directory.last_own_snapshot()), applied),
             discarded: self.directory.discarded_entries(wal, applied),
@@ -88,24 +125,63 @@ impl DirectoryFiles {
         };
         let discarded = diagnosis.discarded.as_ref().map(|discarded| Fault {
             symptom: Symptom::WrongKeys,
-            cause: discarded.cause.clone(),
+            cause: discarded.what() + ".",
         });
         diagnosis.faults.extend(discarded);
-        match database {
-            Ok((file, state)) => {
-                let committed = wal.hard_state.commit.max(applied);
-                diagnosis.members = raft::membership(&Cluster::read(&state), wal, committed);
-                let behind =
-                    (applied < snapshot).then(|| Fault::behind_snapshot(applied, snapshot, wal));
-                diagnosis.faults.extend(behind);
-                diagnosis
-                    .faults
-                    .extend(Fault::lost_quorum(&diagnosis.members));
-                diagnosis.database = Some((file, state));
-            }
-            Err(fault) => diagnosis.faults.insert(0, fault),
+        diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
+        let fault = match database {
+            Ok((file, state)) => diagnosis.examine(file, state, wal, progress),
+            Err(fault) => Some(fault),
+        };
+        diagnosis.has_damaged_data |= fault.is_some();
+        diagnosis.faults.splice(..0, fault);
+        let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
+        if is_readable && applied < snapshot {
+            diagnosis.has_damaged_data = true;
+            let behind = Fault::behind_snapshot(applied, snapshot, wal);
+            diagnosis.faults.push(behind);
+        }
+        if let Some((_, state)) = &diagnosis.database {
+            let committed = wal.hard_state.commit.max(applied);
+            diagnosis.members = raft::membership(&Cluster::read(state), wal, committed);
+            let quorum = Fault::lost_quorum(&diagnosis.members);
+            diagnosis.faults.extend(quorum);
         }
         diagnosis.faults.sort_by_key(|fault| fault.symptom.rank());
         diagnosis
     }
+}
+
+impl Diagnosis {
+    /// Compares the database that etcd starts with and `wal`. Returns its fault, if any.
+    fn examine(
+        &mut self,
+        file: DbFile,
+        state: Snapshot,
+        wal: &Wal<'_>,
+        progress: &Progress,
+    ) -> Option<Fault> {
+        let tick = progress.each(Phase::Checking, state.meta().hwm);
+        let defect = inspect(state.map(), state.meta().root, wal, &tick);
+        let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
+        if is_well_formed && let Some(proof) = foreign(&state, applied_of(&state), wal) {
+            self.is_foreign = true;
+            return Some(Fault {
+                symptom: Symptom::WrongKeys,
+                cause: proof.to_string(),
+            });
+        }
+        if defect.is_none() {
+            self.database = Some((file, state));
+        } else if is_well_formed {
+            self.contradicted = Some((file, state));
+        }
+        defect.as_ref().map(Fault::of_defect)
+    }
+}
+
+/// Returns the `consistent_index` of `state`. etcd takes a missing one for 0, and applies all
+/// entries.
+pub(super) fn applied_of(state: &Snapshot) -> u64 {
+    Cluster::read(state).consistent_index.unwrap_or(0)
 }

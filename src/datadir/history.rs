@@ -159,8 +159,7 @@ impl Unapplied {
     /// # Errors
     /// The WAL cannot be read.
     pub fn writes(&self) -> Result<Vec<RequestedWrite<'_>>> {
-        let mut wal = self.files.read()?;
-        wal.select(self.applied);
+        let wal = self.files.read()?.continuing(self.applied);
         // After a replay, the rest of the selected run is only waiting for its raft commit.
         let selected = wal.after(self.applied).filter(|_| !self.is_replayed);
         Ok(requested_writes(selected.chain(wal.behind_gap())))

@@ -1,91 +1,76 @@
-//! The state that was recovered from a damaged data directory, and its description for the user.
+//! The state that was recovered from a damaged data directory, and the proof that a file has it.
 
-use crate::bolt::{DbFile, Snapshot};
-use crate::etcd::membership::peers::Peers;
-use crate::etcd::meta::Cluster;
-use crate::etcd::rebuild::report::Report;
-use crate::view::plural;
+use std::path::Path;
+
+use super::layer::state_of;
+use super::plan::Plan;
+use crate::bolt::{CommitError, DbFile, Error, Snapshot};
+use crate::etcd::audit::LiveKeys;
+use crate::host::failure::Failure;
+use crate::host::terminal::progress::Progress;
+use crate::store::copy;
+use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::proof::prove;
 
 /// A recovered state.
 pub struct Recovered {
+    /// The plan, which describes the state.
+    pub plan: Plan,
     /// The file, which has no name or has a layer.
     pub file: DbFile,
     /// The state.
     pub snapshot: Snapshot,
-    /// The member ID in the WAL; 0 if it is lost.
-    pub member_id: u64,
-    /// The source, to complete "from …".
-    pub source: String,
-    /// The state was joined from pages, and has no history.
-    pub is_from_pages: bool,
-    /// The account of the keys, and of everything that is not proved.
-    pub report: Report,
-    /// Hints at a better result, as sentences.
-    pub notes: Vec<String>,
-    /// The live keys of the backup of which the state knows nothing.
-    pub offered: Vec<Vec<u8>>,
+    /// The checksum of the live keys that were audited.
+    pub checksum: u64,
 }
 
-impl Recovered {
-    /// Returns the number of voting members that have ever started, other than the directory's own.
-    /// The directory's own member can be a learner, or have been removed.
-    pub fn other_members(&self) -> usize {
-        let members = Cluster::read(&self.snapshot).members;
-        Peers::of(&members, self.member_id).possibly_ahead()
-    }
+/// Reads all of `written`, a database that is not yet in use, and verifies that it is sound and
+/// has the live keys with this `checksum`.
+///
+/// # Errors
+/// The database is damaged, or has other keys.
+pub fn read_back(written: &Snapshot, checksum: u64, progress: &Progress) -> Result<(), Error> {
+    let has_keys = |written: &Snapshot, _: &_| match LiveKeys::read(written) {
+        Ok(live) if live.checksum() == checksum => Ok(()),
+        Ok(live) => Err(format!(
+            "their {} keys are not the planned ones",
+            live.count()
+        )),
+        Err(e) => Err(e.to_string()),
+    };
+    prove(written, &has_keys, progress).map(drop)
+}
 
-    /// Describes the source, the origin of the keys and everything that is not proved, with at most
-    /// `max_keys` keys in each list.
-    pub fn describe(&self, max_keys: usize) -> Vec<String> {
-        let report = &self.report;
-        let mut lines = vec![format!("The state comes from {}.", self.source)];
-        if self.is_from_pages {
-            lines.push(format!(
-                "{} from the WAL and {} from pages. Older revisions are not kept.",
-                plural::count(report.from_wal, "key"),
-                report.from_pages
-            ));
-        }
-        lines.extend(report.missing.iter().take(max_keys).map(|(first, last)| {
-            format!(
-                "missing: revisions {first} to {last}: a key last written there is lost or \
-                 has an older value, and a key deleted there may be back"
-            )
-        }));
-        let key = crate::view::visible::key;
-        let doubtful = report.doubtful.iter().take(max_keys);
-        lines.extend(doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", key(name))));
-        let offered = self.offered.iter().take(max_keys);
-        lines.extend(offered.map(|name| format!("only in the snapshot: {}", key(name))));
-        let lists = [
-            report.missing.len(),
-            report.doubtful.len(),
-            self.offered.len(),
-        ];
-        match lists
-            .into_iter()
-            .map(|len| len.saturating_sub(max_keys))
-            .sum()
-        {
-            0usize => {}
-            more => lines.push(format!(
-                "… and {more} more, which `boltfs repair --dry-run` lists"
-            )),
-        }
-        lines.extend(
-            report
-                .unproved
-                .iter()
-                .map(|doubt| format!("not proved: {doubt}")),
-        );
-        if report.has_lost_auth {
-            lines.push(
-                "not proved: authentication may have been enabled, and its users and \
-                 roles are lost"
-                    .to_owned(),
-            );
-        }
-        lines.extend_from_slice(&self.notes);
-        lines
-    }
+/// Copies the recovered state in `file` to the new file `target`, with the owner and the mode of
+/// `model`. The copy gets its name after it was read back. `checksum` is that of the audited keys;
+/// without it the copy is compared with `file`.
+///
+/// # Errors
+/// The copy cannot be written, or does not have the keys.
+pub fn save(
+    file: &DbFile,
+    checksum: Option<u64>,
+    model: &DbFile,
+    target: &Path,
+    progress: &Progress,
+) -> Result<(), Failure> {
+    let write = || {
+        let checksum = checksum.map_or_else(|| checksum_of(&state_of(file)?), Ok)?;
+        let (new, copy) = copy::start(file, target, 0, progress)?;
+        let written = state_of(&copy)?;
+        read_back(&written, checksum, progress)?;
+        let (meta, hash) = (written.meta(), SnapshotHash::None);
+        copy::finish((new, &copy), model.file(), meta, hash, false, progress)
+    };
+    write().map_err(|e| copy::failed(target, &e))
+}
+
+/// Returns the checksum of the live keys of `state`.
+///
+/// # Errors
+/// Bucket `key` cannot be read.
+pub fn checksum_of(state: &Snapshot) -> Result<u64, CommitError> {
+    let live = LiveKeys::read(state);
+    let live = live.map_err(|e| Error::io("read the keys", std::io::Error::other(e)))?;
+    Ok(live.checksum())
 }

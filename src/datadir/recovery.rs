@@ -1,378 +1,188 @@
-//! Recovers etcd's last state from a damaged data directory. The first source that works is taken:
+//! Recovers etcd's last state from a damaged data directory, and makes the plan for it.
 //!
-//! 1. the database, with the WAL;
-//! 2. a database that the leader has sent (`.snap.db`), with the WAL;
-//! 3. the WAL alone, if it begins with the cluster;
-//! 4. an older etcd snapshot, with the WAL;
-//! 5. the newest B+tree in the file, if only the way to its root is lost, with the WAL;
-//! 6. the records of all pages, joined with the WAL.
-//!
-//! The first five are replayed exactly as etcd would. A result counts only if it reaches every
-//! revision that a page shows: the WAL may have lost its end.
+//! Each source gives a candidate, and each candidate is audited against all inputs. The first one
+//! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
+//! ahead of the directory can then take its place.
+
+mod sources;
 
 use std::path::Path;
 
+use self::sources::{Candidate, Sources};
 use super::diagnosis::{Diagnosis, DirectoryFiles};
-use super::layer::{commit_to, state_of};
+use super::input::{Input, RaftLog, has_every_write, voters};
+use super::plan::{Plan, Refusal, Source};
 use super::recovered::Recovered;
-use super::replay::{ReplayOptions, committed_limit};
-use super::state::layered;
-use crate::bolt::writer::{Shape, write_whole};
-use crate::bolt::{CommitError, DbFile, Snapshot};
-use crate::etcd::membership::members::raft;
+use crate::etcd::audit::{Evidence, OtherState};
+use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::rebuild::inspect::inspect;
-use crate::etcd::rebuild::report::{Report, Unproved};
-use crate::etcd::rebuild::{Content, Rebuilder};
+use crate::etcd::rebuild::report::Unproved;
 use crate::etcd::wal::continuity::{self, Continuity};
-use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::replay;
 use crate::host::failure::Result;
-use crate::host::terminal::progress::{Phase, Progress};
-use crate::store::copy;
-
-/// The number of gaps in the WAL that are listed.
-const MAX_GAPS: usize = 10;
-const NOT_REPLAYED: &str = "The snapshot was not replayed with the WAL";
-const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command \
-    with --data-dir NEW, and give --from NEW/member/snap/db.";
+use crate::host::terminal::progress::Progress;
 
 /// The options of a recovery.
 #[derive(Clone, Copy, Default)]
 pub struct RecoveryOptions<'o> {
-    /// An older etcd snapshot.
-    pub backup: Option<&'o (DbFile, Snapshot)>,
+    /// Snapshots, and other members.
+    pub inputs: &'o [Input],
     /// Also apply the entries that are not known to be committed.
     pub include_uncommitted: bool,
-    /// The place for an unnamed file with the result. With `None` only the account is needed: a
-    /// state from pages then lacks its keys.
+    /// The place for an unnamed file with the result. With `None` only the plan is needed: a state
+    /// from pages then lacks its keys.
     pub place: Option<&'o Path>,
 }
 
-struct Recovery<'r, 'w> {
-    wal: &'r mut Wal<'w>,
-    options: RecoveryOptions<'r>,
-    progress: &'r Progress,
-    /// The highest `consistent_index` that the database shows.
-    applied: u64,
-    /// The highest raft index that a `.snap` file shows to be applied.
-    snapshot: u64,
-    /// The highest revision that a page shows.
-    revision: i64,
-    /// The reasons why a source was not used.
-    notes: Vec<String>,
-}
-
-/// Recovers the last state of the directory.
+/// Recovers the last state of the directory, which need not be damaged.
 ///
 /// # Errors
 /// A file cannot be read, or the result cannot be written.
-pub fn recover<'w>(
-    (files, diagnosis): (&'w DirectoryFiles, &Diagnosis),
-    wal: &mut Wal<'w>,
+pub fn recover(
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
     options: RecoveryOptions<'_>,
     progress: &Progress,
 ) -> Result<Recovered> {
-    let own = crate::bolt::Snapshot::open(files.map.clone(), Default::default()).ok();
-    let applied = own
-        .and_then(|own| Cluster::read(&own).consistent_index)
-        .unwrap_or(0);
-    let tick = progress.each(Phase::Searching, Rebuilder::pages(&files.map));
-    let rebuilder = Rebuilder::new(&files.map, wal, &tick);
-    let mut recovery = Recovery {
-        wal,
-        options,
-        progress,
-        applied,
-        snapshot: files.directory.last_own_snapshot(),
-        revision: rebuilder.last_revision(),
-        notes: Vec::new(),
-    };
-    let mut recovered = match recovery.replay_any(files, diagnosis)? {
-        Some(recovered) => recovered,
-        None => {
-            let mut rebuilt = recovery.rebuild(&rebuilder, diagnosis.database.is_some())?;
-            rebuilt.report.unproved.extend(rebuilder.doubt());
-            rebuilt
-        }
-    };
-    if rebuilder.is_recreated {
-        recovered.report.unproved.push(Unproved::RanWithoutKeys);
+    let wal = files.read_wal()?;
+    let received = Vec::from_iter(files.received.iter().map(|(.., state)| state.map()));
+    let others = Vec::from_iter(options.inputs.iter().map(|input| witness(input, &wal)));
+    let evidence = Evidence::read(&files.map, &received, &wal, &others);
+    let peers = peer_logs(options.inputs, &wal);
+    let mut sources = Sources::new(files, &wal, &evidence, options, progress);
+    if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
+        sources.committed = RaftLog::of(&wal, &[]).committed_by(&peers, &voters(&input.state));
     }
-    if diagnosis.discarded.is_some() {
-        recovered.report.unproved.push(Unproved::DiscardedEntries);
-    }
-    if files.directory.has_run_truncated(recovery.wal, applied) {
-        recovered.report.unproved.push(Unproved::RanTruncated);
-    }
-    if !recovered.report.is_exact() {
-        recovered.notes.extend(recovery.notes);
-    }
-    files
-        .wal
-        .iter()
-        .try_for_each(super::wal_files::WalFiles::verify)?;
-    Ok(recovered)
-}
-
-impl<'w> Recovery<'_, 'w> {
-    fn replay_any(
-        &mut self,
-        files: &DirectoryFiles,
-        diagnosis: &Diagnosis,
-    ) -> Result<Option<Recovered>> {
-        if let Some((file, state)) = &diagnosis.database
-            && let Some(recovered) = self.replay((file, state), "the database")?
+    let mut best = sources.best(diagnosis)?;
+    let own_log = RaftLog::of(&wal, &best.report.unproved);
+    let mut source_log = &own_log;
+    for input in options.inputs {
+        if let Some(ahead) = sources
+            .as_it_is(input)
+            .filter(|ahead| ahead.replaces(&best, input))
         {
-            return Ok(Some(recovered));
+            best = ahead;
+            source_log = input.member.as_ref().map_or(&own_log, |member| &member.log);
         }
-        // Any other source is older, and needs the WAL up to where the database was.
-        let last = self.wal.last_entry().map_or(0, |entry| entry.index);
-        for (index, file, state) in &files.received {
-            self.wal.select(*index);
-            if last.max(*index) >= self.applied
-                && inspect(state.map(), state.meta().root, self.wal, &|| {}).is_none()
-                && let Some(recovered) =
-                    self.replay((file, state), "the database that the leader had sent")?
-            {
-                return Ok(Some(recovered));
-            }
-        }
-        if last < self.applied {
-            let note = format!("{NOT_REPLAYED}: the WAL ends before the damaged database does.");
-            self.notes.extend(self.options.backup.map(|_| note));
-            return Ok(None);
-        }
-        if self.wal.begins_with_cluster() && self.wal.unread_up_to().is_none() {
-            let (file, state) = self.write(&Content::default())?;
-            if let Some(mut recovered) = self.replay((&file, &state), "")? {
-                recovered.source =
-                    format!("the WAL alone, which is complete up to raft index {last}");
-                return Ok(Some(recovered));
-            }
-        }
-        self.replay_backup()
     }
+    files.wal.iter().try_for_each(|wal| wal.verify())?;
 
-    fn replay_backup(&mut self) -> Result<Option<Recovered>> {
-        let Some((file, state)) = self.options.backup else {
-            return Ok(None);
-        };
-        self.wal
-            .select(Cluster::read(state).consistent_index.unwrap_or(0));
-        let Ok(index) = Index::latest(state) else {
-            return Ok(None);
-        };
-        let continuity = match continuity::check(state, &index, self.wal) {
-            Ok(continuity) => continuity,
-            Err(mismatch) => {
-                let hint = match self.wal.is_restored() {
-                    true => RESTORED,
-                    false => "",
-                };
-                self.notes
-                    .push(format!("{NOT_REPLAYED}: {mismatch}.{hint}"));
-                return Ok(None);
-            }
-        };
-        let mut recovered = self.replay((file, state), "the snapshot")?;
-        if recovered.is_none() {
-            self.notes.push(format!(
-                "{NOT_REPLAYED}: a later WAL entry is missing, or cannot be replayed exactly."
-            ));
-        }
-        if let (Some(recovered), Continuity::SharesMembers) = (&mut recovered, continuity) {
-            recovered.report.unproved.push(Unproved::OnlyMemberIdsMatch);
-        }
-        Ok(recovered)
-    }
-
-    /// Replays the WAL over `base`. Returns `None` if entries are missing in between or at the end,
-    /// or if one cannot be replayed exactly.
-    fn replay(
-        &mut self,
-        (file, base): (&DbFile, &Snapshot),
-        source: &str,
-    ) -> Result<Option<Recovered>> {
-        let applied = Cluster::read(base).consistent_index.unwrap_or(0);
-        self.wal.select(applied);
-        let wal = &*self.wal;
-        // The first entry of a restored cluster was not applied to an empty database.
-        if applied == 0 && wal.is_restored() {
-            return Ok(None);
-        }
-        let limit = committed_limit(base, wal, self.replay_options());
-        let Some(index) = replay::index(base, wal)
-            .ok()
-            .filter(|_| wal.behind_gap().next().is_none())
-        else {
-            return Ok(None);
-        };
-        let Ok(replayed) = replay::replay(base, &index, wal, limit) else {
-            return Ok(None);
-        };
-        if replayed.revisions.1 < self.revision && replayed.uncommitted == 0 {
-            return Ok(None);
-        }
-        let last = replayed.entries.1;
-        let mut report = Report::default();
-        report.unproved.extend(
-            replayed
-                .ambiguities
-                .iter()
-                .map(|&one| Unproved::Ambiguous(one)),
-        );
-        report
+    let (cluster, voters) = (Cluster::read(&best.snapshot), voters(&best.snapshot));
+    let index = cluster.consistent_index.unwrap_or(0);
+    let member_id = member_id(&wal, &voters, &peers);
+    let other_members = Peers::of(&cluster.members, member_id).possibly_ahead();
+    let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
+    if has_every_write(&logs, source_log, index, &voters) {
+        let doubts = &mut best.report.unproved;
+        doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
+    } else if other_members > 0 {
+        let members = other_members as u64;
+        best.report
             .unproved
-            .extend(self.doubts_about_end(last, replayed.uncommitted));
-        let (file, snapshot) = layered((file, base), &replayed)?;
-        Ok(Some(Recovered {
-            file,
-            snapshot,
-            member_id: wal.metadata.member,
-            source: match replayed.is_empty() {
-                true => format!("{source}, which has every entry up to raft index {last}"),
-                false => format!("{source} and the WAL, which is complete up to raft index {last}"),
-            },
-            notes: Vec::new(),
-            is_from_pages: false,
-            report,
-            offered: Vec::new(),
-        }))
+            .push(Unproved::OtherMembers { members });
     }
+    let served = files.directory.served_revision();
+    let served = served.filter(|served| served.revision > best.revision);
+    let seen = served.as_ref().map_or(0, |served| served.revision);
+    let mut plan = Plan {
+        faults: diagnosis.faults.clone(),
+        has_sound_database: diagnosis.database.is_some(),
+        source: best.source,
+        keys: best.keys,
+        revision: best.revision,
+        index,
+        member_id,
+        other_members,
+        v2_keys: files.directory.count_v2_keys(&wal),
+        report: best.report,
+        audit: best.audit,
+        served,
+        highest_revision: seen.max(evidence.revision()),
+        inputs: Vec::from_iter(options.inputs.iter().map(|input| input.path.clone())),
+        not_replayed: sources.not_replayed,
+        refusals: Vec::new(),
+    };
+    plan.refusals = refusals(&plan, &cluster, files, diagnosis);
+    Ok(Recovered {
+        plan,
+        file: best.file,
+        snapshot: best.snapshot,
+        checksum: best.checksum,
+    })
+}
 
-    fn replay_options(&self) -> ReplayOptions {
-        ReplayOptions {
-            include_uncommitted: self.options.include_uncommitted,
-            applied_beside_wal: Some(self.applied),
-            ..ReplayOptions::default()
-        }
-    }
-
-    /// Returns the reasons why there may have been writes after the entry `last`.
-    fn doubts_about_end(&self, last: u64, uncommitted: u64) -> Vec<Unproved> {
-        let wal = &*self.wal;
-        let end = wal
-            .last_entry()
-            .map_or(0, |entry| entry.index)
-            .max(wal.snapshot);
-        let last_damage = wal.damage.last().filter(|damage| damage.is_last);
-        let is_torn = last_damage.is_some_and(|damage| damage.is_torn && damage.at > 0);
-        // etcd preallocates a segment, so an interrupted write does not end the file.
-        let is_cut = last_damage.is_some_and(|damage| damage.flaw == FrameError::Truncated);
-        let has_lost_end = is_cut
-            || last.max(end) < self.snapshot
-            || match wal.unread_up_to().filter(|_| !is_torn) {
-                Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
-                None => end < last.max(1) || end < wal.hard_state.commit,
-            };
-        let lost = Unproved::LostWalEnd { last };
-        let skipped = Unproved::Uncommitted {
-            requests: uncommitted,
-        };
-        has_lost_end
-            .then_some(lost)
-            .into_iter()
-            .chain((uncommitted > 0).then_some(skipped))
-            .collect()
-    }
-
-    /// Rebuilds the state from the pages. `was_tried` says that the B+tree of the meta page was
-    /// replayed before.
-    fn rebuild(&mut self, rebuilder: &Rebuilder<'w>, was_tried: bool) -> Result<Recovered> {
-        let is_newest = rebuilder.applied() >= self.applied.saturating_add(was_tried.into());
-        self.applied = self.applied.max(rebuilder.applied());
-        self.wal.select(rebuilder.applied());
-        if is_newest && let Some(content) = rebuilder.undamaged_tree(self.wal) {
-            let (file, state) = self.write(&content)?;
-            if let Some(recovered) =
-                self.replay((&file, &state), "the newest B+tree in the database")?
-            {
-                return Ok(recovered);
-            }
-        }
-        self.wal.select(u64::MAX);
-        let wal = &*self.wal;
-        let end = wal.last_entry().map_or(0, |entry| entry.index);
-        let members = raft::from_wal(wal, end, None);
-        let is_alone = members.is_none_or(|members| members.is_only_voter(wal.metadata.member));
-        let last = match is_alone || self.options.include_uncommitted {
-            true => end,
-            false => wal.hard_state.commit.max(self.applied).min(end),
-        };
-        let backup = self.options.backup.map(|(_, state)| state);
-        let (mut content, mut report) = rebuilder.join(wal, last, backup);
-        report
-            .unproved
-            .extend(self.doubts_about_end(last.max(rebuilder.applied()), end - last));
-        if !report.is_exact() {
-            let gaps = wal.runs().zip(wal.runs().skip(1));
-            let gaps = gaps.map(|((_, before), (after, _))| (before + 1, after - 1));
-            let gaps = gaps.filter(|&(_, last)| last > rebuilder.applied());
-            report.unproved.extend(
-                gaps.take(MAX_GAPS)
-                    .map(|(first, last)| Unproved::WalGap { first, last }),
-            );
-        }
-        let offered = backup.map_or(Vec::new(), |backup| offered(backup, &content, &report));
-        if self.options.place.is_none() {
-            content.records.clear();
-        }
-        let (file, state) = self.write(&content)?;
-        let changes = replay::replay_cluster_state(&state, wal, last);
-        let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
-        let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
-        let source = match rebuilder.last_revision() {
-            0 => "the readable entries of the WAL, without a database",
-            _ => "the records on all pages of the database, joined with the WAL",
-        };
-        Ok(Recovered {
-            file,
-            snapshot,
-            member_id: wal.metadata.member,
-            source: source.to_owned(),
-            notes: Vec::new(),
-            is_from_pages: true,
-            report,
-            offered,
-        })
-    }
-
-    /// Writes `content` to an unnamed file.
-    fn write(&self, content: &Content<'_>) -> Result<(DbFile, Snapshot)> {
-        let temporary = copy::temporary();
-        let place = self.options.place.unwrap_or(&temporary);
-        let write = || -> std::result::Result<_, CommitError> {
-            let (_, file) = copy::start_empty(place)?;
-            let shape = Shape {
-                page_size: 4096,
-                txid: 2,
-                fill: 90,
-            };
-            let tick = self
-                .progress
-                .each(Phase::Writing, content.records.len() as u64);
-            write_whole(&file, shape, content.edits(), &mut || tick())?;
-            let state = state_of(&file)?;
-            Ok((file, state))
-        };
-        write().map_err(|e| copy::failed(place, &e))
+fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
+    let applied = Cluster::read(&input.state).consistent_index.unwrap_or(0);
+    let wal = wal.continuing(applied);
+    let index = Index::latest(&input.state).ok();
+    let continuity = index.map(|index| continuity::check(&input.state, &index, &wal));
+    OtherState {
+        database: &input.state,
+        is_true: (input.member.as_ref()).is_none_or(|member| member.plan.is_true_state()),
+        is_continued: continuity == Some(Ok(Continuity::SharesWrites))
+            && !wal.has_lost_after(applied),
     }
 }
 
-/// Returns the live keys of `backup` that are neither in `content` nor known to be deleted.
-fn offered(backup: &Snapshot, content: &Content<'_>, report: &Report) -> Vec<Vec<u8>> {
-    let Some(index) = Index::latest(backup).ok().filter(|_| !report.is_exact()) else {
-        return Vec::new();
-    };
-    let live = content.records.iter().map(|record| record.kv.key);
-    let known: std::collections::HashSet<_> = live
-        .chain(report.deleted.iter().map(Vec::as_slice))
-        .collect();
-    let keys = index.iter(backup).map(|kv| kv.key);
-    keys.filter(|key| !key.is_empty() && !known.contains(key))
-        .map(<[u8]>::to_vec)
+/// Returns the logs of the inputs that are other members of the cluster of `wal`.
+fn peer_logs<'a>(inputs: &'a [Input], wal: &Wal<'_>) -> Vec<&'a RaftLog> {
+    let own = wal.metadata;
+    let logs = inputs.iter().filter_map(|input| input.member.as_ref());
+    logs.map(|member| &member.log)
+        .filter(|log| log.metadata.member != own.member)
+        .filter(|log| own.cluster == 0 || log.metadata.cluster == own.cluster)
         .collect()
+}
+
+/// Returns the member ID of `wal`. If that is lost, returns the only voter that is none of the
+/// `peers`, or else 0.
+fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
+    let is_peer = |id: u64| peers.iter().any(|peer| peer.metadata.member == id);
+    let rest = Vec::from_iter(voters.iter().copied().filter(|&id| !is_peer(id)));
+    match (wal.metadata.member, &rest[..]) {
+        (0, &[only]) if !peers.is_empty() => only,
+        (id, _) => id,
+    }
+}
+
+impl Candidate {
+    /// Returns true if this state of an input is better than `own`. The state must lose nothing
+    /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
+    /// one of the values of a snapshot, or have none.
+    fn replaces(&self, own: &Candidate, input: &Input) -> bool {
+        let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
+        let is_better = !own.audit.is_clean()
+            || !own.report.is_exact() && self.report.is_exact()
+            || own.source == Source::Pages && !own.report.is_exact();
+        let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
+        is_related && is_clean && is_better && self.revision >= own.revision
+    }
+}
+
+fn refusals(
+    plan: &Plan,
+    cluster: &Cluster,
+    files: &DirectoryFiles,
+    diagnosis: &Diagnosis,
+) -> Vec<Refusal> {
+    let is_own = !matches!(plan.source, Source::Input(_));
+    let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
+    let named = cluster.members.iter().filter(|one| !one.name.is_empty());
+    let has_name = match named.clone().count() {
+        1 => true,
+        _ => named.into_iter().any(|member| member.id == plan.member_id),
+    };
+    let discarded = diagnosis.discarded.clone().filter(|_| is_own);
+    let refusals = [
+        discarded.map(Refusal::DiscardedEntries),
+        (plan.report.has_lost_auth || plan.audit.lacks_users).then_some(Refusal::LostUsers),
+        plan.report.lacks_database.then_some(Refusal::LostDatabase),
+        drops_most.then_some(Refusal::MostKeysDropped),
+        (plan.other_members > 0).then_some(Refusal::OtherMembers),
+        (files.wal.is_none()).then_some(Refusal::NoWalDirectory),
+        (!has_name).then_some(Refusal::NoMemberName),
+        (plan.v2_keys > 0).then_some(Refusal::V2Keys),
+    ];
+    refusals.into_iter().flatten().collect()
 }

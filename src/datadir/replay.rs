@@ -92,7 +92,8 @@ pub fn replay_over_snapshot<'a>(
              match its WAL: give an older, intact snapshot. Or leave out --log.",
         )
     })?;
-    let verified = verify(path, base, index, wal, options)?;
+    let verified = settle(base, index, wal, options);
+    let verified = verified.map_err(|reached| not_continued(path, reached, options))?;
     let until = committed_limit(base, wal, options);
     let replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default());
     let mut replayed = replayed.map_err(|e| not_replayed(path, &e))?;
@@ -125,13 +126,15 @@ pub fn replay_over_snapshot<'a>(
 
 /// Replays up to the `consistent_index` of the database next to the WAL, and compares revisions.
 /// Returns the assumptions under which they agree, or `None` if they cannot be compared.
-fn verify<'a>(
-    path: &Path,
+///
+/// # Errors
+/// The revisions differ. The error is the revision that the replay reaches.
+pub(super) fn settle<'a>(
     base: &'a Snapshot,
     index: &'a Index,
     wal: &Wal<'a>,
     options: ReplayOptions,
-) -> Result<Option<Assumptions>> {
+) -> Result<Option<Assumptions>, i64> {
     let (Some(entry), Some(wanted)) = (options.applied_beside_wal, options.revision_beside_wal)
     else {
         return Ok(None);
@@ -155,16 +158,21 @@ fn verify<'a>(
             }
         }
     }
-    Err(Failure::new(
+    Err(reached.unwrap_or_default())
+}
+
+fn not_continued(path: &Path, reached: i64, options: ReplayOptions) -> Failure {
+    Failure::new(
         format!(
-            "the WAL does not continue {}: together they reach revision {} at entry {entry}, where \
-             the database next to the WAL has revision {wanted}",
+            "the WAL does not continue {}: together they reach revision {reached} at entry {}, \
+             where the database next to the WAL has revision {}",
             path.maybe_quote(),
-            reached.unwrap_or_default()
+            options.applied_beside_wal.unwrap_or_default(),
+            options.revision_beside_wal.unwrap_or_default()
         ),
         "Give the directory that the snapshot was taken from, perhaps a member.old-…. If that \
          database is damaged or was edited, move it away to skip this check.",
-    ))
+    )
 }
 
 fn not_replayed(path: &Path, e: &ReplayError) -> Failure {

@@ -161,21 +161,6 @@ pub fn bump_record(base: &Snapshot, by: i64) -> std::result::Result<Appended, Ed
     )
 }
 
-/// Returns `base` with its revision raised by [`BUMP`], because the end of the WAL is lost.
-///
-/// # Errors
-/// As [`bump_record`] and [`layered`].
-pub fn bumped((file, base): (&DbFile, &Snapshot)) -> Result<(DbFile, Snapshot)> {
-    let record = bump_record(base, BUMP).map_err(|e| not_applied(file.path(), &e))?;
-    log::warn!(
-        "the end of the WAL is damaged, and clients may have seen later revisions. The revision is \
-         raised to {}, so that they list again",
-        record.compact_at.unwrap_or_default()
-    );
-    with_added(file, base, &record, |record, _| record.edits())
-        .map_err(|e| copy::failed(file.path(), &e))
-}
-
 /// Warns of the damage in `wal`, and of its effect on a database with the `consistent_index`
 /// `applied`. A running etcd is in the middle of a record now and then, so its last one is ignored.
 pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {

@@ -28,7 +28,8 @@ pub struct MemberFacts {
     pub id: u64,
     /// Number of keys in the v2 store.
     pub v2_keys: u64,
-    /// The WAL has writes that the opened state lacks, because of `--ignore-wal`.
+    /// Clients may have seen writes that the opened state lacks, because of damage or
+    /// `--ignore-wal`.
     pub lacks_writes: bool,
     /// Number of requests that replay has skipped, because they are not known to be committed.
     pub skipped: u64,
@@ -89,7 +90,7 @@ impl DataDirTarget {
     }
 
     /// Returns true if clients may have seen later revisions than this directory has: another
-    /// member may have been ahead, or the WAL is ignored.
+    /// member may have been ahead, or the WAL is ignored or damaged.
     pub(super) fn needs_bump(&self) -> bool {
         self.members > 1 || self.facts.lacks_writes
     }

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use nix::fcntl::{FcntlArg, fcntl};
@@ -31,6 +32,8 @@ pub struct WalFiles {
     directory: PathBuf,
     /// The name and content of each segment, and the offset at which its last hole begins.
     files: Vec<(String, Map, usize)>,
+    /// The records, once they were read.
+    parsed: OnceLock<Wal<'static>>,
 }
 
 impl WalFiles {
@@ -80,6 +83,7 @@ impl WalFiles {
             applied: None,
             directory: directory.to_owned(),
             files,
+            parsed: OnceLock::new(),
         })
     }
 
@@ -88,7 +92,12 @@ impl WalFiles {
         self.files.is_empty()
     }
 
-    /// Reads all records.
+    /// Returns the number of bytes that were written to the segments.
+    pub fn written(&self) -> u64 {
+        self.files.iter().map(|&(.., written)| written as u64).sum()
+    }
+
+    /// Reads all records, at the first call.
     ///
     /// # Errors
     /// As [`verify`](Self::verify).
@@ -97,9 +106,12 @@ impl WalFiles {
             .files
             .iter()
             .map(|(name, map, _)| Segment { name, bytes: map });
-        let written: Vec<_> = self.files.iter().map(|&(.., written)| written).collect();
-        let mut wal = Wal::read_sparse(segments.collect(), &written);
-        wal.select(self.applied.unwrap_or(u64::MAX));
+        let parsed = self.parsed.get_or_init(|| {
+            let written = Vec::from_iter(self.files.iter().map(|&(.., written)| written));
+            Wal::read_sparse(segments.clone().collect(), &written).over(Vec::new())
+        });
+        let wal = parsed.over(segments.collect());
+        let mut wal = wal.continuing(self.applied.unwrap_or(u64::MAX));
         wal.snap_file = self.snap_file.as_deref();
         self.verify()?;
         Ok(wal)

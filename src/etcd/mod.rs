@@ -15,6 +15,7 @@
 //! | [`check`] | consistency checks of etcd's data |
 //! | [`startup`] | the faults that keep etcd from starting |
 //! | [`rebuild`] | etcd's state from all pages and the WAL |
+//! | [`audit`] | whether an input contradicts a recovered state |
 //! | [`salvage`] | which records of a damaged database can be recovered |
 //! | [`program`] | the implementation of the [`crate::keyspace`] traits |
 //!
@@ -33,6 +34,7 @@
 //!    finding is fatal, to [`mvcc::append::append`], which returns the edits of the buckets `key`
 //!    and `meta`.
 
+pub mod audit;
 pub mod buckets;
 pub mod check;
 pub mod cluster;

@@ -15,7 +15,7 @@ use crate::host::process::root_fs;
 use crate::host::process::signals;
 use crate::host::process::timeout::SlowNotice;
 use crate::mount::serve::{Ended, Mode, serve};
-use crate::open::{self, Access, Opened, WalMode};
+use crate::open::{self, Access, Depth, Idle, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
 use crate::store::copy::salvaged::SalvageLosses;
@@ -37,6 +37,8 @@ pub struct MountRequest {
     pub view: ViewOptions,
     /// Create the database first. The file must not exist.
     pub create: bool,
+    /// Edit a damaged etcd data directory as it is.
+    pub force: bool,
     /// Mount a fresh copy of a database that may be in use. Only with `read_only`.
     pub snapshot: bool,
     /// Salvage the database, and mount what was saved. Only with `read_only`.
@@ -81,7 +83,7 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
         && request.meta.is_none()
         && request.destination == Destination::Database { backup: None };
     let damaged = open::whole_directory(&request.database, &options(request));
-    let source = match damaged.filter(|_| request.salvage) {
+    let source = match damaged.filter(|found| found.has_wal() && !request.create) {
         // The database may be missing.
         Some(directory) => directory.database(),
         None => database::find(&request.database, to_edit)?,
@@ -146,6 +148,12 @@ fn options(request: &MountRequest) -> open::Options {
         },
         wait: request.wait,
         wal: request.view.wal.clone(),
+        depth: if request.view.read_only && !request.salvage {
+            Depth::Quick
+        } else {
+            Depth::Full
+        },
+        force: request.force,
         ..open::Options::default()
     }
 }
@@ -160,8 +168,8 @@ fn open(
     let options = options(request);
     if request.salvage {
         let _patience = notice_if_slow(source);
-        if let Some(opened) = open::recovered_to_read(&request.database, &options)? {
-            return Ok((opened, None));
+        if let Idle::Recovered(opened) = open::diagnose_if_idle(source, &options)? {
+            return Ok((*opened, None));
         }
         let (opened, lost) = open::salvaged(source, &options)?;
         return Ok((opened, Some(lost)));

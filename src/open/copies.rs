@@ -4,12 +4,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::damaged::{Idle, diagnose_if_idle};
 use super::data_dir::{
     data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
     warn_of_v2_keys,
 };
+use super::opened::Opened;
+use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
-use super::{Access, Opened, Options, WalMode};
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::datadir::layer::{commit_to, state_of};
@@ -28,6 +30,13 @@ use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 /// # Errors
 /// No consistent copy can be made.
 pub fn in_use(path: &Path, options: &Options) -> Result<Opened> {
+    let at_once = Options {
+        wait: Duration::ZERO,
+        ..options.clone()
+    };
+    if let Idle::Recovered(opened) = diagnose_if_idle(path, &at_once)? {
+        return Ok(*opened);
+    }
     let (original, copy, snapshot) = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
     let opened = Opened {
         original: Some(original),

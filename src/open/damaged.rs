@@ -1,28 +1,50 @@
-//! Opens a data directory whose files may be missing or damaged, and recovers its last state.
+//! Diagnoses the data directory of a database, and decides what a command gets from a damaged one.
+//!
+//! | access | the database and the WAL are the plan's source | any other source |
+//! | --- | --- | --- |
+//! | read, copy | the files, with a warning | the recovered state, with a warning |
+//! | edit, rewrite | the files, with a warning | refused without `--force` |
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::data_dir::{peek, wal_files};
+use super::data_dir::wal_files;
 use super::opened::Opened;
-use super::options::Options;
-use crate::bolt::{DbFile, Map, OpenOptions, Snapshot};
+use super::options::{Access, Depth, Options, WalMode};
+use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::plan::{Plan, Source};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::datadir::wal_files::WalFiles;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::directory::DataDir;
-use crate::etcd::startup::Symptom;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::store::{copy, database};
+use crate::view::plural;
+
+/// The number of keys of each kind that a warning lists.
+const SHOWN_KEYS: usize = 5;
 
 /// Returns the data directory at `given`, unless `options` ask for the database file alone.
 pub fn whole_directory(given: &Path, options: &Options) -> Option<DataDir> {
     let is_whole = options.state.meta.is_none() && !options.wal.ignore;
     let directory = DataDir::find(given).filter(|_| is_whole)?;
     Some(directory.with_wal_dir(options.wal.dir.as_deref()))
+}
+
+/// Like [`database::find`], but a data directory may have lost its database.
+///
+/// # Errors
+/// As [`database::find`].
+pub fn find(given: &Path) -> Result<PathBuf> {
+    match DataDir::find(given).filter(DataDir::has_wal) {
+        Some(directory) if !directory.database().exists() => Ok(directory.database()),
+        _ => database::find(given, false),
+    }
 }
 
 /// Opens the files of `directory` that exist, and locks the database.
@@ -34,106 +56,243 @@ pub fn directory_files(
     exclusive: bool,
     options: &Options,
 ) -> Result<DirectoryFiles> {
+    let mut files = without_wal(directory, exclusive, options)?;
+    files.wal = wal_of(&files, options)?;
+    Ok(files)
+}
+
+fn without_wal(directory: DataDir, exclusive: bool, options: &Options) -> Result<DirectoryFiles> {
     directory.refuse_deleted_files()?;
     let path = directory.database();
     let is_there = !matches!(path.try_exists(), Ok(false));
-    let file = is_there
-        .then(|| database::lock(&path, exclusive, options.wait))
-        .transpose()?;
-    let has_bytes = |file: &&DbFile| file.file().metadata().is_ok_and(|found| found.len() > 0);
-    let map = file
-        .as_ref()
-        .filter(has_bytes)
-        .map(database::map)
-        .transpose()?;
-    let mut wal = match peek(&path) {
-        _ if !directory.has_wal() && options.wal.dir.is_none() => None,
-        Some(base) => Some(wal_files(&directory, &base, &options.wal)?),
-        None => Some(WalFiles::open(directory.wal())?),
-    };
-    if let Some(wal) = &mut wal {
-        wal.snap_file = directory.newest_snap_file();
-        if wal.is_in_use {
-            return Err(directory.in_use());
-        }
-    }
-    let received = directory
-        .received_databases()
-        .into_iter()
-        .filter_map(|(index, path)| {
-            let file = database::open_file(&path, false).ok()?;
-            let state = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
-            Some((index, file, state))
-        });
+    let file = is_there.then(|| database::lock(&path, exclusive, options.wait));
+    let file = file.transpose()?;
+    let filled = file.as_ref();
+    let filled = filled.filter(|file| file.file().metadata().is_ok_and(|found| found.len() > 0));
+    let map = filled.map(database::map).transpose()?;
+    let received = directory.received_databases().into_iter();
+    let received = received.filter_map(|(index, path)| {
+        let file = database::open_file(&path, false).ok()?;
+        let state = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
+        Some((index, file, state))
+    });
     Ok(DirectoryFiles {
         received: received.collect(),
         directory,
         database: file,
         map: map.unwrap_or_else(|| Map::from(Vec::new())),
-        wal,
+        wal: None,
     })
 }
 
-/// Recovers the state that `boltfs repair` would write, into an unnamed file for `place`. Returns
-/// `None` unless `given` is a data directory whose database and WAL cannot simply be replayed.
-///
-/// # Errors
-/// The directory is damaged, and the result cannot be written.
-pub fn recovered(
-    given: &Path,
-    place: &Path,
-    options: &Options,
-) -> Result<Option<(DirectoryFiles, Recovered)>> {
-    // The ordinary way to open a database reports why the files cannot be opened.
-    let files = whole_directory(given, options).map(|found| directory_files(found, false, options));
-    let Some(Ok(files)) = files else {
-        return Ok(None);
+fn wal_of(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {
+    let directory = &files.directory;
+    let mut wal = match files.peek() {
+        _ if !directory.has_wal() && options.wal.dir.is_none() => return Ok(None),
+        Some(base) => wal_files(directory, &base, &options.wal)?,
+        None => WalFiles::open(directory.wal())?,
     };
-    let (mut wal, progress) = (files.read_wal()?, Progress::shown(given));
-    let diagnosis = files.diagnose(&mut wal, &progress);
-    let has_gap = wal.behind_gap().next().is_some()
-        || diagnosis
-            .faults
-            .iter()
-            .any(|fault| matches!(fault.symptom, Symptom::Exits(_)))
-            && wal
-                .range()
-                .zip(files.wal.as_ref().and_then(|wal| wal.applied))
-                .is_some_and(|((first, _), applied)| first > applied.saturating_add(1));
-    if diagnosis.database.is_some() && !has_gap {
-        return Ok(None);
+    if wal.is_in_use {
+        return Err(directory.in_use());
     }
-    let recovery = RecoveryOptions {
-        include_uncommitted: options.wal.include_uncommitted,
-        place: Some(place),
-        backup: None,
-    };
-    let recovered = recover((&files, &diagnosis), &mut wal, recovery, &progress)?;
-    drop((wal, diagnosis));
-    // A database of another application can lie in a directory of the same shape.
-    let report = &recovered.report;
-    let is_nothing = report.lacks_database && report.from_wal + report.from_pages == 0;
-    Ok((!is_nothing).then_some((files, recovered)))
+    wal.snap_file = directory.newest_snap_file();
+    Ok(Some(wal))
 }
 
-/// Opens the result of [`recovered`] for reading, with a warning that describes it.
+/// The locked files of a data directory, and the result of their diagnosis.
+pub struct Diagnosed {
+    /// The files.
+    pub files: DirectoryFiles,
+    /// The state that `boltfs repair` would write; `None` if the data is undamaged.
+    pub damage: Option<Recovered>,
+}
+
+impl Diagnosed {
+    /// Locks and diagnoses `directory`. The recovered state of a damaged one gets an unnamed file
+    /// for `place`; with `None`, only its plan is complete.
+    ///
+    /// # Errors
+    /// The database cannot be locked, or the recovered state cannot be written.
+    pub fn of(
+        directory: DataDir,
+        exclusive: bool,
+        place: Option<&Path>,
+        options: &Options,
+    ) -> Result<Diagnosed> {
+        let mut files = without_wal(directory, exclusive, options)?;
+        let database = files.peek();
+        match wal_of(&files, options) {
+            Ok(wal) => files.wal = wal,
+            Err(failure) if database.is_none() => return Err(failure),
+            // The replay reports an unusable WAL, unless the command can do without.
+            Err(_) => {}
+        }
+        // A database of another application can lie in a directory of the same shape.
+        let is_other = database.is_some_and(|db| matches!(bucket(&db, KEY_BUCKET), Ok(None)));
+        let mut diagnosed = Diagnosed {
+            files,
+            damage: None,
+        };
+        let files = &diagnosed.files;
+        if is_other && files.wal.as_ref().is_none_or(WalFiles::is_empty) {
+            return Ok(diagnosed);
+        }
+        let (wal, progress) = (files.read_wal()?, Progress::shown(files.directory.root()));
+        if options.depth == Depth::Quick && files.is_large_and_plausible(&wal) {
+            let check = options.wal.command("check", files.directory.root());
+            let note = "only the end of this large database was verified";
+            say(&format!("note: {note}. To verify all: {check}"));
+            return Ok(diagnosed);
+        }
+        let diagnosis = files.diagnose(&wal, &progress);
+        if !diagnosis.has_damaged_data {
+            return Ok(diagnosed);
+        }
+        let recovery = RecoveryOptions {
+            include_uncommitted: options.wal.include_uncommitted,
+            inputs: &[],
+            place,
+        };
+        let recovered = recover(files, &diagnosis, recovery, &progress)?;
+        let is_nothing = recovered.plan.report.lacks_database && recovered.plan.keys == 0;
+        drop(wal);
+        diagnosed.damage = (!is_nothing).then_some(recovered);
+        Ok(diagnosed)
+    }
+
+    /// Diagnoses the data directory of the database at `path`. Returns `None` if there is none, or
+    /// if the command shows or copies the file alone.
+    pub(super) fn around(
+        path: &Path,
+        access: Access,
+        mode: WalMode,
+        options: &Options,
+    ) -> Result<Option<Diagnosed>> {
+        let is_file_alone = options.wal.ignore && !access.writes();
+        let is_wanted = options.depth != Depth::Skip && options.state.meta.is_none();
+        let Some(directory) = DataDir::of_database(path).filter(|_| is_wanted && !is_file_alone)
+        else {
+            return Ok(None);
+        };
+        let directory = directory.with_wal_dir(options.wal.dir.as_deref());
+        let place = (!access.writes() && mode == WalMode::Replay).then(copy::temporary);
+        Diagnosed::of(directory, access.writes(), place.as_deref(), options).map(Some)
+    }
+
+    /// Takes the recovered state if the command gets it in place of the files. Warns of any damage.
+    ///
+    /// # Errors
+    /// The command would write to a damaged directory, or edit a copy that is not exact.
+    pub(super) fn decide(
+        &mut self,
+        access: Access,
+        mode: WalMode,
+        options: &Options,
+    ) -> Result<Option<Opened>> {
+        let Some(recovered) = &self.damage else {
+            return Ok(None);
+        };
+        let (plan, directory) = (&recovered.plan, &self.files.directory);
+        let is_recovered = plan.source != Source::Database;
+        let is_refused = match access {
+            // With --ignore-wal, the user gives up the WAL's writes, and the old `member` is kept.
+            Access::Edit if options.wal.ignore => !plan.has_sound_database,
+            Access::Edit | Access::Rewrite => is_recovered,
+            Access::EditCopy => is_recovered && !plan.is_complete(),
+            Access::Read | Access::ReadHistory | Access::Copy => false,
+        };
+        if is_refused && !options.force {
+            return Err(refusal(plan, directory));
+        }
+        // A state from pages has no history.
+        let has_history = access != Access::ReadHistory || plan.source != Source::Pages;
+        if !is_recovered || !has_history || access.writes() || mode != WalMode::Replay {
+            warn_of_damage(plan, directory);
+            return Ok(None);
+        }
+        Ok(self.take_recovered())
+    }
+
+    /// Takes the recovered state, with a warning that describes it.
+    fn take_recovered(&mut self) -> Option<Opened> {
+        let recovered = self.damage.take()?;
+        let directory = &self.files.directory;
+        log::warn!(
+            "{} is damaged (see boltfs check {}). This is the state that `boltfs repair` would \
+             write:\n  {}",
+            directory.root().maybe_quote(),
+            directory.arguments(),
+            recovered.plan.describe(SHOWN_KEYS).join("\n  ")
+        );
+        Some(Opened {
+            original: self.files.database.take(),
+            plan: Some(recovered.plan),
+            ..Opened::alone(recovered.file, recovered.snapshot)
+        })
+    }
+}
+
+/// The diagnosis for a command that can also read the database of a running etcd.
+pub enum Idle {
+    /// The data is undamaged, or is in use, or is not in a data directory.
+    NoDamage,
+    /// The database and the WAL are the source of this plan.
+    Replayable(Box<Plan>),
+    /// The state comes from another source.
+    Recovered(Box<Opened>),
+}
+
+/// Diagnoses the data directory of the database at `path`, unless etcd is running there.
 ///
 /// # Errors
-/// As [`recovered`].
-pub fn recovered_to_read(given: &Path, options: &Options) -> Result<Option<Opened>> {
-    const SHOWN_KEYS: usize = 5;
-    let Some((files, recovered)) = recovered(given, &copy::temporary(), options)? else {
-        return Ok(None);
+/// The directory is damaged, and its state cannot be recovered.
+pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
+    let is_locked = || path.exists() && database::lock(path, false, options.wait).is_err();
+    if DataDir::of_database(path).is_none() || is_locked() {
+        return Ok(Idle::NoDamage);
+    }
+    let (access, mode) = (Access::Copy, WalMode::Replay);
+    let Some(mut diagnosed) = Diagnosed::around(path, access, mode, options)? else {
+        return Ok(Idle::NoDamage);
     };
-    log::warn!(
-        "{0} is damaged (see boltfs check {0}). This is the state that `boltfs repair` would \
-         write:\n  {1}",
-        given.maybe_quote(),
-        recovered.describe(SHOWN_KEYS).join("\n  ")
-    );
-    Ok(Some(Opened {
-        original: files.database,
-        is_inexact: !recovered.report.is_exact(),
-        ..Opened::alone(recovered.file, recovered.snapshot)
-    }))
+    Ok(
+        match (diagnosed.decide(access, mode, options)?, diagnosed.damage) {
+            (Some(opened), _) => Idle::Recovered(Box::new(opened)),
+            (None, Some(recovered)) => Idle::Replayable(Box::new(recovered.plan)),
+            (None, None) => Idle::NoDamage,
+        },
+    )
+}
+
+/// Returns the failure for a command that would lose the data that `plan` recovers.
+pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
+    Failure::new(
+        describe_damage(plan, directory),
+        format!(
+            "Nothing was written; --force goes on regardless. A repair saves {}: boltfs repair {}",
+            plural::count(plan.keys, "key"),
+            directory.arguments()
+        ),
+    )
+}
+
+/// Warns that a command works on the files of the damaged `directory` as they are.
+pub fn warn_of_damage(plan: &Plan, directory: &DataDir) {
+    let shown = directory.root().maybe_quote();
+    // The replay describes the damage of a WAL itself.
+    let what = if plan.source != Source::Database {
+        let damage = describe_damage(plan, directory);
+        format!("{damage} This command works without the keys that a repair would recover")
+    } else if plan.is_complete() {
+        format!("{shown} is damaged, but has all writes")
+    } else {
+        format!("{shown} is damaged, and may have lost writes")
+    };
+    let arguments = directory.arguments();
+    log::warn!("{what}. For the next step: boltfs check {arguments}");
+}
+
+fn describe_damage(plan: &Plan, directory: &DataDir) -> String {
+    let cause = plan.faults.first().map_or("", |fault| &fault.cause);
+    format!("{} is damaged. {cause}", directory.root().maybe_quote())
 }

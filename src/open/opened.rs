@@ -8,10 +8,12 @@ use os_display::Quotable;
 
 use crate::bolt::{DbFile, Snapshot};
 use crate::datadir::history::WalHistory;
+use crate::datadir::plan::{Plan, Source};
 use crate::datadir::state::{self, WalSummary};
 use crate::datadir::target::MemberFacts;
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
+use crate::etcd::meta::Cluster;
 use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
@@ -21,6 +23,7 @@ use crate::store::commit::lost_commit;
 use crate::store::database;
 use crate::view::plural;
 
+use super::damaged::Diagnosed;
 use super::data_dir::{
     data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
     warn_of_unapplied, warn_of_v2_keys,
@@ -41,24 +44,41 @@ pub struct Opened {
     pub wal: Option<WalSummary>,
     /// Compacted revisions, as far as the replayed WAL has them.
     pub history: Option<Arc<WalHistory>>,
-    /// The state was recovered from damage, and is not provably exact.
-    pub is_inexact: bool,
+    /// The plan for the data directory, if that is damaged.
+    pub plan: Option<Plan>,
+    /// The state is that of the files, although the plan has another source.
+    pub lacks_recovered_keys: bool,
 }
 
-/// Opens and locks the database at `path`, as [`database::find`] returns it.
+/// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
+/// data directory.
 ///
 /// # Errors
-/// The database cannot be opened, locked or read; or a WAL that is needed cannot be replayed.
+/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; or the
+/// data directory is damaged, and `access` would lose data.
 pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let exclusive = matches!(access, Access::Rewrite | Access::Edit);
-    let (file, snapshot) = database::open(path, exclusive, options.state, options.wait)?;
+    let (mut locked, mut parsed, mut plan) = (None, None, None);
+    if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
+        if let Some(recovered) = diagnosed.decide(access, wal, options)? {
+            return Ok(recovered);
+        }
+        (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
+        plan = diagnosed.damage.map(|recovered| recovered.plan);
+    }
+    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok)?;
+    let snapshot = database::read(&file, options.state)?;
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {
         lost_commit::refuse_overwriting(path, &snapshot)?;
-    } else if access == Access::Copy {
+    } else if matches!(access, Access::Copy | Access::EditCopy) {
         lost_commit::warn_of_copy(path, &snapshot);
     }
-    Opened::alone(file, snapshot).with_data_dir(access, wal, options)
+    let opened = Opened {
+        lacks_recovered_keys: (plan.as_ref()).is_some_and(|plan| plan.source != Source::Database),
+        plan,
+        ..Opened::alone(file, snapshot)
+    };
+    opened.with_wal(parsed, access, wal, options)
 }
 
 /// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
@@ -93,13 +113,37 @@ impl Opened {
             member: None,
             wal: None,
             history: None,
-            is_inexact: false,
+            plan: None,
+            lacks_recovered_keys: false,
         }
+    }
+
+    /// Returns true if the state is that of a damaged data directory, and may lack writes.
+    pub fn is_inexact(&self) -> bool {
+        self.lacks_recovered_keys || self.plan.as_ref().is_some_and(|plan| !plan.is_complete())
+    }
+
+    /// Like [`is_inexact`](Self::is_inexact), but false if the state is the one that etcd itself
+    /// would have: that of the database and its WAL.
+    pub fn is_inexact_recovery(&self) -> bool {
+        let plan = self.plan.as_ref();
+        self.is_inexact() && plan.is_some_and(|plan| plan.source != Source::Database)
     }
 
     /// Adds what the data directory around the database has.
     pub(super) fn with_data_dir(
+        self,
+        access: Access,
+        wal: WalMode,
+        options: &Options,
+    ) -> Result<Opened> {
+        self.with_wal(None, access, wal, options)
+    }
+
+    /// Like [`with_data_dir`](Self::with_data_dir). `parsed` is the WAL, if it was read before.
+    fn with_wal(
         mut self,
+        parsed: Option<WalFiles>,
         access: Access,
         wal: WalMode,
         options: &Options,
@@ -118,9 +162,16 @@ impl Opened {
             WalMode::Replay if is_older || options.wal.ignore => WalMode::Leave,
             wal => wal,
         };
-        match self.read_wal(directory, (access, wal), &options.wal) {
+        let files = match parsed {
+            Some(mut files) => {
+                files.applied = Some(Cluster::read(&self.snapshot).consistent_index.unwrap_or(0));
+                Ok(files)
+            }
+            None => wal_files(&directory, &self.snapshot, &options.wal),
+        };
+        match files.and_then(|files| self.read_wal(directory, files, access, wal, &options.wal)) {
             Err(failure) if access == Access::Edit => return Err(failure),
-            Err(failure) if access != Access::Read && wal == WalMode::Replay => {
+            Err(failure) if !access.shows() && wal == WalMode::Replay => {
                 return Err(failure);
             }
             Err(failure) => log::warn!("this is the database without its WAL: {failure}"),
@@ -161,10 +212,11 @@ impl Opened {
     fn read_wal(
         &mut self,
         directory: DataDir,
-        (access, mode): (Access, WalMode),
+        files: WalFiles,
+        access: Access,
+        mode: WalMode,
         options: &WalOptions,
     ) -> Result<()> {
-        let files = wal_files(&directory, &self.snapshot, options)?;
         let wal = files.read()?;
         let database = (&self.file, &self.snapshot);
         let mut summary = state::summarize(&files, &wal, &self.snapshot);
@@ -172,7 +224,7 @@ impl Opened {
         match (&mut summary, mode) {
             (None, _) => {}
             (Some(summary), WalMode::Replay) => {
-                if access != Access::Read {
+                if !access.shows() {
                     state::refuse_gap(&directory, &wal)?;
                 }
                 let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
@@ -181,7 +233,7 @@ impl Opened {
             }
             (Some(summary), _) => {
                 let writes = unapplied(database, &wal, options, summary);
-                lacks_writes = writes.is_some() || summary.is_cut;
+                lacks_writes = writes.is_some();
                 writes.inspect(|writes| warn_of_unapplied(&directory, writes));
             }
         }
@@ -190,6 +242,7 @@ impl Opened {
             warn_of_losses(&directory, &files, &wal, summary.as_ref());
             warn_of_v2_keys(&directory, v2_keys);
         }
+        lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
         let id = wal.metadata.member;
         drop(wal);
         files.verify()?;
@@ -205,12 +258,12 @@ impl Opened {
         });
         self.wal = summary;
         if let (Some(summary), WalMode::Replay) = (summary, mode) {
-            self.finish_replay(files, &summary, access)?;
+            self.finish_replay(files, &summary);
         }
         Ok(())
     }
 
-    fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary, access: Access) -> Result<()> {
+    fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary) {
         let (from, to) = wal.revisions;
         if from != to {
             log::info!(
@@ -220,12 +273,8 @@ impl Opened {
             );
         }
         let replayed = self.snapshot.clone();
-        if access == Access::Edit && wal.is_cut {
-            self.continue_with(state::bumped((&self.file, &self.snapshot))?);
-        }
         let now = (self.file.clone(), self.snapshot.clone());
         self.history = Some(Arc::new(WalHistory::new(files, replayed, now)));
-        Ok(())
     }
 
     /// Returns a note on the writes of the WAL that a copy of this database includes, if any.

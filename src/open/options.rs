@@ -10,12 +10,40 @@ use crate::keyspace::wal::WalOptions;
 pub enum Access {
     /// Shows the database. If the WAL cannot be replayed, the file alone is shown, with a warning.
     Read,
+    /// Like `Read`, for the older revisions too, which a state that is rebuilt from pages lacks.
+    ReadHistory,
     /// Copies the database. The copy must not lack the WAL's writes.
     Copy,
+    /// Commits edits to a copy of the database, or to nothing.
+    EditCopy,
     /// Rewrites or replaces the file. Takes the exclusive lock.
     Rewrite,
     /// Commits edits, which in a data directory makes a new `member`. Takes the exclusive lock.
     Edit,
+}
+
+impl Access {
+    /// Returns true if the command writes to the database or replaces it.
+    pub(super) fn writes(self) -> bool {
+        matches!(self, Access::Rewrite | Access::Edit)
+    }
+
+    /// Returns true if the command only shows the database.
+    pub(super) fn shows(self) -> bool {
+        matches!(self, Access::Read | Access::ReadHistory)
+    }
+}
+
+/// The depth to which a data directory is diagnosed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Depth {
+    /// Every record is read, and compared with the WAL.
+    #[default]
+    Full,
+    /// As `Full`, unless the directory is large and the end of its database matches the WAL.
+    Quick,
+    /// The caller has diagnosed the directory, or audits what it takes from it.
+    Skip,
 }
 
 /// The handling of the WAL entries that the database file lacks.
@@ -41,4 +69,8 @@ pub struct Options {
     /// Lets [`Access::Rewrite`] overwrite a commit whose meta page is damaged: the user has forced
     /// it, or the command keeps the old file. See [`lost_commit`].
     pub overwrite_lost_commit: bool,
+    /// The depth of the diagnosis of a data directory.
+    pub depth: Depth,
+    /// Lets a command write to a damaged data directory, or edit an inexact copy of its state.
+    pub force: bool,
 }

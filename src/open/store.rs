@@ -22,7 +22,7 @@ impl Access {
         match destination {
             _ if view.read_only => Access::Read,
             Destination::Database { .. } => Access::Edit,
-            Destination::Output { .. } | Destination::DryRun => Access::Copy,
+            Destination::Output { .. } | Destination::DryRun => Access::EditCopy,
         }
     }
 }
@@ -77,6 +77,8 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             wait: request.wait,
             wal,
             overwrite_lost_commit: request.force || request.backup.is_some(),
+            force: request.force,
+            ..Options::default()
         };
         let access = if writes {
             Access::Rewrite

@@ -1,23 +1,24 @@
-//! Repairs an etcd data directory: recovers its last state, and restores a new `member` from it.
+//! Repairs an etcd data directory: makes its plan, and restores a new `member` from the state.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use os_display::Quotable;
 
-use super::restore::{Bump, MemberOptions, Restore, data_dir_at};
-use crate::datadir::diagnosis::DirectoryFiles;
+use super::restore::{Bump, MemberOptions, Restore};
+use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
+use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
+use crate::datadir::plan::{Plan, Source};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
-use crate::etcd::meta::Cluster;
-use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
-use crate::open::{self, Access, Options, WalMode, verify_etcd};
+use crate::open::{self, Options};
 use crate::store::commit::destination::NewFileOption;
-use crate::store::{copy, database};
+use crate::store::copy;
 
 /// The parameters of `boltfs repair` for a data directory.
 #[derive(Debug, Clone)]
@@ -28,11 +29,11 @@ pub struct DirectoryRepair {
     pub output: Option<PathBuf>,
     /// A new file for a copy of the damaged database.
     pub backup: Option<PathBuf>,
-    /// An older etcd snapshot.
-    pub from: Option<PathBuf>,
+    /// etcd snapshots, and the data directories of other members.
+    pub from: Vec<PathBuf>,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
-    /// Go on although the database, WAL entries or the v2 keys are lost, or the WAL is not found.
+    /// Override the refusals of the plan that `--force` overrides.
     pub force: bool,
     /// Stop before anything is written.
     pub dry_run: bool,
@@ -41,104 +42,88 @@ pub struct DirectoryRepair {
 }
 
 /// The outcome of a repair.
-pub struct Repaired {
-    /// The faults, the source of the state, and everything that is not proved.
-    pub account: Vec<String>,
-    /// The report on the new `member`.
-    pub message: Message,
-    /// The state is provably the last one that etcd had.
-    pub is_exact: bool,
+pub enum Repaired {
+    /// The directory needs no new `member`.
+    Sound,
+    /// The plan was not run, or its result was not put in place.
+    Stopped {
+        /// The plan.
+        plan: Box<Plan>,
+        /// The refusal or the error.
+        failure: Failure,
+    },
+    /// The plan was run, or would be without `--dry-run`.
+    Done {
+        /// The plan.
+        plan: Box<Plan>,
+        /// The report on the new `member`.
+        message: Message,
+    },
 }
 
 impl DirectoryRepair {
-    /// Repairs the directory. Returns `None` if it is no data directory, or needs no new `member`.
+    /// Repairs `directory`.
     ///
     /// # Errors
-    /// The directory is unchanged, unless the message says otherwise.
-    pub fn run(&self) -> Result<Option<Repaired>> {
-        let Some(directory) = open::whole_directory(&self.directory, &self.options) else {
-            return Ok(None);
-        };
+    /// No plan can be made. The directory is unchanged.
+    pub fn run(&self, directory: DataDir) -> Result<Repaired> {
         let is_replaced = self.output.is_none() && !self.dry_run;
         let files = open::directory_files(directory, is_replaced, &self.options)?;
-        let (mut wal, progress) = (files.read_wal()?, Progress::shown(&self.directory));
-        let diagnosis = files.diagnose(&mut wal, &progress);
+        let progress = Progress::shown(&self.directory);
+        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
-            return self.finish_undamaged(&files).map(|()| None);
+            self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
+            if self.output.is_none() {
+                let note = files.directory.repair_access(self.dry_run)?;
+                note.inspect(|note| say(note));
+            }
+            return Ok(Repaired::Sound);
         }
         self.refuse_existing_output()?;
-        if let Some(discarded) = diagnosis.discarded.as_ref().filter(|_| !self.force) {
-            let next = format!(
-                "Nothing was written; --force repairs without those entries. {}",
-                discarded.advice
-            );
-            return Err(Failure::new(discarded.cause.trim_end_matches('.'), next));
-        }
-        let backup = self
-            .from
-            .as_deref()
-            .map(|path| self.open_snapshot(path))
-            .transpose()?;
+        let inputs = self.open_inputs(&files.directory)?;
         // The result is copied into the new `member`, so it is built on the same disk.
-        let place = self
-            .output
-            .clone()
-            .unwrap_or(files.directory.member().to_owned());
+        let place = self.output.as_deref().unwrap_or(files.directory.member());
         let options = RecoveryOptions {
-            backup: backup.as_ref(),
+            inputs: &inputs,
             include_uncommitted: self.options.wal.include_uncommitted,
-            place: (!self.dry_run).then_some(&place),
+            place: (!self.dry_run).then_some(place),
         };
-        let mut recovered = recover((&files, &diagnosis), &mut wal, options, &progress)?;
-        self.refuse_losses(&files, &recovered)?;
-        let others = recovered.other_members();
-        if others > 0 {
-            let members = others as u64;
-            recovered
-                .report
-                .unproved
-                .push(Unproved::OtherMembers { members });
-        }
-        let is_exact = recovered.report.is_exact();
-        let mut account: Vec<_> = diagnosis
-            .faults
-            .iter()
-            .map(|fault| fault.cause.clone())
-            .collect();
-        account.extend(recovered.describe(usize::MAX));
-        account.push(self.verdict(&recovered));
-        if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
-            copy::unchanged(file, path, NewFileOption::Backup, &progress)?;
-        }
-        let v2_keys = files.directory.count_v2_keys(&wal);
-        let mut message = self
-            .restore(is_exact)
-            .run_recovered(&files, recovered, v2_keys)?;
-        if !self.dry_run {
-            message.text.insert_str(0, "repaired: ");
-        }
-        Ok(Some(Repaired {
-            account,
-            message,
-            is_exact,
-        }))
+        let recovered = recover(&files, &diagnosis, options, &progress)?;
+        let written = self.write(&files, &recovered, &progress);
+        let plan = Box::new(recovered.plan);
+        Ok(match written {
+            Ok(message) => Repaired::Done { plan, message },
+            Err(failure) => Repaired::Stopped { plan, failure },
+        })
     }
 
-    /// Corrects the owners of a directory that needs no new `member`.
-    fn finish_undamaged(&self, files: &DirectoryFiles) -> Result<()> {
-        self.refuse_unused_snapshot(files)?;
-        if self.output.is_none()
-            && let Some(note) = files.directory.repair_access(self.dry_run)?
-        {
-            say(&note);
+    /// Runs the plan, unless one of its refusals stands.
+    fn write(
+        &self,
+        files: &DirectoryFiles,
+        recovered: &Recovered,
+        progress: &Progress,
+    ) -> Result<Message> {
+        let plan = &recovered.plan;
+        let mut refusals = plan.refusals.iter();
+        if let Some(refusal) = refusals.find(|one| one.stands(self.force, self.force_new_cluster)) {
+            return Err(plan.failure(refusal, &self.directory, &self.options.wal));
         }
-        Ok(())
+        if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
+            copy::unchanged(file, path, NewFileOption::Backup, progress)?;
+        }
+        let bump = if plan.is_exact() {
+            Bump::Keep
+        } else {
+            Bump::Automatic
+        };
+        self.restore(bump).run_recovered(files, recovered)
     }
 
     fn refuse_existing_output(&self) -> Result<()> {
         match &self.output {
-            Some(output) if data_dir_at(output).member().exists() || output.is_file() => {
+            Some(output) if DataDir::at(output).member().exists() || output.is_file() => {
                 let what = format!("the output {} exists", output.maybe_quote());
                 Err(Failure::new(what, "Give a new directory."))
             }
@@ -146,38 +131,74 @@ impl DirectoryRepair {
         }
     }
 
-    /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete.
-    fn refuse_unused_snapshot(&self, files: &DirectoryFiles) -> Result<()> {
-        let Some(from) = &self.from else {
+    /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete, or
+    /// that lacks writes of an input.
+    fn refuse_unused_inputs(
+        &self,
+        files: &DirectoryFiles,
+        diagnosis: &Diagnosis,
+        progress: &Progress,
+    ) -> Result<()> {
+        let Some(first) = self.from.first() else {
             return Ok(());
         };
-        let (shown, from) = (self.directory.maybe_quote(), from.maybe_quote());
-        let what = format!("{shown} is not damaged, so {from} is not used");
-        let Some(old) = backups_of(files.directory.member()).pop() else {
+        let shown = self.directory.maybe_quote();
+        let what = format!(
+            "{shown} is not damaged, so {} is not used",
+            first.maybe_quote()
+        );
+        if let Some(old) = backups_of(files.directory.member()).pop() {
+            let from = self.from.iter();
+            let from =
+                String::from_iter(from.map(|path| format!("--from {} ", path.maybe_quote())));
+            let next = format!(
+                "To repeat an earlier repair with it: boltfs repair {} {from}--output NEWDIR",
+                old.maybe_quote()
+            );
+            return Err(Failure::new(what, next));
+        }
+        let options = RecoveryOptions {
+            inputs: &self.open_inputs(&files.directory)?,
+            include_uncommitted: self.options.wal.include_uncommitted,
+            place: None,
+        };
+        let plan = recover(files, diagnosis, options, progress)?.plan;
+        // The leader sends a member the writes that it lacks.
+        let lacks_writes = plan.source != Source::Database || !plan.audit.is_clean();
+        if !lacks_writes || self.force || plan.other_members > 0 {
             log::warn!("{what}");
             return Ok(());
+        }
+        let ahead = match &plan.source {
+            Source::Input(path) | Source::Backup(path) => path,
+            _ => first,
         };
-        let next = format!(
-            "To repeat an earlier repair with it: boltfs repair {} --from {from} --output NEWDIR",
-            old.maybe_quote()
-        );
-        Err(Failure::new(what, next))
+        let ahead = ahead.maybe_quote();
+        Err(Failure::new(
+            format!("{shown} is not damaged, but lacks writes that {ahead} has"),
+            format!(
+                "Nothing was written; --force keeps {shown} as it is. To continue with {ahead}: \
+                 boltfs etcd restore {ahead} {}",
+                files.directory.arguments()
+            ),
+        ))
     }
 
-    fn open_snapshot(&self, given: &Path) -> Result<(crate::bolt::DbFile, crate::bolt::Snapshot)> {
-        let path = database::find(given, false)?;
-        let options = Options {
-            wait: self.options.wait,
-            ..Options::default()
-        };
-        let opened = open::open(&path, Access::Copy, WalMode::Given, &options)?;
-        verify_etcd(&path, &opened.snapshot)?;
-        self.restore(false)
-            .check(&path, &opened.snapshot, &Progress::shown(&path))?;
-        Ok((opened.file, opened.snapshot))
+    /// Opens the inputs, and refuses a damaged snapshot.
+    fn open_inputs(&self, own: &DataDir) -> Result<Vec<Input>> {
+        let mut paths = self.from.clone();
+        // The directory is an input anyway, and is locked.
+        paths.retain(|path| DataDir::find(path).is_none_or(|one| one.member() != own.member()));
+        let inputs = open::inputs(&paths, &self.options)?;
+        for input in inputs.iter().filter(|input| input.member.is_none()) {
+            let progress = Progress::shown(&input.path);
+            let restore = self.restore(Bump::Keep);
+            restore.check(&input.path, &input.state, &progress)?;
+        }
+        Ok(inputs)
     }
 
-    fn restore(&self, is_exact: bool) -> Restore {
+    fn restore(&self, bump: Bump) -> Restore {
         let mut wal = self.options.wal.clone();
         // The output gets a WAL of its own.
         wal.dir.take_if(|_| self.output.is_some());
@@ -185,11 +206,7 @@ impl DirectoryRepair {
             source: self.directory.clone(),
             directory: self.output.clone().unwrap_or(self.directory.clone()),
             members: MemberOptions::default(),
-            bump: if is_exact {
-                Bump::Keep
-            } else {
-                Bump::Automatic
-            },
+            bump,
             skip_hash_check: false,
             log: None,
             revision: None,
@@ -197,83 +214,6 @@ impl DirectoryRepair {
             force: self.force,
             dry_run: self.dry_run,
             wait: self.options.wait,
-        }
-    }
-
-    fn refuse_losses(&self, files: &DirectoryFiles, recovered: &Recovered) -> Result<()> {
-        let shown = self.directory.maybe_quote();
-        let look = format!("To see the keys that are left: boltfs etcd get {shown} -o keys");
-        let notes = String::from_iter(recovered.notes.iter().map(|note| format!("{note} ")));
-        if recovered.report.has_lost_auth {
-            return Err(Failure::new(
-                format!(
-                    "authentication may have been enabled in {shown}, and its users and roles \
-                     are lost"
-                ),
-                format!(
-                    "Nothing was written. {notes}Give a snapshot that has them: --from SNAPSHOT. \
-                     {look}"
-                ),
-            ));
-        }
-        if recovered.report.lacks_database && !self.force {
-            return Err(Failure::new(
-                format!(
-                    "the database of {shown} is lost, and the WAL does not begin with the \
-                     cluster, so most keys would be missing"
-                ),
-                format!(
-                    "Nothing was written. {notes}Give a snapshot that the WAL reaches back to: \
-                     --from SNAPSHOT; or restore an older one with boltfs etcd restore. To start \
-                     etcd with the keys that are left, add --force. {look}"
-                ),
-            ));
-        }
-        if recovered.other_members() > 0 && !self.force_new_cluster {
-            return Err(Failure::new(
-                format!(
-                    "{shown} is one of {} members, and a repair makes it the only member of a \
-                     new cluster",
-                    recovered.other_members() + 1
-                ),
-                "Nothing was written. If the others have quorum, replace this member instead: \
-                 `etcdctl member remove`, then `etcdctl member add`. If they do not, compare the \
-                 members with `boltfs check DIR1 DIR2 …`, and add --force-new-cluster.",
-            ));
-        }
-        if files.wal.is_none() && !self.force {
-            return Err(Failure::new(
-                format!("{shown} has no WAL directory, and etcd's last writes may be only there"),
-                "If etcd runs with --wal-dir, give boltfs the same option. If the WAL is lost, \
-                 add --force.",
-            ));
-        }
-        if Cluster::read(&recovered.snapshot)
-            .members
-            .iter()
-            .all(|member| member.name.is_empty())
-        {
-            return Err(Failure::new(
-                format!("the name and the peer URL of the member in {shown} are lost"),
-                format!(
-                    "Run: boltfs salvage {shown} saved.db, then boltfs etcd restore saved.db \
-                     {shown} --name NAME --peer-url URL"
-                ),
-            ));
-        }
-        Ok(())
-    }
-
-    fn verdict(&self, recovered: &Recovered) -> String {
-        match (recovered.report.is_exact(), &self.from) {
-            (true, _) => "Nothing is lost: the result is exact.".to_owned(),
-            (false, Some(from)) if !recovered.offered.is_empty() => format!(
-                "The result is not provably exact. The keys that only the snapshot has are not \
-                 merged, because they may have been deleted. Read them with: boltfs etcd get {} \
-                 KEY",
-                from.maybe_quote()
-            ),
-            (false, _) => "The result is not provably exact: see the lines above.".to_owned(),
         }
     }
 }

@@ -143,7 +143,7 @@ pub fn map(file: &DbFile) -> Result<Map> {
 }
 
 /// Reads the state that `options` ask for.
-fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
+pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
     let path = file.path();
     let shown = path.maybe_quote();
     let map = map(file)?;

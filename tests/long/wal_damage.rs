@@ -60,7 +60,7 @@ fn read_in_time(mut file: Vec<u8>, part: impl Fn(usize) -> Vec<u8>) {
         let (name, bytes) = ("wal", &file[..]);
         let mut wal = Wal::read(vec![Segment { name, bytes }]);
         assert_ne!(wal.damage, []);
-        wal.select(0);
+        wal = wal.continuing(0);
         wal.superseded_after(0);
         assert!(wal.behind_gap().count() <= wal.all_entries().count());
     });

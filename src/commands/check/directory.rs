@@ -10,12 +10,13 @@ use crate::bolt::Snapshot;
 use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::outlook::Outlook;
+use crate::datadir::plan::{Plan, Refusal};
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
-use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
+use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
 
@@ -29,8 +30,8 @@ const SHOWN_FAULTS: usize = 20;
 pub struct Verdict {
     /// The faults; none if etcd starts with the right keys.
     pub faults: Vec<Fault>,
-    /// A repair provably loses nothing.
-    pub is_exact: bool,
+    /// The plan of a repair, if there is a fault.
+    pub plan: Option<Plan>,
     /// The database that etcd starts with, if it is undamaged.
     pub database: Option<Snapshot>,
     /// The description of the state that a repair would write, and the command for it.
@@ -50,71 +51,37 @@ impl Verdict {
             return Ok(None);
         };
         let files = open::directory_files(directory, false, options)?;
-        Verdict::of_files(path, (&files, &mut files.read_wal()?), options).map(Some)
+        Verdict::of_files(path, &files, options).map(Some)
     }
 
-    /// Examines the open `files` of the directory at `path`, and their `wal`.
+    /// Examines the open `files` of the directory at `path`.
     ///
     /// # Errors
     /// The files cannot be read.
-    pub fn of_files<'w>(
-        path: &Path,
-        (files, wal): (&'w DirectoryFiles, &mut Wal<'w>),
-        options: &Options,
-    ) -> Result<Verdict> {
-        let progress = Progress::shown(path);
-        let diagnosis = files.diagnose(wal, &progress);
+    pub fn of_files(path: &Path, files: &DirectoryFiles, options: &Options) -> Result<Verdict> {
+        let (wal, progress) = (files.read_wal()?, Progress::shown(path));
+        let diagnosis = files.diagnose(&wal, &progress);
         let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
         if diagnosis.faults.is_empty() {
-            let outlook = |database| Outlook::of(&files.directory, database, wal);
+            let outlook = |database| Outlook::of(&files.directory, database, &wal);
             let outlook = database.as_ref().map(outlook);
             return Ok(Verdict {
-                is_exact: true,
                 start: outlook.map(|outlook| Start::new(path, &options.wal, outlook)),
                 database,
                 ..Verdict::default()
-            });
-        }
-        if let Some(discarded) = diagnosis.discarded {
-            return Ok(Verdict {
-                is_exact: false,
-                database,
-                faults: diagnosis.faults,
-                advice: vec![discarded.advice],
-                start: None,
             });
         }
         let recovery = RecoveryOptions {
             include_uncommitted: options.wal.include_uncommitted,
             ..RecoveryOptions::default()
         };
-        let recovered = recover((files, &diagnosis), wal, recovery, &progress)?;
-        let mut command = format!("boltfs repair {}", path.maybe_quote());
-        if let Some(dir) = &options.wal.dir {
-            command.push_str(&format!(" --wal-dir {}", dir.maybe_quote()));
-        }
-        let report = &recovered.report;
-        let mut advice = recovered.describe(SHOWN_KEYS);
-        advice.push(if recovered.other_members() > 0 {
-            format!(
-                "This is one of several members. If the others have quorum, replace it: `etcdctl \
-                 member remove`, then `etcdctl member add`. Otherwise compare the members \
-                 (boltfs check DIR1 DIR2 …), and on the best one run: {command} \
-                 --force-new-cluster"
-            )
-        } else if report.lacks_database || report.has_lost_auth {
-            format!("A backup is needed. Run: {command} --from SNAPSHOT")
-        } else if files.wal.is_none() {
-            format!("If the WAL is lost, run: {command} --force")
-        } else if report.is_exact() {
-            format!("Nothing is lost. Run: {command}")
-        } else {
-            format!("Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}")
-        });
+        let plan = recover(files, &diagnosis, recovery, &progress)?.plan;
+        let mut advice = plan.describe(SHOWN_KEYS);
+        advice.push(next_step(&plan, path, &options.wal));
         Ok(Verdict {
-            is_exact: report.is_exact(),
+            plan: Some(plan),
             database,
-            faults: diagnosis.faults.clone(),
+            faults: diagnosis.faults,
             advice,
             start: None,
         })
@@ -182,10 +149,49 @@ impl Verdict {
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),
             "prediction": self.prediction(path),
-            "repair_is_exact": self.is_exact,
+            "repair_is_exact": self.plan.as_ref().is_none_or(Plan::is_exact),
+            "plan": self.plan.as_ref().map(Plan::json),
         });
         if let Some(start) = &self.start {
             start.add_to(result);
+        }
+    }
+}
+
+/// Returns the command that runs `plan` on the directory at `path`, and says what it costs.
+fn next_step(plan: &Plan, path: &Path, wal: &WalOptions) -> String {
+    let repair = wal.command("repair", path);
+    let command = format!("{repair}{}", plan.flags());
+    // A member of several is better replaced, whatever its own state is.
+    let is_member = |refusal: &&Refusal| matches!(refusal, Refusal::OtherMembers);
+    match plan
+        .refusals
+        .iter()
+        .find(is_member)
+        .or(plan.refusals.first())
+    {
+        Some(Refusal::OtherMembers) => format!(
+            "This is one of several members. If the others have quorum, replace it: `etcdctl \
+             member remove`, then `etcdctl member add`. Otherwise compare the members (boltfs \
+             check DIR1 DIR2 …), and on the best one run: {command}"
+        ),
+        Some(Refusal::DiscardedEntries(discarded)) => discarded.advice(),
+        Some(Refusal::LostUsers | Refusal::LostDatabase) => {
+            format!("A backup is needed. Run: {repair} --from SNAPSHOT")
+        }
+        Some(Refusal::MostKeysDropped) => format!(
+            "A repair drops {} keys and keeps {}. To accept that, run: {command}",
+            plan.dropped_keys(),
+            plan.keys
+        ),
+        Some(Refusal::NoWalDirectory) => format!("If the WAL is lost, run: {command}"),
+        Some(Refusal::V2Keys) => {
+            format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
+        }
+        Some(refusal @ Refusal::NoMemberName) => plan.failure(refusal, path, wal).to_string(),
+        None if plan.is_exact() => format!("Nothing is lost. Run: {command}"),
+        None => {
+            format!("Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}")
         }
     }
 }

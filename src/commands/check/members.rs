@@ -81,9 +81,8 @@ fn examine<'a>(
     (files, database): (&'a DirectoryFiles, &'a OnceCell<Option<Snapshot>>),
     options: &open::Options,
 ) -> Result<(MemberState<'a>, Verdict)> {
-    let mut wal = files.read_wal()?;
-    let found = directory::Verdict::of_files(path, (files, &mut wal), options)?;
-    wal.select(u64::MAX);
+    let found = directory::Verdict::of_files(path, files, options)?;
+    let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
     let state = OpenOptions {
         meta: None,
@@ -92,7 +91,8 @@ fn examine<'a>(
     let damaged = || Snapshot::open(files.map.clone(), state).ok();
     let database = database.get_or_init(|| found.database.or_else(damaged).filter(is_etcd));
     let causes = Vec::from_iter(found.faults.iter().map(|fault| fault.cause.clone()));
-    let (health, verdict) = match (causes.is_empty(), found.is_exact) {
+    let is_complete = found.plan.as_ref().is_none_or(|plan| plan.is_complete());
+    let (health, verdict) = match (causes.is_empty(), is_complete) {
         (true, _) => (Health::Intact, Verdict::Sound),
         (false, true) => (Health::Repairable, Verdict::Damaged(causes)),
         (false, false) => (Health::Lossy, Verdict::Damaged(causes)),

@@ -10,7 +10,7 @@ use super::database_args::{DatabaseArgs, no_index};
 use crate::bolt::check::Severity;
 use crate::bolt::{CommitError, Error, Snapshot};
 use crate::commands::args::ForceArgs;
-use crate::commands::exit::SUCCESS;
+use crate::commands::exit::copied;
 use crate::commands::size::size;
 use crate::datadir::notices::deleted_values_remain;
 use crate::etcd::directory::DataDir;
@@ -28,9 +28,9 @@ use crate::ops::defragment::Defragmentation;
 use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
+use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
-use crate::store::{copy, database};
 use crate::view::plural;
 
 /// Free space after a NOSPACE alarm: compact, defragment, disarm
@@ -71,7 +71,7 @@ impl CompactArgs {
     /// The command was refused or failed; the message says whether the database has changed.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = database::find(&self.file.database, false)?;
+        let path = open::find(&self.file.database)?;
         let destination =
             crate::commands::args::destination(self.output, self.backup, self.dry_run);
         let destination = destination.resolve(&path, None)?;
@@ -116,7 +116,9 @@ impl CompactArgs {
             None => in_data_dir(&path, &self.file.wal.options()),
         });
         say(&Message { text, notes });
-        Ok(SUCCESS)
+        Ok(copied(
+            destination.output().is_some() && opened.is_inexact(),
+        ))
     }
 }
 
@@ -145,6 +147,7 @@ fn open_to_compact(
     };
     let options = open::Options {
         overwrite_lost_commit: force || destination.backup().is_some(),
+        force,
         ..args.options()
     };
     let opened = open::open(path, access, wal, &options)?;

@@ -12,7 +12,6 @@ use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::host::failure::{Failure, Result};
 use crate::open::{Access, Opened, Options, WalMode, verify_etcd};
-use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 
 // A doc comment here would become the help of the commands.
@@ -38,17 +37,18 @@ impl DatabaseArgs {
 
 /// Opens an etcd database and replays its WAL. A damaged data directory gives its recovered state.
 pub(super) fn open_with_wal(file: &DatabaseArgs) -> Result<Opened> {
-    if let Some(opened) = crate::open::recovered_to_read(&file.database, &file.options())? {
-        return Ok(opened);
-    }
-    open_as_recorded(file)
+    open_for(file, Access::Read)
 }
 
-/// Opens like [`open_with_wal`], but never returns a state that was recovered from damage: such a
+/// Opens like [`open_with_wal`], but never returns a state that was rebuilt from pages: such a
 /// state has no history, and some of its revisions are estimates.
 pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
-    let path = database::find(&file.database, false)?;
-    let opened = crate::open::open(&path, Access::Read, WalMode::Replay, &file.options())?;
+    open_for(file, Access::ReadHistory)
+}
+
+fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
+    let path = crate::open::find(&file.database)?;
+    let opened = crate::open::open(&path, access, WalMode::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);
     Ok(opened)

@@ -82,7 +82,7 @@ impl DuArgs {
             ));
         }
         print(&text)?;
-        Ok(u8::from(found.damaged > 0 || opened.is_inexact))
+        Ok(u8::from(found.damaged > 0 || opened.is_inexact_recovery()))
     }
 }
 

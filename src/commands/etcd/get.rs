@@ -47,7 +47,7 @@ impl GetArgs {
             ));
         }
         let opened = open_with_wal(&self.file)?;
-        let is_inexact = opened.is_inexact;
+        let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let index = match output {

@@ -93,6 +93,7 @@ impl LogArgs {
     pub fn run(self) -> Result<u8> {
         let keys = read_keys(&self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;
+        let is_inexact = opened.is_inexact_recovery();
         let database = (opened.file.path(), &opened.snapshot);
         let unapplied =
             Unapplied::open(database, opened.history.is_some(), &self.file.wal.options());
@@ -148,7 +149,9 @@ impl LogArgs {
             let places = plural::count(changes.damaged, "place");
             log::warn!("{places} of etcd's records cannot be read: changes are missing. {check}");
         }
-        Ok(u8::from(changes.damaged > 0 || !requested.is_empty()))
+        Ok(u8::from(
+            is_inexact || changes.damaged > 0 || !requested.is_empty(),
+        ))
     }
 }
 

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::commands::args::{LockArgs, WalArgs};
-use crate::commands::exit::SUCCESS;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
@@ -15,7 +14,8 @@ use crate::ops::restore::{Bump, MemberOptions, Restore};
 ///
 /// The result is a new cluster, with new member and cluster IDs: of one member, unless you give
 /// --initial-cluster. The revision is raised and older ones are marked as compacted, so that
-/// clients list again. --wal-dir is the WAL directory of DIR.
+/// clients list again. --wal-dir is the WAL directory of DIR. Exit status: 0 done; 1 refused or
+/// failed, or done from a data directory whose WAL has lost writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs etcd restore db new --name control-plane-1")]
 pub struct RestoreArgs {
@@ -119,7 +119,8 @@ impl RestoreArgs {
             dry_run: self.dry_run,
             wait: self.lock.wait,
         };
-        say(&restore.run()?);
-        Ok(SUCCESS)
+        let outcome = restore.run()?;
+        say(&outcome.message);
+        Ok(u8::from(outcome.is_inexact))
     }
 }

@@ -92,7 +92,7 @@ impl ShellArgs {
     fn open(&self) -> Result<Objects> {
         let keys = read_keys(&self.encryption.key_files)?;
         let opened = open_with_wal(&self.file)?;
-        let is_inexact = opened.is_inexact;
+        let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;

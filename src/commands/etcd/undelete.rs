@@ -73,6 +73,7 @@ impl UndeleteArgs {
     /// A database cannot be opened, or a name is not that of a deletion. Nothing was changed.
     pub fn run(self) -> Result<u8> {
         let source = Source {
+            force: self.edit.force,
             database: self.file.database.clone(),
             view: ViewOptions {
                 key_files: self.encryption.key_files.clone(),

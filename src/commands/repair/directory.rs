@@ -1,17 +1,20 @@
-//! The part of `boltfs repair` that gives an etcd data directory a new `member`.
+//! The part of `boltfs repair` that gives an etcd data directory a new `member`, and the result of
+//! any repair as JSON.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use os_display::Quotable;
+use serde_json::json;
 
 use super::outcome::Outcome;
 use crate::commands::exit::SUCCESS;
+use crate::datadir::plan::Plan;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::open::{self, Options};
-use crate::ops::repair::DirectoryRepair;
+use crate::ops::repair::{DirectoryRepair, Repaired};
 use crate::store::commit::transaction::TransactionRequest;
 
 /// The data directory was repaired, and the result is not provably exact.
@@ -19,13 +22,25 @@ const NOT_EXACT: u8 = 1;
 
 #[derive(Debug, Args)]
 pub struct DirectoryArgs {
-    /// An older etcd snapshot, to fill what a data directory has lost
+    /// An etcd snapshot or another member's data directory, to fill and verify the result; can be
+    /// repeated
     #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
-    from: Option<PathBuf>,
+    from: Vec<PathBuf>,
 
     /// Make this member of several the only member of a new cluster
     #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
     force_new_cluster: bool,
+
+    /// Print the outcome and the plan as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// The end of a repair.
+struct Ended {
+    outcome: Result<Outcome>,
+    /// The plan, if a data directory needs a new `member`.
+    plan: Option<Box<Plan>>,
 }
 
 impl DirectoryArgs {
@@ -40,14 +55,56 @@ impl DirectoryArgs {
         options: Options,
         repair_file: &dyn Fn() -> Result<Outcome>,
     ) -> Result<u8> {
-        let is_directory = open::whole_directory(&request.database, &options).is_some();
-        if !is_directory && (self.from.is_some() || self.force_new_cluster) {
+        let without_plan = |outcome| Ended {
+            outcome,
+            plan: None,
+        };
+        let ended = match self.repair_directory(request, options) {
+            Err(failure) => without_plan(Err(failure)),
+            Ok(Repaired::Sound) => without_plan(repair_file()),
+            Ok(Repaired::Stopped { plan, failure }) => Ended {
+                outcome: Err(failure),
+                plan: Some(plan),
+            },
+            Ok(Repaired::Done { plan, mut message }) => {
+                let printed = (!self.json).then(|| print(&account(&plan)));
+                if !request.dry_run {
+                    message.text.insert_str(0, "repaired: ");
+                }
+                say(&message);
+                printed.transpose()?;
+                let outcome = if plan.is_exact() {
+                    Outcome::Exact
+                } else {
+                    Outcome::WithLosses
+                };
+                Ended {
+                    outcome: Ok(outcome),
+                    plan: Some(plan),
+                }
+            }
+        };
+        if self.json {
+            print(&ended.json(request))?;
+        }
+        // A file that is rolled back with --meta has the state that the user asked for.
+        Ok(match (ended.outcome?, ended.plan) {
+            (Outcome::WithLosses, Some(_)) => NOT_EXACT,
+            _ => SUCCESS,
+        })
+    }
+
+    fn repair_directory(&self, request: &TransactionRequest, options: Options) -> Result<Repaired> {
+        let Some(directory) = open::whole_directory(&request.database, &options) else {
+            if self.from.is_empty() && !self.force_new_cluster {
+                return Ok(Repaired::Sound);
+            }
             let shown = request.database.maybe_quote();
             return Err(Failure::new(
                 format!("{shown} is not an etcd data directory"),
                 "--from and --force-new-cluster need one: give the directory that contains member.",
             ));
-        }
+        };
         let repair = DirectoryRepair {
             directory: request.database.clone(),
             output: request.output.clone(),
@@ -58,16 +115,44 @@ impl DirectoryArgs {
             dry_run: request.dry_run,
             options,
         };
-        let Some(repaired) = repair.run()? else {
-            return repair_file().map(|_| SUCCESS);
-        };
-        let printed = print(&(repaired.account.join("\n") + "\n"));
-        say(&repaired.message);
-        printed?;
-        Ok(if repaired.is_exact {
-            SUCCESS
-        } else {
-            NOT_EXACT
-        })
+        repair.run(directory)
     }
+}
+
+impl Ended {
+    fn json(&self, request: &TransactionRequest) -> String {
+        let outcome = match self.outcome {
+            Ok(Outcome::NothingToDo) => "nothing_to_repair",
+            Ok(Outcome::Exact) => "repaired_exactly",
+            Ok(Outcome::WithLosses) => "repaired_with_losses",
+            Err(_) => "refused",
+        };
+        let failure = self.outcome.as_ref().err();
+        let failure = failure.map(|e| json!({"kind": e.kind().name(), "message": e.to_string()}));
+        let result = json!({
+            "database": request.database.to_string_lossy(),
+            "outcome": outcome,
+            "dry_run": request.dry_run,
+            "failure": failure,
+            "plan": self.plan.as_deref().map(Plan::json),
+        });
+        format!("{result:#}\n")
+    }
+}
+
+/// Returns the faults, the plan and the verdict.
+fn account(plan: &Plan) -> String {
+    let mut lines = Vec::from_iter(plan.faults.iter().map(|fault| fault.cause.clone()));
+    lines.extend(plan.describe(usize::MAX));
+    let offers = plan.inputs.first();
+    lines.push(match offers.filter(|_| !plan.offered_keys().is_empty()) {
+        _ if plan.is_exact() => "Nothing is lost: the result is exact.".to_owned(),
+        Some(from) => format!(
+            "The result is not provably exact. The keys that only the snapshot has are not \
+             merged, because they may have been deleted. Read them with: boltfs etcd get {} KEY",
+            from.maybe_quote()
+        ),
+        None => "The result is not provably exact: see the lines above.".to_owned(),
+    });
+    lines.join("\n") + "\n"
 }

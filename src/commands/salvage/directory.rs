@@ -3,16 +3,17 @@
 use std::path::Path;
 
 use os_display::Quotable;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::datadir::recovered::Recovered;
+use super::report_file;
+use crate::datadir::recovered::{Recovered, save};
+use crate::etcd::mvcc::record::Revision;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
-use crate::open::{self, Options};
+use crate::open::{self, Diagnosed, Options};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
-use crate::store::copy;
 
 /// The arguments of `boltfs salvage`.
 pub struct Request<'a> {
@@ -26,70 +27,71 @@ impl Request<'_> {
     /// Saves the recovered state as `output`, and returns true if it is exact. Returns `None`
     /// unless `given` is a damaged data directory.
     pub fn salvage(&self, options: &Options) -> Result<Option<bool>> {
-        let Request {
-            given,
-            output,
-            report,
-            ..
-        } = *self;
-        let Some(directory) = open::whole_directory(given, options) else {
+        let Some(directory) = open::whole_directory(self.given, options) else {
             return Ok(None);
         };
-        let place =
-            |file: &Path, what| destination::resolve_new(file, what, &directory.database(), None);
-        let target = place(output, NewFileOption::Output)?;
-        let report = report
-            .map(|file| place(file, NewFileOption::Report))
-            .transpose()?;
-        let Some((_files, recovered)) = open::recovered(given, &target, options)? else {
+        let database = directory.database();
+        let place = |file: &Path, what| destination::resolve_new(file, what, &database, None);
+        let target = place(self.output, NewFileOption::Output)?;
+        let report = self.report.map(|file| place(file, NewFileOption::Report));
+        let report = report.transpose()?;
+        let diagnosed = Diagnosed::of(directory, false, Some(&target), options)?;
+        let Some(recovered) = &diagnosed.damage else {
             return Ok(None);
         };
         let _claim = output_lock::claim(&target)?;
-        copy::unchanged(
-            &recovered.file,
-            &target,
-            NewFileOption::Output,
-            &Progress::shown(given),
-        )?;
-        report.map_or(Ok(()), |report| {
-            write_report(&report, (&directory.database(), &target), &recovered)
-        })?;
-        let is_exact = recovered.report.is_exact();
-        let mut lines = recovered.describe(usize::MAX);
+        let model = diagnosed.files.database.as_ref().unwrap_or(&recovered.file);
+        let progress = Progress::shown(self.given);
+        let checksum = Some(recovered.checksum);
+        save(&recovered.file, checksum, model, &target, &progress)?;
+        if let Some(place) = &report {
+            let report = report_of(recovered, &database, &target);
+            report_file::write(place, &report, model, &target)?;
+        }
+        if self.likely {
+            log::warn!("--likely changes nothing: probable keys are kept, and listed as doubtful");
+        }
+        let plan = &recovered.plan;
+        let mut lines = plan.describe(usize::MAX);
         lines.push(format!(
             "{} has the state that `boltfs repair {}` would write: {}\n",
             target.maybe_quote(),
-            given.maybe_quote(),
-            if is_exact {
+            self.given.maybe_quote(),
+            if plan.is_exact() {
                 "nothing is lost"
             } else {
                 "it is not provably exact"
             }
         ));
         print(&lines.join("\n"))?;
-        if self.likely {
-            log::warn!(
-                "--likely changes nothing: probable keys are included, and listed as doubtful"
-            );
-        }
-        Ok(Some(is_exact))
+        Ok(Some(plan.is_exact()))
     }
 }
 
-fn write_report(
-    path: &Path,
-    (database, output): (&Path, &Path),
-    recovered: &Recovered,
-) -> Result<()> {
-    let report = json!({
+/// Returns the report, with the keys of the report on a database file, and the plan.
+fn report_of(recovered: &Recovered, database: &Path, output: &Path) -> Value {
+    let plan = &recovered.plan;
+    let first_of = |main: i64| super::named(&Revision::first_of(main).to_bytes());
+    let missing = plan.report.missing.iter().map(|&(first, last)| {
+        json!({
+            "bucket": ["key"],
+            "from": first_of(first),
+            "to": first_of(last.saturating_add(1)),
+            "page": null,
+            "keys": null,
+            "why": format!("neither a page nor the WAL has revisions {first} to {last}"),
+            "found": null,
+        })
+    });
+    json!({
         "database": database.display().to_string(),
         "output": output.display().to_string(),
         "transaction": recovered.snapshot.meta().txid,
         "root": recovered.snapshot.meta().root,
-        "whole": recovered.report.is_exact(),
-        "missing": [],
+        "whole": plan.is_exact(),
+        "missing": Vec::from_iter(missing),
         "lost+found": [],
-        "older": recovered.describe(usize::MAX),
-    });
-    super::report_file::write(path, &report, &recovered.file, output)
+        "older": plan.describe(usize::MAX),
+        "plan": plan.json(),
+    })
 }

@@ -143,4 +143,16 @@ pub enum Unproved {
         /// The number of members.
         members: u64,
     },
+    /// The WAL begins at entry 1, and the database has keys or revisions that it did not write.
+    #[error(
+        "the database does not match the WAL. If etcd has started a new WAL beside it, or it was \
+         copied from elsewhere, writes of either may be lost"
+    )]
+    OtherHistory,
+    /// The state is that of a snapshot which is newer than the data directory.
+    #[error("any write after the snapshot's revision {revision} is lost")]
+    AfterSnapshot {
+        /// The revision of the snapshot.
+        revision: i64,
+    },
 }

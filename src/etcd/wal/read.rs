@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::entry::{HardState, Metadata, RaftEntry};
 use super::frame::{self, FrameError, RecordType, UNIT, WalRecord};
@@ -17,7 +18,7 @@ pub struct Segment<'a> {
     pub bytes: &'a [u8],
 }
 
-/// A parsed WAL.
+/// A parsed WAL, with one run of consecutive entries selected. A clone shares the entries.
 #[derive(Debug, Clone, Default)]
 pub struct Wal<'a> {
     segments: Vec<Segment<'a>>,
@@ -36,13 +37,14 @@ pub struct Wal<'a> {
     /// The committed index of the HardState before the current one.
     previous_commit: u64,
     /// The runs of consecutive entries, in index order. Damage lies between two runs.
-    runs: Vec<Run>,
+    runs: Arc<Vec<Run>>,
     /// The position in `runs` of the run that is replayed.
     selected: usize,
     /// The damage since the last entry.
     unread: Option<Unread>,
-    /// Damage precedes the first election, and may have destroyed the record of a restore.
-    has_damaged_start: bool,
+    /// The first entry may have been applied to an existing database: damage before the first
+    /// election may have destroyed the record of a restore.
+    has_unknown_start: bool,
 }
 
 /// Entries with consecutive indexes; at least one.
@@ -210,7 +212,7 @@ impl<'a> Wal<'a> {
             is_torn: false,
         });
         let last = self.runs.last().and_then(|run| run.locations.last());
-        self.has_damaged_start |= last.is_none_or(|last| last.term <= 1);
+        self.has_unknown_start |= last.is_none_or(|last| last.term <= 1);
         let unread = self.unread.get_or_insert(Unread {
             entries: 0,
             commit_before: self.hard_state.commit,
@@ -269,14 +271,15 @@ impl<'a> Wal<'a> {
         {
             self.truncate(unread.commit_before.saturating_add(1));
         }
-        match self.runs.last_mut() {
+        let runs = Arc::make_mut(&mut self.runs);
+        match runs.last_mut() {
             Some(run) if run.last().checked_add(1) == Some(entry.index) => {
                 return run.locations.push(location);
             }
-            _ if unread.is_none() => self.runs.clear(),
+            _ if unread.is_none() => runs.clear(),
             _ => {}
         }
-        self.runs.push(Run {
+        runs.push(Run {
             first: entry.index,
             locations: vec![location],
         });
@@ -284,19 +287,54 @@ impl<'a> Wal<'a> {
 
     /// Removes the entries from `index` on.
     fn truncate(&mut self, index: u64) {
-        while self.runs.pop_if(|run| run.first >= index).is_some() {}
-        if let Some(run) = self.runs.last_mut() {
+        if self.runs.last().is_none_or(|run| run.last() < index) {
+            return;
+        }
+        let runs = Arc::make_mut(&mut self.runs);
+        while runs.pop_if(|run| run.first >= index).is_some() {}
+        if let Some(run) = runs.last_mut() {
             let kept = usize::try_from(index - run.first).unwrap_or(usize::MAX);
             run.locations.truncate(kept);
         }
     }
 
-    /// Selects the run that continues a database with the `consistent_index` `applied`: the last
-    /// one that starts at or before the next entry, or else the first one.
-    pub fn select(&mut self, applied: u64) {
+    /// Returns the WAL with the run that continues a database with the `consistent_index`
+    /// `applied`: the last one that starts at or before the next entry, or else the first one.
+    #[must_use]
+    pub fn continuing(&self, applied: u64) -> Wal<'a> {
         let next = applied.saturating_add(1);
         let candidates = self.runs.partition_point(|run| run.first <= next);
-        self.selected = candidates.saturating_sub(1);
+        Wal {
+            selected: candidates.saturating_sub(1),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the WAL as one that etcd has started beside an existing database.
+    #[must_use]
+    pub fn without_beginning(&self) -> Wal<'a> {
+        Wal {
+            has_unknown_start: true,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the parsed records over `segments`, which must be the same files, or none.
+    pub fn over<'s>(&self, segments: Vec<Segment<'s>>) -> Wal<'s> {
+        Wal {
+            segments,
+            snap_file: None,
+            damage: self.damage.clone(),
+            snapshots: self.snapshots.clone(),
+            runs: Arc::clone(&self.runs),
+            metadata: self.metadata,
+            hard_state: self.hard_state,
+            snapshot: self.snapshot,
+            previous_commit: self.previous_commit,
+            selected: self.selected,
+            unread: self.unread,
+            has_unknown_start: self.has_unknown_start,
+        }
     }
 
     /// Returns the indexes of the first and the last entry of the selected run; `None` if there are
@@ -377,7 +415,7 @@ impl<'a> Wal<'a> {
     /// Returns true if the first entry was provably applied to an empty database.
     pub fn begins_with_cluster(&self) -> bool {
         let first = self.runs.first().map(|run| run.first);
-        first == Some(1) && !self.is_restored() && !self.has_damaged_start
+        first == Some(1) && !self.is_restored() && !self.has_unknown_start
     }
 
     /// Returns the term of the entry with this index, from a snapshot record or from the entry.

@@ -126,9 +126,9 @@ fn reading_continues_after_a_damaged_record() {
     let mut wal = read(&changed);
     assert_eq!(Vec::from_iter(wal.runs()), [(1, 2), (4, 7)]);
     assert!(wal.has_lost_after(2) && !wal.has_lost_after(3));
-    wal.select(1);
+    wal = wal.continuing(1);
     assert_eq!((wal.range(), wal.behind_gap().count()), (Some((1, 2)), 4));
-    wal.select(3);
+    wal = wal.continuing(3);
     assert_eq!((wal.range(), wal.behind_gap().count()), (Some((4, 7)), 0));
 
     // Zeros destroy the stored CRC too, so the next record only serves to verify the one after it.

@@ -44,6 +44,7 @@ pub fn run_diff_of(
             .dir
             .filter(|_| directory.is_some_and(|found| !found.has_wal()));
         let source = Source {
+            force: false,
             database,
             view: ViewOptions {
                 raw: true,

@@ -22,6 +22,10 @@ pub fn edit_and_commit(
     force: bool,
     stage: impl FnOnce(&Store) -> Result<()>,
 ) -> Result<Report> {
+    let source = Source {
+        force,
+        ..source.clone()
+    };
     let store = source.open_to_edit(destination)?;
     damage::check_before_mount(&store);
     let waiting = SlowNotice::new();

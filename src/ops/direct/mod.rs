@@ -22,9 +22,7 @@ use crate::bolt::{OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::open::{self, Access, Opened, WalMode};
 use crate::overlay::ViewOptions;
-use crate::programs;
 use crate::store::commit::destination::Destination;
-use crate::store::database;
 use crate::store::open_store::Store;
 use crate::store::recovery;
 use crate::vfs;
@@ -40,6 +38,8 @@ pub struct Source {
     pub view: ViewOptions,
     /// How long to wait for the database's lock.
     pub wait: Duration,
+    /// Edit a damaged etcd data directory as it is.
+    pub force: bool,
 }
 
 impl Source {
@@ -48,10 +48,21 @@ impl Source {
     /// # Errors
     /// The database cannot be opened, locked or read.
     pub fn open_to_look(&self) -> Result<Store> {
-        let store = self.open(Destination::DryRun, true, &|| None)?;
+        self.open_to_copy().map(|(store, _)| store)
+    }
+
+    /// Like [`Source::open_to_look`]. Also returns true if the state is that of a damaged data
+    /// directory, and may lack writes.
+    ///
+    /// # Errors
+    /// As [`Source::open_to_look`].
+    pub fn open_to_copy(&self) -> Result<(Store, bool)> {
+        let (opened, view) = self.lock(&Destination::DryRun, true)?;
+        let is_inexact = opened.is_inexact();
+        let store = opened.into_store(view, Destination::DryRun, Path::new(""))?;
         // Warns if a journal has uncommitted edits, which are not shown.
         recovery::prepare(&store, None)?;
-        Ok(store)
+        Ok((store, is_inexact))
     }
 
     /// Opens the database for edits that go to `destination`.
@@ -71,7 +82,7 @@ impl Source {
         wanted: &Wanted<'_>,
     ) -> Result<Store> {
         let destination = destination.resolve(&self.find()?, None)?;
-        let store = self.open(destination, false, wanted)?;
+        let store = self.open(destination, wanted)?;
         recovery::refuse_if_journal_exists(store.path())?;
         Ok(store)
     }
@@ -94,22 +105,17 @@ impl Source {
     }
 
     fn find(&self) -> Result<PathBuf> {
-        if self.database.is_dir() && programs::database_in(&self.database).is_none() {
+        if self.database.is_dir() && open::find(&self.database).is_err() {
             return Err(crate::store::directory::refusal(
                 &self.database,
                 "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
             ));
         }
-        database::find(&self.database, false)
+        open::find(&self.database)
     }
 
-    fn open(
-        &self,
-        destination: Destination,
-        read_only: bool,
-        wanted: &Wanted<'_>,
-    ) -> Result<Store> {
-        let (mut opened, view) = self.lock(&destination, read_only)?;
+    fn open(&self, destination: Destination, wanted: &Wanted<'_>) -> Result<Store> {
+        let (mut opened, view) = self.lock(&destination, false)?;
         opened.snapshot = at_transaction(opened.snapshot, wanted());
         opened.into_store(view, destination, Path::new(""))
     }
@@ -127,6 +133,7 @@ impl Source {
             },
             wait: self.wait,
             wal: view.wal.clone(),
+            force: self.force,
             ..open::Options::default()
         };
         let access = Access::of(&view, destination);

@@ -6,7 +6,7 @@ mod members;
 mod recovered;
 mod replaced;
 mod steps;
+mod write;
 
 pub use members::MemberOptions;
-pub(super) use replaced::data_dir_at;
 pub use steps::{Bump, Restore};

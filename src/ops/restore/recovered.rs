@@ -8,36 +8,84 @@ use os_display::Quotable;
 use super::replaced;
 use super::steps::{Restore, Source, locate_wal, same};
 use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::plan;
 use crate::datadir::recovered::Recovered;
+use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
-use crate::open::{self, Opened};
+use crate::open::{self, Diagnosed, Opened};
 use crate::store::copy;
 
+/// The outcome of a restore.
+pub struct RestoreOutcome {
+    /// The report on the new data directory.
+    pub message: Message,
+    /// The source is a damaged data directory, and writes may be lost.
+    pub is_inexact: bool,
+}
+
 impl Restore {
-    /// Makes the data directory. Returns the report.
+    /// Makes the data directory.
     ///
     /// # Errors
     /// The data directory is unchanged, unless the message says otherwise.
-    pub fn run(&self) -> Result<Message> {
-        self.run_on_damaged()?
-            .map_or_else(|| self.run_on_undamaged(), Ok)
+    pub fn run(&self) -> Result<RestoreOutcome> {
+        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
+        let mut is_inexact = false;
+        if let Some(Diagnosed {
+            files,
+            damage: Some(recovered),
+        }) = self.diagnose_source(&target)?
+        {
+            let (plan, directory) = (&recovered.plan, &files.directory);
+            let is_own_log = |log: &Path| {
+                locate_wal(log, &target).is_ok_and(|log| same(log.member(), directory.member()))
+            };
+            let is_last_state =
+                self.revision.is_none() && self.log.as_deref().is_none_or(is_own_log);
+            if is_last_state && plan.source != plan::Source::Database {
+                return self.run_on_damaged(&files, recovered);
+            }
+            if !plan.has_sound_database && !self.force {
+                return Err(open::refusal(plan, directory));
+            }
+            open::warn_of_damage(plan, directory);
+            is_inexact = is_last_state && !plan.is_complete() && !self.force;
+        }
+        let message = self.run_on_files()?;
+        Ok(RestoreOutcome {
+            message,
+            is_inexact,
+        })
     }
 
-    /// Makes the data directory from `recovered`, the last state of `files`. `v2_keys` is the
-    /// number of their keys in the v2 store.
+    /// Diagnoses the source, if that is in a data directory whose WAL is not ignored.
+    fn diagnose_source(&self, target: &DataDir) -> Result<Option<Diagnosed>> {
+        let own = DataDir::of_database(&open::find(&self.source)?);
+        let Some(own) = own.filter(|_| !self.wal.ignore) else {
+            return Ok(None);
+        };
+        let is_own = own.member() == target.member();
+        let mut options = open::Options {
+            wait: self.wait,
+            wal: self.wal.clone(),
+            ..open::Options::default()
+        };
+        options.wal.dir = self.wal_dir_of_source(&own, target);
+        let own = own.with_wal_dir(options.wal.dir.as_deref());
+        let place = copy::temporary();
+        Diagnosed::of(own, is_own && !self.dry_run, Some(&place), &options).map(Some)
+    }
+
+    /// Makes the data directory from `recovered`, the last state of `files`.
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    pub fn run_recovered(
-        &self,
-        files: &DirectoryFiles,
-        recovered: Recovered,
-        v2_keys: u64,
-    ) -> Result<Message> {
+    pub fn run_recovered(&self, files: &DirectoryFiles, recovered: &Recovered) -> Result<Message> {
+        let plan = &recovered.plan;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
-        self.refuse_v2_keys(&files.directory, v2_keys)?;
+        self.refuse_v2_keys(&files.directory, plan.v2_keys)?;
         let is_own = target.member() == files.directory.member();
         let other = (!is_own && target.database().exists())
             .then(|| open::to_replace(&target.database(), self.wait))
@@ -49,50 +97,39 @@ impl Restore {
             replaced::create_like(target.root(), files.directory.member());
         }
         let source = Source {
-            is_alone: recovered.other_members() == 0,
-            own: Some(recovered.member_id),
-            opened: Opened::alone(recovered.file, recovered.snapshot),
-            len: None,
+            is_alone: plan.other_members == 0,
+            own: Some(plan.member_id),
+            opened: Opened::alone(recovered.file.clone(), recovered.snapshot.clone()),
+            len: super::steps::len_without_hash(&recovered.snapshot),
             notes: Vec::new(),
+            checksum: Some(recovered.checksum),
+            served: replaced::served_by_source(&files.directory, plan),
         };
         let progress = Progress::shown(&self.source);
         self.install((&self.source, source), (&target, locked), &progress)
     }
 
-    /// Restores a source that is a damaged data directory, if its state can be recovered exactly.
-    /// Returns `None` for any other source.
-    fn run_on_damaged(&self) -> Result<Option<Message>> {
-        let mut options = open::Options {
-            wait: self.wait,
-            wal: self.wal.clone(),
-            ..open::Options::default()
-        };
-        let own = replaced::data_dir_at(&self.source);
-        let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
-        options.wal.dir.take_if(|_| own.member() != target.member());
-        let is_own_log =
-            |log: &Path| locate_wal(log, &target).is_ok_and(|log| same(log.member(), own.member()));
-        if self.revision.is_some() || !self.log.as_deref().is_none_or(is_own_log) {
-            return Ok(None);
-        }
-        let Some((files, recovered)) = open::recovered(&self.source, &copy::temporary(), &options)?
-        else {
-            return Ok(None);
-        };
-        let shown = self.source.maybe_quote();
-        if !recovered.report.is_exact() {
+    /// Restores the state of a damaged data directory, if the state is provably its last one.
+    fn run_on_damaged(
+        &self,
+        files: &DirectoryFiles,
+        recovered: Recovered,
+    ) -> Result<RestoreOutcome> {
+        let (shown, plan) = (self.source.maybe_quote(), &recovered.plan);
+        if !plan.is_complete() {
+            let check = format!("boltfs check {}", files.directory.arguments());
             return Err(Failure::new(
                 format!("{shown} is damaged, and its last state cannot be recovered exactly"),
-                format!("See what can be saved: boltfs check {shown}"),
+                format!("See what can be saved: {check}"),
             ));
         }
-        let note = format!(
-            "{shown} is damaged; the state comes from {}",
-            recovered.source
-        );
-        let v2_keys = files.directory.count_v2_keys(&files.read_wal()?);
-        let mut message = self.run_recovered(&files, recovered, v2_keys)?;
+        let mut message = self.run_recovered(files, &recovered)?;
+        let source = plan.describe_source();
+        let note = format!("{shown} is damaged; the state comes from {source}");
         message.notes.insert(0, note);
-        Ok(Some(message))
+        Ok(RestoreOutcome {
+            message,
+            is_inexact: false,
+        })
     }
 }

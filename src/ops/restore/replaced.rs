@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
+use crate::datadir::plan::Plan;
 use crate::datadir::state::BUMP;
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::Cluster;
-use crate::etcd::mvcc::append::last_revision;
 use crate::host::failure::{Failure, Result};
 use crate::open;
 
@@ -21,6 +21,8 @@ use crate::open;
 pub struct Replaced {
     /// The revision of its database.
     pub revision: Option<i64>,
+    /// The highest revision that clients may have seen of earlier generations of `member`.
+    pub served: i64,
     /// etcd has run on the directory, as far as is known, and may have assigned later revisions.
     pub has_run: bool,
     /// The member IDs of its cluster, if it has run.
@@ -35,14 +37,13 @@ impl Replaced {
         let database = open::peek(&directory.database());
         let files = WalFiles::open(directory.wal()).ok();
         let wal = files.as_ref().and_then(|files| files.read().ok());
-        // A new WAL is in term 1 until the first election.
-        let is_new = wal.as_ref().is_some_and(|wal| wal.hard_state.term == 1);
-        let has_run = directory.member().exists() && !is_new;
+        let (has_run, revision) = (directory.has_run(), directory.revision_on_disk());
         let members = database.iter().flat_map(|db| Cluster::read(db).members);
         let ids = members.map(|member| member.id);
         let ids = ids.chain(wal.iter().map(|wal| wal.metadata.member));
         Replaced {
-            revision: database.as_ref().and_then(|db| last_revision(db).ok()),
+            revision,
+            served: served_before(directory, revision),
             has_run,
             member_ids: ids.filter(|_| has_run).collect(),
             v2_keys: wal.map_or(0, |wal| directory.count_v2_keys(&wal)),
@@ -51,14 +52,37 @@ impl Replaced {
 
     /// Returns how many revisions to skip after `restored`, so that no revision is reused. The
     /// count is a multiple of [`BUMP`], so that members whose directories differ a little still
-    /// agree.
-    pub fn bump_after(&self, restored: i64) -> i64 {
+    /// agree. Clients may have seen the revision `served` of the source.
+    pub fn bump_after(&self, restored: i64, served: i64) -> i64 {
         // The WAL or other members can be ahead of the database.
         let margin = if self.has_run { BUMP / 2 } else { 0 };
         let seen = self.revision.unwrap_or(0).saturating_add(margin);
+        let seen = seen.max(self.served.max(served).saturating_add(BUMP / 2));
         let missing = seen.saturating_sub(restored).max(1);
         ((missing - 1) / BUMP + 1).saturating_mul(BUMP)
     }
+}
+
+/// Returns the highest revision that clients may have seen of `directory` before or beside its
+/// `member`, whose database shows `revision`.
+fn served_before(directory: &DataDir, revision: Option<i64>) -> i64 {
+    let served = directory.served_revision();
+    let served = served.map_or(0, |served| served.revision);
+    if revision.is_some() || !directory.has_run() {
+        return served;
+    }
+    // The database is lost, and each restore or repair that led to it may have raised its revision.
+    let files = WalFiles::open(directory.wal()).ok();
+    let is_restored = files.is_some_and(|files| files.read().is_ok_and(|wal| wal.is_restored()));
+    let restores = directory.other_generations().len().max(is_restored.into());
+    let raised = BUMP.saturating_mul(i64::try_from(restores).unwrap_or(i64::MAX));
+    raised.max(served.saturating_add(raised.min(BUMP)))
+}
+
+/// Returns the highest revision that clients may have seen of `directory`, which has `plan`.
+pub fn served_by_source(directory: &DataDir, plan: &Plan) -> i64 {
+    let before = served_before(directory, directory.revision_on_disk());
+    before.max(plan.highest_revision)
 }
 
 /// Locates the data directory `given`, which need not exist. `wal_dir` is its `--wal-dir`.
@@ -143,7 +167,7 @@ mod tests {
                 has_run,
                 ..Replaced::default()
             };
-            replaced.bump_after(100)
+            replaced.bump_after(100, 0)
         };
         assert_eq!(bump(None, true), BUMP);
         assert_eq!(bump(Some(5_000), true), BUMP);

@@ -7,11 +7,12 @@ use os_display::Quotable;
 
 use super::members::{MemberOptions, Restored, refuse_earlier_ids};
 use super::replaced::{self, Created, Replaced};
+use super::write::{NewState, failed, write};
 use crate::bolt::check::Severity;
-use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
-use crate::datadir::layer::{commit_to, state_of, with_added};
+use crate::bolt::{DbFile, Snapshot};
+use crate::datadir::layer::with_added;
 use crate::datadir::layout::Layout;
-use crate::datadir::member::{Kept, NewMember};
+use crate::datadir::member::Kept;
 use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
 use crate::datadir::wal_files::WalFiles;
 use crate::datadir::{notices, state};
@@ -25,8 +26,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
-use crate::open::{self, Access, Opened, WalMode, verify_etcd};
-use crate::store::commit::errors::room_for;
+use crate::open::{self, Access, Depth, Opened, WalMode, verify_etcd};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 use crate::store::{copy, database};
@@ -81,11 +81,15 @@ pub(super) struct Source {
     /// No other voting member has ever started, so no cluster is split.
     pub is_alone: bool,
     pub notes: Vec<String>,
+    /// The checksum of the live keys, if they were audited.
+    pub checksum: Option<u64>,
+    /// The highest revision that clients may have seen of the source's cluster.
+    pub served: i64,
 }
 
 impl Restore {
-    /// Restores a source that opens in the ordinary way. Returns the report.
-    pub(super) fn run_on_undamaged(&self) -> Result<Message> {
+    /// Restores the files of the source as they are. Returns the report.
+    pub(super) fn run_on_files(&self) -> Result<Message> {
         let path = database::find(&self.source, false)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_own = target.database() == path;
@@ -121,7 +125,7 @@ impl Restore {
         let restored = Restored {
             source: &old,
             revision,
-            bump: self.bump(&replaced, revision),
+            bump: self.bump(&replaced, revision, source.served),
         };
         let cluster = self.members.new_cluster(path, &restored, source.own)?;
         if !self.force {
@@ -137,7 +141,7 @@ impl Restore {
         };
         notices::warn_of_split(&self.source, left_out);
         let mut notes = std::mem::take(&mut source.notes);
-        notes.extend(notes_on_revision(&restored, &replaced, &cluster));
+        notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
         notes.extend(notices::alarms(state));
         let later = self.warn_of_later_writes(target, state);
         let shown = target.root().maybe_quote();
@@ -149,13 +153,14 @@ impl Restore {
 
         let opened = &source.opened;
         let _created = Created::around(&layout.member, opened.file.file())?;
-        let kept = write(
-            &source,
-            (&layout, locked),
-            &cluster,
-            restored.bump,
-            progress,
-        );
+        let state = NewState {
+            file: &opened.file,
+            snapshot: &opened.snapshot,
+            len: source.len,
+            checksum: source.checksum,
+            bump: restored.bump,
+        };
+        let kept = write(&state, &layout, locked, &cluster, progress);
         let kept = kept.map_err(|e| failed(&e))?;
         notes.extend(notices::after_replacement(&layout, &kept, left_out));
         notes.extend(self.note_on_later_writes(later, &kept));
@@ -175,14 +180,9 @@ impl Restore {
         let log = self.log.as_deref().map(|log| locate_wal(log, target));
         let log = log.transpose()?;
         let own = DataDir::of_database(path);
-        // The --wal-dir of a data directory that is restored to another path is still its WAL.
-        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
-        let shares_wal = own.as_ref().is_some_and(|own| is_own || !own.has_wal());
-        let dir = self
-            .wal
-            .dir
-            .clone()
-            .filter(|_| shares_wal && has_segments());
+        let dir = own
+            .as_ref()
+            .and_then(|own| self.wal_dir_of_source(own, target));
         let own = own.map(|own| own.with_wal_dir(dir.as_deref()));
         let is_log = |own: &DataDir, log: &DataDir| !own.has_wal() || same(own.wal(), log.wal());
         let wal = match (&own, &log) {
@@ -197,6 +197,7 @@ impl Restore {
             },
             // The old `member` is kept.
             overwrite_lost_commit: true,
+            depth: Depth::Skip,
             ..open::Options::default()
         };
         let access = if is_own {
@@ -216,8 +217,9 @@ impl Restore {
             .wal
             .and_then(|wal| notices::skipped_entries(wal.left_out));
         let mut source = Source {
-            len: snapshot_hash::is_snapshot(base)
-                .then(|| base.file_len() - snapshot_hash::LEN as u64),
+            len: len_without_hash(base),
+            checksum: None,
+            served: 0,
             is_alone: false,
             own: opened.member.as_ref().map(|member| member.id),
             notes: opened.note_on_copy().into_iter().chain(skipped).collect(),
@@ -227,6 +229,15 @@ impl Restore {
             self.replay(path, &mut source, log)?;
         }
         Ok(source)
+    }
+
+    /// Returns `--wal-dir` if that is the WAL of `own`, the data directory of the source. It still
+    /// is if a directory without a WAL of its own is restored to another path.
+    pub(super) fn wal_dir_of_source(&self, own: &DataDir, target: &DataDir) -> Option<PathBuf> {
+        let has_segments = || WalFiles::open(target.wal()).is_ok_and(|files| !files.is_empty());
+        let shares_wal = own.member() == target.member() || !own.has_wal();
+        let dir = self.wal.dir.clone();
+        dir.filter(|_| shares_wal && has_segments())
     }
 
     /// Replays the WAL of `log` on top of `source`: point-in-time recovery.
@@ -319,10 +330,10 @@ impl Restore {
         }
     }
 
-    fn bump(&self, replaced: &Replaced, revision: i64) -> Option<i64> {
+    fn bump(&self, replaced: &Replaced, revision: i64, served: i64) -> Option<i64> {
         match self.bump {
             Bump::Keep => None,
-            Bump::Automatic => Some(replaced.bump_after(revision)),
+            Bump::Automatic => Some(replaced.bump_after(revision, served)),
             Bump::By(by) => Some(by),
         }
     }
@@ -356,37 +367,18 @@ pub(super) fn same(one: &Path, other: &Path) -> bool {
         .is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
-/// Writes the new `member`, and exchanges it for the one whose database is `locked`.
-fn write(
-    source: &Source,
-    (layout, locked): (&Layout, Option<&DbFile>),
-    cluster: &NewCluster,
-    bump: Option<i64>,
-    progress: &Progress,
-) -> std::result::Result<Kept, CommitError> {
-    let new = NewMember::start(layout, &source.opened.file, 0, progress)?;
-    let disk = new.database();
-    if let Some(len) = source.len {
-        let cut = disk.set_len(len);
-        cut.map_err(|e| Error::io("cut the hash off the copy", e))?;
-    }
-    if let Some(by) = bump {
-        let base = state_of(disk)?;
-        let record = state::bump_record(&base, by);
-        let record =
-            record.map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
-        commit_to(disk, &base, record.edits())?;
-    }
-    let base = state_of(disk)?;
-    let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
-    new.finish(cluster, &meta, locked)
+/// Returns the size of a snapshot without the hash at its end; `None` for any other database.
+pub(super) fn len_without_hash(state: &Snapshot) -> Option<u64> {
+    snapshot_hash::is_snapshot(state).then(|| state.file_len() - snapshot_hash::LEN as u64)
 }
 
 fn notes_on_revision(
     restored: &Restored<'_>,
     replaced: &Replaced,
     cluster: &NewCluster,
+    bump: Bump,
 ) -> Vec<String> {
+    let is_automatic = bump == Bump::Automatic;
     let revision = restored.revision.saturating_add(restored.bump.unwrap_or(0));
     let mut notes = Vec::new();
     if restored.bump.is_some() {
@@ -399,7 +391,7 @@ fn notes_on_revision(
         Some(seen) if seen > revision => notes.push(format!(
             "the revision goes back from {seen} to {revision}: restart every client"
         )),
-        None if replaced.has_run && restored.bump == Some(state::BUMP) => notes.push(format!(
+        None if replaced.has_run && is_automatic => notes.push(format!(
             "the revision of the replaced database cannot be read. If clients saw revisions above \
              {revision}, run boltfs etcd restore with a greater --bump-revision"
         )),
@@ -431,28 +423,6 @@ fn damaged(path: &Path, why: &dyn std::fmt::Display) -> Failure {
         format!("{shown} is damaged: {why}"),
         format!("See where, and what can be saved: boltfs check {shown}"),
     )
-}
-
-fn failed(e: &CommitError) -> Failure {
-    match e {
-        CommitError::Unknown { why, .. } => Failure::new(
-            why.to_string(),
-            "The restore may not survive a power cut. Check the disk, and run the restore again \
-             before you start etcd.",
-        ),
-        CommitError::NotCommitted(why) => {
-            let room = match why {
-                Error::Io { source, .. } => room_for(source),
-                _ => None,
-            };
-            let next = format!(
-                "The data directory is unchanged. {}",
-                room.unwrap_or_default()
-            );
-            Failure::new(why.to_string(), next.trim_end())
-        }
-        e => Failure::new(e.to_string(), "The data directory is unchanged."),
-    }
 }
 
 /// Refuses a database with data that etcd or kube-apiserver cannot start from. A restore replaces

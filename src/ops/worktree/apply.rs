@@ -50,6 +50,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         .move_database(find_database(&exported, request)?);
     let mut source = exported.origin.source(request.wait);
     source.view.wal = request.wal.clone();
+    source.force = request.force;
     let store = source.open_to_edit(&request.destination)?;
     let exported = complete(exported, &store, writes, request.wait)?;
     let staged = exported.stage()?;

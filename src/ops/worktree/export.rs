@@ -35,17 +35,12 @@ use crate::view::visible::line;
 const PARTIAL: &str = ".boltfs-partial";
 
 /// Exports `buckets`, or the whole database if there are none, to `directory`. The files are
-/// read-only if `source` is. Returns the numbers of buckets and keys, and the signal handler that
-/// stays installed.
+/// read-only if `source` is.
 ///
 /// # Errors
 /// `directory` exists or cannot be written, the database cannot be read in full, or a signal
 /// interrupts the export.
-pub fn export_to(
-    source: &Source,
-    directory: &Path,
-    buckets: &[OsString],
-) -> Result<([u64; 2], Interrupt)> {
+pub fn export_to(source: &Source, directory: &Path, buckets: &[OsString]) -> Result<Exported> {
     if directory.symlink_metadata().is_ok() {
         return Err(Failure::new(
             format!(
@@ -55,7 +50,7 @@ pub fn export_to(
             "Move it away, or give another name.",
         ));
     }
-    let store = source.open_to_look()?;
+    let (store, is_inexact) = source.open_to_copy()?;
     let wanted = wanted(&store, buckets)?;
     let partial = side_file::path(directory, PARTIAL);
     // Up to here there is nothing to clean up, so signals keep their default action.
@@ -73,7 +68,12 @@ pub fn export_to(
         Ok(counts)
     });
     match done {
-        Ok(counts) => Ok((counts, interrupt)),
+        Ok([buckets, keys]) => Ok(Exported {
+            buckets,
+            keys,
+            is_inexact,
+            interrupt,
+        }),
         Err(failure) => {
             let left =
                 fs::remove_dir_all(&partial).map_or("Remove what is left", |()| "Nothing is left");
@@ -86,6 +86,18 @@ pub fn export_to(
             })
         }
     }
+}
+
+/// The result of an export.
+pub struct Exported {
+    /// The number of buckets.
+    pub buckets: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// The state is that of a damaged data directory, and may lack writes.
+    pub is_inexact: bool,
+    /// The listener for signals, which stays active until it is dropped.
+    pub interrupt: Interrupt,
 }
 
 /// The options of one export.

@@ -130,6 +130,7 @@ impl Origin {
             database: self.database.clone(),
             view: self.view.clone(),
             wait,
+            force: false,
         }
     }
 

@@ -57,7 +57,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
          writes them, in {}",
         export.directory.maybe_quote()
     ));
-    let (_, interrupt) = export_to(&request.source, &export.directory, &[])?;
+    let interrupt = export_to(&request.source, &export.directory, &[])?.interrupt;
     let cannot = |e| {
         Failure::new(
             format!("cannot run the command: {e}"),

@@ -60,8 +60,13 @@ fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
 #[test]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     let (site, source) = truncated(true, |_| {});
-    for command in ["etcd get d", "snapshot d copy.db", "etcd restore d new"] {
-        assert_contains(&site.exits(0, command), "discarded committed entries");
+    let commands = [
+        (0, "etcd get d"),
+        (1, "snapshot d copy.db"),
+        (1, "etcd restore d new"),
+    ];
+    for (status, command) in commands {
+        assert_contains(&site.exits(status, command), "discarded committed entries");
     }
     site.copy("d", "forced");
     assert_contains(&site.exits(1, "repair forced --force"), "discarded");

@@ -1,0 +1,156 @@
+//! The inputs of a recovery other than the directory's own files: etcd snapshots, and the data
+//! directories of other members.
+//!
+//! An acknowledged write is in the WALs of a quorum. So if the members whose WALs are whole are too
+//! many to leave a quorum without them, a state with all their requests has every such write.
+
+use std::path::PathBuf;
+
+use super::plan::Plan;
+use crate::bolt::{DbFile, Snapshot};
+use crate::etcd::meta::Cluster;
+use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::wal::entry::{EntryData, Metadata};
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
+
+/// A snapshot, or the recovered state of another member.
+pub struct Input {
+    /// The path, as given.
+    pub path: PathBuf,
+    /// The file of `state`.
+    pub file: DbFile,
+    /// The state.
+    pub state: Snapshot,
+    /// The member, if the input is a data directory.
+    pub member: Option<OtherMember>,
+}
+
+/// The data directory of another member.
+pub struct OtherMember {
+    /// The plan for that directory by itself.
+    pub plan: Plan,
+    /// The outline of its WAL.
+    pub log: RaftLog,
+}
+
+/// The position of an entry in a raft log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    index: u64,
+    term: u64,
+}
+
+/// The outline of a member's WAL.
+#[derive(Debug, Clone, Default)]
+pub struct RaftLog {
+    /// The member ID and the cluster ID; 0 if they are lost.
+    pub metadata: Metadata,
+    /// The first entry of each term in the last run.
+    terms: Vec<Position>,
+    /// The index of the last entry.
+    last: u64,
+    /// The last entry that can change the state.
+    last_request: Position,
+    /// The raft commit index.
+    committed: u64,
+    /// The WAL has every entry that the member has acknowledged to a leader.
+    has_end: bool,
+}
+
+impl RaftLog {
+    /// Outlines `wal`. `doubts` are those of the state that was recovered from its directory.
+    pub fn of(wal: &Wal<'_>, doubts: &[Unproved]) -> RaftLog {
+        let mut log = RaftLog {
+            metadata: wal.metadata,
+            // The commit index of a member that has received a snapshot covers no earlier entry.
+            committed: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
+            has_end: !doubts.iter().any(|doubt| {
+                use Unproved::{DiscardedEntries, LaterRecords, LaterRoot, LostWalEnd};
+                matches!(
+                    doubt,
+                    LostWalEnd { .. } | LaterRecords | LaterRoot { .. } | DiscardedEntries
+                )
+            }),
+            ..RaftLog::default()
+        };
+        for entry in wal.continuing(u64::MAX).after(0) {
+            let (index, term) = (entry.index, entry.term);
+            if log.terms.last().is_none_or(|last| last.term != term) {
+                log.terms.push(Position { index, term });
+            }
+            let is_empty = matches!(entry.content, EntryData::Request(data)
+                if Request::read(data) == Ok(Request::Nothing));
+            if !is_empty {
+                log.last_request = Position { index, term };
+            }
+            log.last = index;
+        }
+        log
+    }
+
+    fn term(&self, index: u64) -> Option<u64> {
+        let after = self.terms.partition_point(|start| start.index <= index);
+        let start = self.terms.get(after.checked_sub(1)?)?;
+        (index <= self.last).then_some(start.term)
+    }
+
+    /// Returns the highest index up to which this log and `other` have the same entries, or 0. By
+    /// raft's log matching property, one common index and term covers all earlier entries.
+    fn shared_with(&self, other: &RaftLog) -> u64 {
+        let starts = self.terms.iter().chain(&other.terms);
+        let ends = starts.map(|start| start.index.saturating_sub(1));
+        let is_shared = |&index: &u64| {
+            self.term(index)
+                .is_some_and(|t| other.term(index) == Some(t))
+        };
+        let ends = ends.chain([self.last, other.last]);
+        ends.filter(is_shared).max().unwrap_or(0)
+    }
+
+    /// Returns the highest index of this log that the `others` show to be committed: by their own
+    /// commit index, or because a quorum of the `voters` has the entry.
+    pub fn committed_by(&self, others: &[&RaftLog], voters: &[u64]) -> u64 {
+        let recorded = others.iter();
+        let recorded = recorded.map(|other| self.shared_with(other).min(other.committed));
+        let all = others.iter().copied().chain([self]);
+        let mut held = Vec::from_iter(voters.iter().map(|&voter| {
+            let mut logs = all.clone();
+            let log = logs.find(|log| log.metadata.member == voter);
+            log.map_or(0, |log| self.shared_with(log))
+        }));
+        held.sort_unstable_by(|one, other| other.cmp(one));
+        let by_quorum = held.get(voters.len() / 2).copied();
+        recorded.chain(by_quorum).max().unwrap_or(0)
+    }
+
+    /// Returns true if a state that has applied `source` up to `index` has every request of this
+    /// log that raft can have committed. An entry of an earlier term after `index` never was.
+    fn is_covered_by(&self, source: &RaftLog, index: u64) -> bool {
+        let last = self.last_request;
+        let is_stale = source.term(index).is_some_and(|term| last.term < term);
+        let is_applied =
+            last.index <= index && source.term(last.index).is_none_or(|term| last.term <= term);
+        is_applied || is_stale
+    }
+}
+
+/// Returns true if the `logs` prove that no member of `voters` has an acknowledged write beyond the
+/// state that has applied `source` up to `index`.
+pub fn has_every_write(logs: &[&RaftLog], source: &RaftLog, index: u64, voters: &[u64]) -> bool {
+    let is_compared = |voter: &&u64| {
+        let mut logs = logs.iter();
+        logs.any(|log| log.metadata.member == **voter && log.has_end)
+    };
+    let unseen = voters.iter().filter(|voter| !is_compared(voter)).count();
+    unseen <= voters.len() / 2
+        && logs.len() > 1
+        && logs.iter().all(|log| log.is_covered_by(source, index))
+}
+
+/// Returns the IDs of the voting members of `state`.
+pub fn voters(state: &Snapshot) -> Vec<u64> {
+    let members = Cluster::read(state).members.into_iter();
+    let voters = members.filter(|member| !member.is_learner);
+    voters.map(|member| member.id).collect()
+}

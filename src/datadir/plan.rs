@@ -1,0 +1,153 @@
+//! The plan for a damaged data directory: the state that can be recovered, everything that this
+//! state loses or leaves in doubt, and the reasons not to write it.
+//!
+//! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
+
+mod json;
+mod refusal;
+mod text;
+
+use std::path::PathBuf;
+
+pub use refusal::Refusal;
+
+use crate::etcd::audit::{Audit, Lack};
+use crate::etcd::rebuild::report::{Doubt, Report, Unproved};
+use crate::etcd::startup::Fault;
+use crate::etcd::wal::continuity::Mismatch;
+
+/// The origin of a recovered state. Except for the last two, the WAL is replayed on top.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// The database that etcd starts with.
+    Database,
+    /// A database that the leader has sent.
+    Received,
+    /// An empty database.
+    WalAlone,
+    /// The state of an input.
+    Backup(PathBuf),
+    /// The newest B+tree in the database, if only the way to its root is lost.
+    NewestTree,
+    /// The database, although it does not reflect the entries that it counts as applied.
+    ContradictedDatabase,
+    /// The records of all pages, joined with the WAL. The state has no history.
+    Pages,
+    /// The state of an input that is ahead of the directory.
+    Input(PathBuf),
+}
+
+/// The reason why the WAL was not replayed over an input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NotReplayed {
+    /// The WAL ends before the damaged database does.
+    WalEndsEarly,
+    /// The WAL is of another history.
+    Mismatch {
+        /// The proof.
+        mismatch: Mismatch,
+        /// The WAL begins with a restore.
+        is_restored: bool,
+    },
+    /// A later entry is missing, or cannot be replayed exactly.
+    Gap,
+}
+
+/// A revision that clients may have seen in another `member` of the same data directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServedRevision {
+    /// That `member`, which a repair or a restore has written or replaced.
+    pub member: PathBuf,
+    /// The revision of its database.
+    pub revision: i64,
+}
+
+/// The plan for one data directory.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// The faults of the directory, in the order in which etcd meets them.
+    pub faults: Vec<Fault>,
+    /// The database that etcd starts with is undamaged.
+    pub has_sound_database: bool,
+    /// The origin of the state.
+    pub source: Source,
+    /// The number of live keys.
+    pub keys: u64,
+    /// The revision, before it is raised.
+    pub revision: i64,
+    /// The raft index of the last entry that the state reflects.
+    pub index: u64,
+    /// The ID of the directory's member; 0 if it is lost.
+    pub member_id: u64,
+    /// The number of other voting members that have ever started.
+    pub other_members: usize,
+    /// The number of keys in the v2 store, which a new `member` lacks.
+    pub v2_keys: u64,
+    /// The doubts that the source leaves.
+    pub report: Report,
+    /// The losses that the inputs prove.
+    pub audit: Audit,
+    /// A revision above the state's that clients may have seen.
+    pub served: Option<ServedRevision>,
+    /// The highest revision that any input or clients are known to have had.
+    pub highest_revision: i64,
+    /// The paths of the inputs, by their position in the audit.
+    pub inputs: Vec<PathBuf>,
+    /// The inputs over which the WAL was not replayed.
+    pub not_replayed: Vec<(PathBuf, NotReplayed)>,
+    /// The reasons not to write the state, the gravest first.
+    pub refusals: Vec<Refusal>,
+}
+
+impl Plan {
+    /// Returns true if the state is provably the last one of the cluster.
+    pub fn is_exact(&self) -> bool {
+        self.served.is_none() && self.has_only(|_| false)
+    }
+
+    /// Returns true if the state is provably the last one of this member.
+    pub fn is_complete(&self) -> bool {
+        self.has_only(|doubt| matches!(doubt, Unproved::OtherMembers { .. }))
+    }
+
+    /// Returns true if the cluster provably had the state, and only later writes may be lost.
+    pub fn is_true_state(&self) -> bool {
+        self.has_only(|doubt| {
+            matches!(
+                doubt,
+                Unproved::OtherMembers { .. }
+                    | Unproved::Uncommitted { .. }
+                    | Unproved::LostWalEnd { .. }
+                    | Unproved::AfterSnapshot { .. }
+            )
+        })
+    }
+
+    /// Returns true if the audit is clean, and `is_allowed` accepts every doubt.
+    fn has_only(&self, is_allowed: fn(&Unproved) -> bool) -> bool {
+        let report = &self.report;
+        self.audit.is_clean()
+            && report.doubtful.is_empty()
+            && report.missing.is_empty()
+            && !report.has_lost_auth
+            && report.unproved.iter().all(is_allowed)
+    }
+
+    /// Returns the number of keys that were found, and are neither kept nor known to be deleted.
+    pub fn dropped_keys(&self) -> u64 {
+        let losses = &self.audit.losses;
+        let lost = losses.values().filter(|loss| loss.lack == Lack::Key);
+        let doubtful = self.report.doubtful.iter();
+        let left_out =
+            doubtful.filter(|(key, doubt)| *doubt == Doubt::LeftOut && !losses.contains_key(key));
+        (lost.count() + left_out.count()) as u64
+    }
+
+    /// Returns the flags that override the refusals, each after a space.
+    pub fn flags(&self) -> String {
+        let mut flags = Vec::from_iter(self.refusals.iter().filter_map(Refusal::flag));
+        flags.sort_unstable();
+        flags.dedup();
+        flags.into_iter().flat_map(|flag| [" ", flag]).collect()
+    }
+}

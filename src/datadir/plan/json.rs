@@ -1,0 +1,53 @@
+//! A plan as JSON, for `check --json`, `repair --json` and `salvage --report`.
+
+use serde_json::{Value, json};
+
+use super::{Plan, Source};
+use crate::etcd::audit::Lack;
+use crate::view::visible::key;
+
+impl Plan {
+    /// Returns the whole plan.
+    pub fn json(&self) -> Value {
+        let (source, input) = match &self.source {
+            Source::Database => ("database", None),
+            Source::Received => ("received_database", None),
+            Source::WalAlone => ("wal", None),
+            Source::Backup(path) => ("input_and_wal", Some(path)),
+            Source::NewestTree => ("newest_tree", None),
+            Source::ContradictedDatabase => ("contradicted_database", None),
+            Source::Pages => ("pages", None),
+            Source::Input(path) => ("input", Some(path)),
+        };
+        let losses = self.audit.losses.iter().map(|(name, loss)| {
+            let lacks = match loss.lack {
+                Lack::Key => "key",
+                Lack::Value => "value",
+                Lack::Deletion => "deletion",
+            };
+            json!({"key": key(name), "lacks": lacks, "why": self.why(loss)})
+        });
+        let missing = self.report.missing.iter();
+        let missing = missing.map(|(first, last)| json!({"first": first, "last": last}));
+        let doubtful = self.report.doubtful.iter();
+        let doubtful =
+            doubtful.map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
+        let refusals = self.refusals.iter();
+        let refusals = refusals.map(|one| json!({"reason": one.name(), "flag": one.flag()}));
+        json!({
+            "is_exact": self.is_exact(),
+            "faults": Vec::from_iter(self.faults.iter().map(|fault| &fault.cause)),
+            "source": source,
+            "input": input.map(|path| path.to_string_lossy()),
+            "keys": self.keys,
+            "revision": self.revision,
+            "raft_index": self.index,
+            "losses": Vec::from_iter(losses),
+            "missing_revisions": Vec::from_iter(missing),
+            "doubtful_keys": Vec::from_iter(doubtful),
+            "only_in_inputs": Vec::from_iter(self.offered_keys().into_iter().map(key)),
+            "doubts": self.doubts(),
+            "refusals": Vec::from_iter(refusals),
+        })
+    }
+}

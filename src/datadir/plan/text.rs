@@ -1,0 +1,150 @@
+//! A plan as text.
+
+use os_display::Quotable;
+
+use super::{NotReplayed, Plan, Source};
+use crate::etcd::audit::{Lack, Loss, Witness};
+use crate::view::plural;
+use crate::view::visible::key;
+
+const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command \
+    with --data-dir NEW, and give --from NEW/member/snap/db.";
+
+impl Plan {
+    /// Describes the source, to complete "from …".
+    pub fn describe_source(&self) -> String {
+        let wal = format!("the WAL up to raft index {}", self.index);
+        match &self.source {
+            Source::Database => format!("the database and {wal}"),
+            Source::Received => format!("the database that the leader had sent, and {wal}"),
+            Source::WalAlone => format!("the WAL alone, up to raft index {}", self.index),
+            Source::Backup(path) => format!("{} and {wal}", path.maybe_quote()),
+            Source::NewestTree => format!("the newest B+tree in the database, and {wal}"),
+            Source::ContradictedDatabase => format!("the database as it is, and {wal}"),
+            Source::Pages if self.report.lacks_database => {
+                "the readable entries of the WAL, without a database".to_owned()
+            }
+            Source::Pages => "the records on all pages of the database, joined with the WAL".into(),
+            Source::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
+        }
+    }
+
+    /// Describes the state, its losses and its doubts, with at most `max_keys` keys in each list.
+    pub fn describe(&self, max_keys: usize) -> Vec<String> {
+        let report = &self.report;
+        let mut lines = vec![format!(
+            "The state has {} at revision {}, and comes from {}.",
+            plural::count(self.keys, "key"),
+            self.revision,
+            self.describe_source()
+        )];
+        if self.source == Source::Pages {
+            lines.push(format!(
+                "{} from the WAL and {} from pages. Older revisions are not kept.",
+                plural::count(report.from_wal, "key"),
+                report.from_pages
+            ));
+        }
+        let mut omitted = 0;
+        let mut list = |items: &mut dyn ExactSizeIterator<Item = String>| {
+            omitted += items.len().saturating_sub(max_keys);
+            lines.extend(items.take(max_keys));
+        };
+        let losses = self.audit.losses.iter();
+        list(&mut losses.map(|(name, loss)| format!("lost: {}: {}", key(name), self.why(loss))));
+        list(&mut report.missing.iter().map(|(first, last)| {
+            format!(
+                "missing: revisions {first} to {last}: a key last written there is lost or has an \
+                 older value, and a key deleted there may be back"
+            )
+        }));
+        let doubtful = report.doubtful.iter();
+        list(&mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", key(name))));
+        let offered = self.offered_keys().into_iter();
+        list(&mut offered.map(|name| format!("only in the snapshot: {}", key(name))));
+        if omitted > 0 {
+            lines.push(format!(
+                "… and {omitted} more, which `boltfs repair --dry-run` lists"
+            ));
+        }
+        let doubts = self.doubts().into_iter();
+        lines.extend(doubts.map(|doubt| format!("not proved: {doubt}")));
+        lines.extend(self.notes_on_inputs());
+        lines
+    }
+
+    /// Returns the keys of the inputs that may fill the gaps of an incomplete state.
+    pub fn offered_keys(&self) -> Vec<&[u8]> {
+        let keys = self.audit.maybe_deleted.iter();
+        let keys = keys.filter(|_| !self.is_true_state());
+        keys.map(Vec::as_slice).collect()
+    }
+
+    /// Describes the doubts and losses that concern no single key.
+    pub(super) fn doubts(&self) -> Vec<String> {
+        let mut doubts = Vec::from_iter(self.report.unproved.iter().map(ToString::to_string));
+        if self.report.has_lost_auth || self.audit.lacks_users {
+            let doubt = "authentication may have been enabled, and its users and roles are lost";
+            doubts.push(doubt.to_owned());
+        }
+        if self.audit.renumbered > 0 {
+            let records = plural::count(self.audit.renumbered, "record");
+            doubts.push(format!("the revisions or versions of {records} differ"));
+        }
+        doubts.extend(self.audit.later_revision.map(|(witness, revision)| {
+            let witness = self.name_of(witness);
+            format!("{witness} has the later revision {revision}")
+        }));
+        doubts.extend(self.served.iter().map(|served| {
+            format!(
+                "clients may have seen the later revision {} of {}",
+                served.revision,
+                served.member.maybe_quote()
+            )
+        }));
+        doubts
+    }
+
+    /// Says why inputs were of no use, unless the state needs none.
+    pub(super) fn notes_on_inputs(&self) -> impl Iterator<Item = String> {
+        let is_needed = !self.is_complete() && !matches!(self.source, Source::Input(_));
+        let unused = self.not_replayed.iter().filter(move |_| is_needed);
+        unused.map(|(path, reason)| {
+            let why = match *reason {
+                NotReplayed::WalEndsEarly => {
+                    "the WAL ends before the damaged database does.".to_owned()
+                }
+                NotReplayed::Mismatch {
+                    mismatch,
+                    is_restored,
+                } => format!("{mismatch}.{}", if is_restored { RESTORED } else { "" }),
+                NotReplayed::Gap => {
+                    "a later WAL entry is missing, or cannot be replayed exactly.".to_owned()
+                }
+            };
+            let path = path.maybe_quote();
+            format!("The snapshot was not replayed with the WAL ({path}): {why}")
+        })
+    }
+
+    pub(super) fn why(&self, loss: &Loss) -> String {
+        let witness = self.name_of(loss.witness);
+        match loss.lack {
+            Lack::Key => format!("{witness} has this key, and no known request deletes it"),
+            Lack::Value => format!("{witness} has another value"),
+            Lack::Deletion => format!("the key is kept, but {witness} shows it as deleted"),
+        }
+    }
+
+    fn name_of(&self, witness: Witness) -> String {
+        match witness {
+            Witness::Tree => "the database".to_owned(),
+            Witness::Pages => "a page of the database".to_owned(),
+            Witness::Wal => "the WAL".to_owned(),
+            Witness::Other(at) => {
+                let path = self.inputs.get(at);
+                path.map_or(String::new(), |path| path.maybe_quote().to_string())
+            }
+        }
+    }
+}

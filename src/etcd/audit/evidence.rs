@@ -1,0 +1,273 @@
+//! Compares a state with all inputs of a recovery.
+//!
+//! A witness shows that a key had some record at some revision. In the witness's own history, a
+//! later state has that record, or a later one, or the key was deleted in between. A deletion
+//! leaves a tombstone until the next compaction, and a request until the WAL is purged. So a
+//! missing key is lost unless one of the two is found, or both can be gone.
+
+use std::collections::HashMap;
+
+use super::history::lacks_users;
+use super::pages::{Newest, Pages};
+use super::requests::{Requests, certain_puts};
+use super::{Audit, Lack, LiveKeys, Loss, Witness};
+use crate::bolt::{Map, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::mvcc::record::{KeyValue, Record};
+use crate::etcd::wal::apply::auth::Auth;
+use crate::etcd::wal::read::Wal;
+
+/// An etcd snapshot, or the state of another member.
+#[derive(Clone, Copy)]
+pub struct OtherState<'a> {
+    /// The database.
+    pub database: &'a Snapshot,
+    /// The cluster had exactly these keys at the database's revision.
+    pub is_true: bool,
+    /// The WAL provably has every request since this state.
+    pub is_continued: bool,
+}
+
+/// The content of all inputs.
+pub struct Evidence<'a> {
+    wal: Wal<'a>,
+    pages: Pages<'a>,
+    requests: Requests<'a>,
+    others: Vec<(OtherState<'a>, LiveKeys<'a>)>,
+    /// The revision of the newest tombstone of each key in the other states.
+    tombstones: HashMap<&'a [u8], i64>,
+    /// The highest compact revision that any input shows. No later tombstone was erased.
+    compacted: i64,
+}
+
+/// A live key of a witness.
+#[derive(Clone, Copy)]
+struct Seen<'a> {
+    kv: KeyValue<'a>,
+    /// The last revision at which the key is known to have had this record.
+    until: i64,
+    witness: Witness,
+    /// The WAL has every request since then.
+    is_continued: bool,
+}
+
+impl<'a> Evidence<'a> {
+    /// Reads the bytes of `database` and of the `received` databases, `wal`, and the `others`.
+    pub fn read(
+        database: &'a Map,
+        received: &[&'a Map],
+        wal: &Wal<'a>,
+        others: &[OtherState<'a>],
+    ) -> Evidence<'a> {
+        let (pages, requests) = (Pages::read(database, received), Requests::read(wal));
+        let mut compacted = pages.compacted.max(requests.compacted);
+        let mut tombstones = HashMap::new();
+        for other in others {
+            compacted = compacted.max(Compaction::read(other.database).revision());
+            let records = bucket(other.database, KEY_BUCKET).ok().flatten();
+            let elements = records.iter().flat_map(|records| records.iter().flatten());
+            let records = elements.filter_map(|element| Record::read(&element).ok());
+            for Record { key, kv } in records.filter(|record| record.key.is_tombstone) {
+                let newest = tombstones.entry(kv.key).or_insert(0);
+                *newest = key.revision.main.max(*newest);
+            }
+        }
+        let read =
+            |other: &OtherState<'a>| (*other, LiveKeys::read(other.database).unwrap_or_default());
+        Evidence {
+            wal: wal.continuing(u64::MAX),
+            others: others.iter().map(read).collect(),
+            pages,
+            requests,
+            tombstones,
+            compacted,
+        }
+    }
+
+    /// Returns the highest revision that a page or another state has.
+    pub fn revision(&self) -> i64 {
+        self.revisions().map(|(_, at)| at).max().unwrap_or(0)
+    }
+
+    fn revisions(&self) -> impl Iterator<Item = (Witness, i64)> {
+        let others = self.others.iter().enumerate();
+        let others = others.map(|(at, (_, live))| (Witness::Other(at), live.revision));
+        others.chain([(Witness::Pages, self.pages.revision)])
+    }
+
+    /// Audits the state with the keys `live`. `database` has its other buckets.
+    pub fn audit(&self, live: &LiveKeys<'_>, database: &Snapshot) -> Audit {
+        let cluster = Cluster::read(database);
+        let applied = cluster.consistent_index.unwrap_or(0);
+        let later = self.revisions().filter(|&(_, at)| at > live.revision);
+        let is_confirmed = |kv: &&KeyValue<'_>| {
+            let on_page = self.pages.newest.get(kv.key);
+            on_page.is_some_and(|newest| newest.has_value(kv.value))
+                || self.requests.puts(kv.key, kv.value)
+        };
+        let mut comparison = Comparison {
+            evidence: self,
+            live,
+            has_all_requests: self.has_all_requests(live, applied),
+            audit: Audit {
+                later_revision: later.max_by_key(|&(_, at)| at),
+                lacks_users: lacks_users(database, applied, &self.wal),
+                confirmed: live.keys.values().filter(is_confirmed).count() as u64,
+                ..Audit::default()
+            },
+        };
+        comparison.with_pages();
+        // Of a state that is ahead of the WAL, the last writes are unknown.
+        let reaches_state = self.wal.range().is_some_and(|(_, last)| applied <= last);
+        if reaches_state && cluster.alarms.is_empty() {
+            let last = applied.max(self.wal.hard_state.commit);
+            comparison.with_wal(certain_puts(&self.wal, last, &Auth::read(database)));
+        }
+        for (at, (other, keys)) in self.others.iter().enumerate() {
+            comparison.with_other(Witness::Other(at), other, keys);
+        }
+        comparison.audit
+    }
+
+    /// Returns true if the WAL can be the whole history of the state with the keys `live`, whose
+    /// last entry is `applied`. etcd also starts a WAL at entry 1 beside an existing database.
+    fn has_all_requests(&self, live: &LiveKeys<'_>, applied: u64) -> bool {
+        let is_whole = |(first, last)| first == 1 && applied <= last;
+        self.wal.begins_with_cluster()
+            && self.wal.range().is_some_and(is_whole)
+            && live.revision <= self.requests.writes.saturating_add(1)
+    }
+}
+
+/// One audit in progress.
+struct Comparison<'c, 'a> {
+    evidence: &'c Evidence<'a>,
+    live: &'c LiveKeys<'c>,
+    has_all_requests: bool,
+    audit: Audit,
+}
+
+impl Comparison<'_, '_> {
+    fn lose(&mut self, key: &[u8], lack: Lack, witness: Witness) {
+        let loss = self.audit.losses.entry(key.to_vec());
+        loss.or_insert(Loss { lack, witness });
+    }
+
+    fn with_pages(&mut self) {
+        let pages = &self.evidence.pages;
+        let (mut in_tree, mut dropped) = (0_u64, 0);
+        for (&key, newest) in &pages.newest {
+            let revision = newest.record.key.revision.main;
+            let (witness, until) = if newest.is_in_tree {
+                (Witness::Tree, pages.tree_revision)
+            } else {
+                (Witness::Pages, revision)
+            };
+            let own = self.live.keys.get(key);
+            if newest.record.key.is_tombstone {
+                if own.is_some_and(|own| own.mod_revision < revision) {
+                    self.lose(key, Lack::Deletion, witness);
+                }
+                continue;
+            }
+            if !self.is_outvoted(newest, own) {
+                self.with_key(Seen {
+                    kv: newest.record.kv,
+                    until,
+                    witness,
+                    is_continued: false,
+                });
+            }
+            if newest.is_in_tree {
+                in_tree += 1;
+                dropped += u64::from(own.is_none() && self.audit.losses.contains_key(key));
+            }
+        }
+        self.audit.drops_most_of_tree = dropped > in_tree / 2;
+    }
+
+    /// Returns true if better evidence agrees with `own`, the state's record of a key, and shows
+    /// that the page is damaged or stale: another copy of the record, or a true state.
+    fn is_outvoted(&self, newest: &Newest<'_>, own: Option<&KeyValue<'_>>) -> bool {
+        let kv = newest.record.kv;
+        let revisions = kv.mod_revision..=self.live.revision;
+        let mut others = self.evidence.others.iter();
+        let is_copy = |own: &KeyValue<'_>| {
+            own.mod_revision == kv.mod_revision && newest.other_values.contains(&own.value)
+        };
+        own.is_some_and(is_copy)
+            || others.any(|(other, live)| {
+                other.is_true && revisions.contains(&live.revision) && live.keys.get(kv.key) == own
+            })
+    }
+
+    fn with_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
+        for (key, value) in certain {
+            match self.live.keys.get(key) {
+                Some(own) if own.value != value => self.lose(key, Lack::Value, Witness::Wal),
+                None if !self.evidence.requests.deletes(key, 0) => {
+                    self.lose(key, Lack::Key, Witness::Wal);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn with_other(&mut self, witness: Witness, other: &OtherState<'_>, keys: &LiveKeys<'_>) {
+        for &kv in keys.keys.values() {
+            self.with_key(Seen {
+                kv,
+                until: keys.revision,
+                witness,
+                is_continued: other.is_continued,
+            });
+        }
+        let own = self.live.keys.values().filter(|_| other.is_true);
+        for own in own.filter(|own| own.create_revision <= keys.revision) {
+            if !keys.keys.contains_key(own.key) {
+                self.lose(own.key, Lack::Deletion, witness);
+            }
+        }
+    }
+
+    /// Compares one live key of a witness with the state.
+    fn with_key(&mut self, seen: Seen<'_>) {
+        let Seen { kv, witness, .. } = seen;
+        let Some(own) = self.live.keys.get(kv.key) else {
+            return self.with_absent_key(seen);
+        };
+        let is_intact = |kv: &KeyValue<'_>| self.evidence.requests.puts(kv.key, kv.value);
+        if own.mod_revision > kv.mod_revision {
+            // Unless the key was deleted in between, each put has raised its version.
+            let is_same_key = own.create_revision <= kv.mod_revision;
+            let follows = own.create_revision == kv.create_revision && own.version > kv.version;
+            self.audit.renumbered += u64::from(is_same_key && !follows);
+        } else if own.value == kv.value {
+            self.audit.renumbered += u64::from(*own != kv);
+        } else if own.mod_revision < kv.mod_revision || !is_intact(own) {
+            self.lose(kv.key, Lack::Value, witness);
+        }
+    }
+
+    fn with_absent_key(&mut self, seen: Seen<'_>) {
+        let (evidence, kv) = (self.evidence, seen.kv);
+        let on_page = evidence.pages.newest.get(kv.key).map(|new| new.record.key);
+        let on_page = on_page.filter(|key| key.is_tombstone);
+        let on_page = on_page.map(|key| key.revision.main);
+        let mut tombstones = evidence.tombstones.get(kv.key).copied().into_iter();
+        let is_since = |at: i64| kv.mod_revision < at && at <= self.live.revision;
+        let is_deleted = on_page.is_some_and(is_since)
+            || tombstones.any(is_since)
+            || kv.mod_revision < self.live.revision && evidence.requests.deletes(kv.key, kv.lease);
+        if is_deleted {
+            return;
+        }
+        let may_be_erased = seen.until < evidence.compacted.min(self.live.revision);
+        if !may_be_erased || self.has_all_requests || seen.is_continued {
+            self.lose(kv.key, Lack::Key, seen.witness);
+        } else if matches!(seen.witness, Witness::Other(_)) {
+            self.audit.maybe_deleted.insert(kv.key.to_vec());
+        }
+    }
+}

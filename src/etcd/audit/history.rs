@@ -1,0 +1,120 @@
+//! Finds a database that is well-formed, but is not the one to which the WAL was applied.
+//!
+//! Raft indexes start anew in each restored cluster, and etcd derives its IDs from names and URLs.
+//! So a database that was copied from elsewhere can fit a WAL by index and by ID.
+
+use std::collections::HashSet;
+
+use super::requests::{Write, request};
+use crate::bolt::Snapshot;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::mvcc::append::last_revision;
+use crate::etcd::mvcc::record::{Record, Revision};
+use crate::etcd::wal::apply::auth::Auth;
+use crate::etcd::wal::apply::permissions::Caller;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
+
+/// The number of revisions at the end of a database that are compared with the WAL.
+const NEWEST_REVISIONS: i64 = 64;
+/// The number of different puts whose repetition is not taken for chance.
+const REPEATED_PUTS: usize = 3;
+
+/// The proof that a database does not belong to a WAL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Foreign {
+    /// Clients have logged in, and the database has never had a user.
+    #[error(
+        "The database is from another cluster: the WAL has requests of users, and the database \
+         has no user, so authentication would be off."
+    )]
+    LacksUsers,
+    /// The database was restored from a snapshot that is newer than the start of the WAL.
+    #[error(
+        "The database already has the writes of the WAL, but its consistent_index is {applied}, \
+         as after a restore, so they would be applied twice."
+    )]
+    HasLaterWrites {
+        /// The `consistent_index`.
+        applied: u64,
+    },
+}
+
+/// Compares `database`, whose `consistent_index` is `applied`, with `wal`.
+pub fn foreign(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> Option<Foreign> {
+    if lacks_users(database, applied, wal) {
+        return Some(Foreign::LacksUsers);
+    }
+    has_later_writes(database, applied, wal).then_some(Foreign::HasLaterWrites { applied })
+}
+
+/// Returns true if `database` has never had a user, and `wal` has a request of a user who cannot
+/// have been added after the entry `applied`.
+pub(super) fn lacks_users(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
+    if !Auth::read(database).is_unused() {
+        return false;
+    }
+    let requests = wal.all_entries();
+    let requests = requests.filter_map(|entry| Some((entry.index, request(entry)?)));
+    requests
+        .take_while(|(index, (_, one))| *index <= applied || !matches!(one, Request::Auth(_)))
+        .any(|(_, (data, _))| Caller::read(data).suggests_auth())
+}
+
+/// Returns true if `database` has applied no write of `wal`, although that begins with the cluster
+/// or with its restore, and its newest values are those that later entries put.
+fn has_later_writes(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
+    let mut writes = wal.all_entries().filter_map(Write::of).peekable();
+    let has_start = wal.begins_with_cluster() || wal.is_restored();
+    if !has_start || writes.peek().is_none_or(|first| first.index <= applied) {
+        return false;
+    }
+    let records = newest_records(database).into_iter();
+    let puts = records.filter(|record| !record.key.is_tombstone && !record.kv.key.is_empty());
+    let mut newest = HashSet::new();
+    for record in puts.rev() {
+        if newest.len() < REPEATED_PUTS {
+            newest.insert((record.kv.key, record.kv.value));
+        }
+    }
+    if newest.len() < REPEATED_PUTS {
+        return false;
+    }
+    for put in writes.flat_map(|write| write.puts) {
+        newest.remove(&(put.key, put.value));
+    }
+    newest.is_empty()
+}
+
+/// Returns true if the newest record of `database` can be that of one of the last writes up to the
+/// entry `applied`. This reads few pages, and the pages that a power cut leaves stale are usually
+/// among them. A healthy database can fail the test, after many requests without effect.
+pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
+    const ENTRIES: u64 = 1000;
+    let indexes = (applied.saturating_sub(ENTRIES)..=applied).rev();
+    let mut writes = indexes.filter_map(|index| Write::of(wal.entry(index)?));
+    match newest_records(database).last() {
+        // A database that a restore has written is older than all writes of its WAL.
+        Some(_) if writes.clone().next().is_none() => true,
+        Some(newest) if newest.key.is_tombstone => writes.any(|write| write.can_delete()),
+        Some(Record { kv, .. }) => {
+            let mut puts = writes
+                .take(NEWEST_REVISIONS as usize)
+                .flat_map(|one| one.puts);
+            puts.any(|put| put.key == kv.key && (put.ignore_value || put.value == kv.value))
+        }
+        None => false,
+    }
+}
+
+fn newest_records(database: &Snapshot) -> Vec<Record<'_>> {
+    let (Ok(last), Ok(Some(records))) = (last_revision(database), bucket(database, KEY_BUCKET))
+    else {
+        return Vec::new();
+    };
+    let from = Revision::first_of(last.saturating_sub(NEWEST_REVISIONS).max(0)).to_bytes();
+    let elements = records.iter_from(&from).flatten();
+    elements
+        .filter_map(|element| Record::read(&element).ok())
+        .collect()
+}

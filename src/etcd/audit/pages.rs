@@ -1,0 +1,137 @@
+//! The newest MVCC record of each key, on any page of some database files.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use crate::bolt::raw::RawFile;
+use crate::bolt::{Element, Map, OpenOptions, Snapshot};
+use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
+use crate::etcd::meta::{Compaction, SCHEDULED};
+use crate::etcd::mvcc::record::{KEY_LEN, Record, Revision};
+
+/// The newest record of a key.
+pub struct Newest<'a> {
+    pub record: Record<'a>,
+    /// The differing values of other copies of the record. All but one of the copies are damaged.
+    pub other_values: Vec<&'a [u8]>,
+    /// The B+tree of the database has the record.
+    pub is_in_tree: bool,
+}
+
+/// The records of all pages, used or free.
+#[derive(Default)]
+pub struct Pages<'a> {
+    pub newest: HashMap<&'a [u8], Newest<'a>>,
+    /// The highest revision of a record.
+    pub revision: i64,
+    /// The revision of the B+tree, as far as the tree is readable.
+    pub tree_revision: i64,
+    /// The highest compact revision in any version of bucket `meta`.
+    pub compacted: i64,
+}
+
+/// The most values that are kept of the copies of one record.
+const MAX_VALUES: usize = 8;
+
+impl<'a> Pages<'a> {
+    /// Reads every page of `database` and of the `received` databases.
+    pub fn read(database: &'a Map, received: &[&'a Map]) -> Pages<'a> {
+        let mut pages = Pages::default();
+        for map in received.iter().chain([&database]) {
+            let file = RawFile::new(map);
+            let leaves = (0..file.pages()).filter_map(|pgid| file.page(pgid));
+            for leaf in leaves.filter(|page| page.is_leaf()) {
+                for element in (0..leaf.count()).map_while(|index| leaf.leaf(index).ok()) {
+                    pages.add_element(&file, &element);
+                }
+            }
+        }
+        let options = OpenOptions {
+            meta: None,
+            allow_truncated: true,
+        };
+        if let Ok(tree) = Snapshot::open(database.clone(), options) {
+            pages.mark_tree(&tree);
+        }
+        pages
+    }
+
+    fn add_element(&mut self, file: &RawFile<'a>, element: &Element<'a>) {
+        if let Some(record) = intact_record(element) {
+            return self.add(record);
+        }
+        if !element.is_bucket() || ![KEY_BUCKET, META_BUCKET].contains(&element.key) {
+            return;
+        }
+        // A small bucket is inline, and has no page of its own. The first leaf covers that case.
+        file.walk_bucket(element, &mut |part| {
+            let leaves = part.leaf.iter();
+            for inner in leaves.flat_map(|leaf| (0..leaf.count()).map_while(|i| leaf.leaf(i).ok()))
+            {
+                if let Some(record) = intact_record(&inner) {
+                    self.add(record);
+                } else if inner.key == SCHEDULED {
+                    let revision = inner.value.get(..KEY_LEN).map(Revision::from_bytes);
+                    let revision = revision.and_then(Result::ok).map_or(0, |at| at.main);
+                    self.compacted = self.compacted.max(revision);
+                }
+            }
+            false
+        });
+    }
+
+    fn add(&mut self, record: Record<'a>) {
+        self.revision = self.revision.max(record.key.revision.main);
+        // An empty key is the placeholder of a revision bump.
+        if record.kv.key.is_empty() {
+            return;
+        }
+        let new = Newest {
+            record,
+            other_values: Vec::new(),
+            is_in_tree: false,
+        };
+        let known = match self.newest.entry(record.kv.key) {
+            Entry::Vacant(place) => place.insert(new),
+            Entry::Occupied(place) if place.get().record.key < record.key => {
+                *place.into_mut() = new;
+                return;
+            }
+            Entry::Occupied(place) => place.into_mut(),
+        };
+        let is_copy = known.record.key == record.key && known.other_values.len() < MAX_VALUES;
+        if is_copy && !known.has_value(record.kv.value) {
+            known.other_values.push(record.kv.value);
+        }
+    }
+
+    fn mark_tree(&mut self, tree: &Snapshot) {
+        self.tree_revision = Compaction::read(tree).revision();
+        let Ok(Some(records)) = bucket(tree, KEY_BUCKET) else {
+            return;
+        };
+        for element in records.iter().flatten() {
+            let Some(record) = intact_record(&element) else {
+                continue;
+            };
+            self.tree_revision = self.tree_revision.max(record.key.revision.main);
+            if let Some(newest) = self.newest.get_mut(record.kv.key) {
+                newest.is_in_tree |= newest.record.key == record.key;
+            }
+        }
+    }
+}
+
+impl Newest<'_> {
+    /// Returns true if a copy of the record has `value`.
+    pub fn has_value(&self, value: &[u8]) -> bool {
+        self.record.kv.value == value || self.other_values.contains(&value)
+    }
+}
+
+/// Parses an MVCC record. A put has its revision twice, so a flipped bit there shows.
+fn intact_record<'a>(element: &Element<'a>) -> Option<Record<'a>> {
+    let record = Record::read(element).ok()?;
+    let is_put = !record.key.is_tombstone && !record.kv.key.is_empty();
+    (!is_put || record.key.revision.main == record.kv.mod_revision).then_some(record)
+}

@@ -1,0 +1,164 @@
+//! The puts and deletions that a WAL requests, whatever their outcome was.
+
+use std::collections::{HashMap, HashSet};
+
+use crate::etcd::wal::apply::auth::Auth;
+use crate::etcd::wal::entry::{EntryData, RaftEntry};
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::{KeyRange, Operation, Put, Request};
+
+/// A request that can create a revision.
+pub struct Write<'a> {
+    /// The raft index.
+    pub index: u64,
+    /// The puts of all branches.
+    pub puts: Vec<Put<'a>>,
+    /// The deletions of all branches.
+    deletions: Vec<KeyRange<'a>>,
+    /// The lease that is revoked.
+    revoked: Option<i64>,
+}
+
+impl<'a> Write<'a> {
+    /// Returns `None` for an entry that certainly creates no revision.
+    pub fn of(entry: RaftEntry<'a>) -> Option<Write<'a>> {
+        Write::of_request(entry.index, &request(entry)?.1)
+    }
+
+    /// Returns true if the request can delete a key.
+    pub fn can_delete(&self) -> bool {
+        !self.deletions.is_empty() || self.revoked.is_some()
+    }
+
+    fn of_request(index: u64, request: &Request<'a>) -> Option<Write<'a>> {
+        let mut write = Write {
+            index,
+            puts: Vec::new(),
+            deletions: Vec::new(),
+            revoked: None,
+        };
+        match request {
+            Request::Put(put) => write.puts.push(*put),
+            Request::Delete(range) => write.deletions.push(*range),
+            Request::Revoke(lease) => write.revoked = Some(*lease),
+            Request::Transaction(txn) => txn.visit(&mut |operation| match operation {
+                Operation::Put(put) => write.puts.push(*put),
+                Operation::Delete(range) => write.deletions.push(*range),
+                _ => {}
+            }),
+            _ => return None,
+        }
+        let is_read = write.puts.is_empty() && write.deletions.is_empty();
+        (!is_read || write.revoked.is_some()).then_some(write)
+    }
+}
+
+/// Returns the data of an entry, and the request in it.
+pub fn request(entry: RaftEntry<'_>) -> Option<(&[u8], Request<'_>)> {
+    match entry.content {
+        EntryData::Request(data) => Some((data, Request::read(data).ok()?)),
+        EntryData::ConfChange(_) => None,
+    }
+}
+
+/// The writes of all readable entries of a WAL.
+#[derive(Default)]
+pub struct Requests<'a> {
+    /// The number of requests that can create a revision.
+    pub writes: i64,
+    /// The highest revision of a compaction request.
+    pub compacted: i64,
+    puts: HashSet<(&'a [u8], &'a [u8])>,
+    deleted: HashSet<&'a [u8]>,
+    /// The deleted ranges, sorted by start. Each has the highest end so far; `None` is unbounded.
+    ranges: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    revoked: HashSet<i64>,
+}
+
+impl<'a> Requests<'a> {
+    /// Reads all runs of `wal`.
+    pub fn read(wal: &Wal<'a>) -> Requests<'a> {
+        let (mut all, mut leased) = (Requests::default(), Vec::new());
+        for entry in wal.all_entries() {
+            let Some((_, request)) = request(entry) else {
+                continue;
+            };
+            if let Request::Compact(revision) = request {
+                all.compacted = all.compacted.max(revision);
+            }
+            let Some(write) = Write::of_request(entry.index, &request) else {
+                continue;
+            };
+            all.writes += 1;
+            all.revoked.extend(write.revoked);
+            for put in write.puts {
+                all.puts.insert((put.key, put.value));
+                leased.extend((put.lease != 0).then_some((put.key, put.lease)));
+            }
+            for KeyRange { key, end } in write.deletions {
+                match end {
+                    [] => all.deleted.extend([key]),
+                    [0] => all.ranges.push((key, None)),
+                    end => all.ranges.push((key, Some(end))),
+                }
+            }
+        }
+        leased.retain(|(_, lease)| all.revoked.contains(lease));
+        all.deleted.extend(leased.into_iter().map(|(key, _)| key));
+        all.ranges.sort_unstable();
+        let mut highest = Some(&[][..]);
+        for (_, end) in &mut all.ranges {
+            highest = highest.zip(*end).map(|(one, other)| one.max(other));
+            *end = highest;
+        }
+        all
+    }
+
+    /// Returns true if a request puts this value. The WAL has checksums, so the value is intact.
+    pub fn puts(&self, key: &[u8], value: &[u8]) -> bool {
+        self.puts.contains(&(key, value))
+    }
+
+    /// Returns true if a request can have deleted `key`, which was attached to `lease`.
+    pub fn deletes(&self, key: &[u8], lease: i64) -> bool {
+        let after = self.ranges.partition_point(|(start, _)| *start <= key);
+        let range = after.checked_sub(1).and_then(|last| self.ranges.get(last));
+        self.deleted.contains(key)
+            || lease != 0 && self.revoked.contains(&lease)
+            || range.is_some_and(|(_, end)| end.is_none_or(|end| key < end))
+    }
+}
+
+/// Returns the keys whose last put, up to the entry `last`, has certainly succeeded, with its value.
+/// `auth` has the users after that entry, and no alarm is active then.
+pub fn certain_puts<'a>(wal: &Wal<'a>, last: u64, auth: &Auth) -> HashMap<&'a [u8], &'a [u8]> {
+    let mut certain = HashMap::new();
+    // Entries before a snapshot from the leader may never have been committed.
+    let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
+    for entry in wal
+        .after(superseded)
+        .take_while(|entry| entry.index <= last)
+    {
+        match request(entry) {
+            Some((data, Request::Put(put))) if cannot_fail(&put) && auth.permits_request(data) => {
+                certain.insert(put.key, put.value);
+            }
+            // Before a change of alarms or permissions, etcd may have refused any request.
+            Some((_, Request::Alarm { .. } | Request::Auth(_) | Request::Other(_))) => {
+                certain = HashMap::new();
+            }
+            Some((_, request)) => {
+                let write = Write::of_request(entry.index, &request);
+                for put in write.iter().flat_map(|write| &write.puts) {
+                    certain.remove(put.key);
+                }
+            }
+            None => {}
+        }
+    }
+    certain
+}
+
+fn cannot_fail(put: &Put<'_>) -> bool {
+    put.lease == 0 && !put.ignore_value && !put.ignore_lease
+}

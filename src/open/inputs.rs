@@ -1,0 +1,66 @@
+//! Opens the inputs that `boltfs repair --from` names.
+
+use std::path::{Path, PathBuf};
+
+use super::damaged::directory_files;
+use super::etcd::verify_etcd;
+use super::opened::open;
+use super::options::{Access, Depth, Options, WalMode};
+use crate::datadir::input::{Input, OtherMember, RaftLog};
+use crate::datadir::recovery::{RecoveryOptions, recover};
+use crate::etcd::directory::DataDir;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+use crate::store::{copy, database};
+
+/// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
+///
+/// # Errors
+/// A path is neither, or cannot be read or locked.
+pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
+    // --wal-dir belongs to the directory that is repaired.
+    let mut own = Options {
+        wait: options.wait,
+        depth: Depth::Skip,
+        ..Options::default()
+    };
+    own.wal.include_uncommitted = options.wal.include_uncommitted;
+    let open = |path: &PathBuf| match DataDir::find(path) {
+        Some(directory) => member(path, directory, &own),
+        None => snapshot(path, &own),
+    };
+    paths.iter().map(open).collect()
+}
+
+fn snapshot(given: &Path, options: &Options) -> Result<Input> {
+    let path = database::find(given, false)?;
+    let opened = open(&path, Access::Copy, WalMode::Given, options)?;
+    verify_etcd(&path, &opened.snapshot)?;
+    Ok(Input {
+        path: given.to_owned(),
+        file: opened.file,
+        state: opened.snapshot,
+        member: None,
+    })
+}
+
+fn member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
+    let files = directory_files(directory, false, options)?;
+    let (wal, progress) = (files.read_wal()?, Progress::shown(given));
+    let recovery = RecoveryOptions {
+        inputs: &[],
+        include_uncommitted: options.wal.include_uncommitted,
+        place: Some(&copy::temporary()),
+    };
+    let diagnosis = files.diagnose(&wal, &progress);
+    let recovered = recover(&files, &diagnosis, recovery, &progress)?;
+    Ok(Input {
+        path: given.to_owned(),
+        file: recovered.file,
+        state: recovered.snapshot,
+        member: Some(OtherMember {
+            log: RaftLog::of(&wal, &recovered.plan.report.unproved),
+            plan: recovered.plan,
+        }),
+    })
+}

@@ -1,0 +1,78 @@
+//! Writes the `member` of a restore or a repair.
+
+use crate::bolt::{CommitError, DbFile, Disk, Error, Snapshot};
+use crate::datadir::layer::{commit_to, state_of};
+use crate::datadir::layout::Layout;
+use crate::datadir::member::{Kept, NewMember};
+use crate::datadir::recovered::{checksum_of, read_back};
+use crate::datadir::state::bump_record;
+use crate::etcd::membership::new_cluster::NewCluster;
+use crate::host::failure::Failure;
+use crate::host::terminal::progress::Progress;
+use crate::store::commit::errors::room_for;
+
+/// The state of a new `member`.
+pub struct NewState<'a> {
+    pub file: &'a DbFile,
+    pub snapshot: &'a Snapshot,
+    /// Size of the database without the hash of a snapshot, if the file ends in one.
+    pub len: Option<u64>,
+    /// The checksum of the live keys, if they were audited.
+    pub checksum: Option<u64>,
+    /// The number of revisions to skip.
+    pub bump: Option<i64>,
+}
+
+/// Writes the new `member`, reads its database back, and exchanges it for the one whose database is
+/// `locked`.
+pub fn write(
+    state: &NewState<'_>,
+    layout: &Layout,
+    locked: Option<&DbFile>,
+    cluster: &NewCluster,
+    progress: &Progress,
+) -> Result<Kept, CommitError> {
+    let new = NewMember::start(layout, state.file, 0, progress)?;
+    let disk = new.database();
+    if let Some(len) = state.len {
+        let cut = disk.set_len(len);
+        cut.map_err(|e| Error::io("cut the hash off the copy", e))?;
+    }
+    if let Some(by) = state.bump {
+        let base = state_of(disk)?;
+        let record = bump_record(&base, by);
+        let record =
+            record.map_err(|e| Error::io("raise the revision", std::io::Error::other(e)))?;
+        commit_to(disk, &base, record.edits())?;
+    }
+    let base = state_of(disk)?;
+    let meta = commit_to(disk, &base, cluster.in_database(&base).edits(&base))?;
+    let checksum = state
+        .checksum
+        .map_or_else(|| checksum_of(state.snapshot), Ok)?;
+    read_back(&state_of(disk)?, checksum, progress)?;
+    new.finish(cluster, &meta, locked)
+}
+
+/// Explains an error of [`write`].
+pub fn failed(e: &CommitError) -> Failure {
+    match e {
+        CommitError::Unknown { why, .. } => Failure::new(
+            why.to_string(),
+            "The restore may not survive a power cut. Check the disk, and run the restore again \
+             before you start etcd.",
+        ),
+        CommitError::NotCommitted(why) => {
+            let room = match why {
+                Error::Io { source, .. } => room_for(source),
+                _ => None,
+            };
+            let next = format!(
+                "The data directory is unchanged. {}",
+                room.unwrap_or_default()
+            );
+            Failure::new(why.to_string(), next.trim_end())
+        }
+        e => Failure::new(e.to_string(), "The data directory is unchanged."),
+    }
+}
