@@ -1,6 +1,8 @@
 //! Every command, on the directory of a killed etcd: each includes the writes that only the WAL
 //! has, or says how many it leaves out. A new command fails this test until it has a row.
 
+mod damaged;
+
 use std::collections::BTreeSet;
 
 use super::{ALL, Dead, advised, assert_says, keys};
@@ -163,14 +165,18 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("value", "", Unconcerned),
 ];
 
+/// Returns the commands that `--help` lists, and `mount`.
+fn all_commands(dead: &Dead) -> BTreeSet<String> {
+    let help = dead.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+    help.lines().chain(["mount"]).map(str::to_owned).collect()
+}
+
 // Proves K18.
 #[test]
 fn every_command_includes_the_wal_or_counts_what_it_leaves_out() {
     let dead = Dead::killed(&[]);
-    let help = dead.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
-    let commands: BTreeSet<_> = help.lines().chain(["mount"]).collect();
-    let listed: BTreeSet<_> = TABLE.iter().map(|(command, ..)| *command).collect();
-    assert_eq!(listed, commands, "each command needs a row");
+    let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
+    assert_eq!(listed, all_commands(&dead), "each command needs a row");
 
     dead.sh("mv d killed");
     for (command, lines, expected) in TABLE {
@@ -220,9 +226,10 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
 
     // The damaged end is named, and the revision passes the lost write.
     assert_says(
-        &dead.sh("boltfs snapshot d out"),
+        &dead.refused("boltfs snapshot d out"),
         "the WAL was cut off or damaged",
     );
+    assert_says(&dead.sh("boltfs etcd get out -o keys"), "/new/2");
     let said = dead.sh("boltfs rm d .etcd/old/1 --ignore-wal");
     assert_says(&said, "without the 2 writes that only the WAL");
     let etcd = dead.start("d");

@@ -3,6 +3,7 @@
 //! simulated.
 
 mod advice;
+mod audit;
 mod clusters;
 pub mod damage;
 mod faults;
