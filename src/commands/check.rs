@@ -108,7 +108,7 @@ impl CheckArgs {
         if report.findings.count(Severity::Error) == 0 {
             match directory.as_ref().and_then(|found| found.start.as_ref()) {
                 Some(start) => advice.extend(start.conclude(&mut etcd)),
-                None => advice.extend(etcd.advice(path)),
+                None => advice.extend(etcd.advice(path, &options.wal)),
             }
         }
         print(&match self.json {

@@ -74,7 +74,7 @@ impl CompactArgs {
     /// database is unchanged.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = open::find(&self.database)?;
+        let path = open::find(&self.database, &self.wal.options())?;
         let output = self.output.as_deref();
         let output = output
             .map(|output| destination::resolve_new(output, NewFileOption::Output, &path, None))

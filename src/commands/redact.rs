@@ -77,7 +77,7 @@ impl RedactArgs {
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
         let keys = read_keys(&self.encryption.key_files)?;
-        let path = open::find(&self.database)?;
+        let path = open::find(&self.database, &self.wal.options())?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let options = self.wal.opening(&self.lock);
         let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;

@@ -61,7 +61,7 @@ impl SnapshotArgs {
     /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = open::find(&self.database)?;
+        let path = open::find(&self.database, &self.wal.options())?;
         let target = destination::resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let _claim = output_lock::claim(&target)?;
         warn_of_edits(&path);

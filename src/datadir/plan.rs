@@ -4,6 +4,7 @@
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
 
 mod json;
+mod next_step;
 mod refusal;
 mod text;
 

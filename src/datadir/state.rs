@@ -199,13 +199,15 @@ pub fn refuse_gap(directory: &DataDir, wal: &Wal<'_>) -> Result<()> {
     let Some(gap) = describe_gap(wal) else {
         return Ok(());
     };
-    let root = directory.root().maybe_quote();
     Err(Failure::new(
         format!(
             "the WAL in {} is damaged: {gap}",
             directory.wal().maybe_quote()
         ),
-        format!("See what can be saved: boltfs check {root}"),
+        format!(
+            "See what can be saved: boltfs check {}",
+            directory.arguments()
+        ),
     ))
 }
 

@@ -71,8 +71,9 @@ impl DataDirTarget {
                 ),
                 format!(
                     "To look only, add -r. To edit, give the member a name first: boltfs etcd \
-                     restore {0} {0} --name NAME --peer-url URL",
-                    facts.directory.root().maybe_quote()
+                     restore {} {} --include-uncommitted --name NAME --peer-url URL",
+                    facts.directory.root().maybe_quote(),
+                    facts.directory.arguments()
                 ),
             ));
         };

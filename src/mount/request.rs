@@ -86,7 +86,10 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     let source = match damaged.filter(|found| found.has_wal() && !request.create) {
         // The database may be missing.
         Some(directory) => directory.database(),
-        None => database::find(&request.database, to_edit)?,
+        None => {
+            open::require_database(&request.database, &request.view.wal)?;
+            database::find(&request.database, to_edit)?
+        }
     };
     let private;
     let given = match &request.point {

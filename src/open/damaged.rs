@@ -23,6 +23,8 @@ use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
+use crate::keyspace::wal::WalOptions;
+use crate::store::directory::without_database;
 use crate::store::{copy, database};
 use crate::view::plural;
 
@@ -40,10 +42,26 @@ pub fn whole_directory(given: &Path, options: &Options) -> Option<DataDir> {
 ///
 /// # Errors
 /// As [`database::find`].
-pub fn find(given: &Path) -> Result<PathBuf> {
-    match DataDir::find(given).filter(DataDir::has_wal) {
+pub fn find(given: &Path, wal: &WalOptions) -> Result<PathBuf> {
+    let directory = DataDir::find(given).map(|found| found.with_wal_dir(wal.dir.as_deref()));
+    match directory.filter(DataDir::has_wal) {
         Some(directory) if !directory.database().exists() => Ok(directory.database()),
         _ => database::find(given, false),
+    }
+}
+
+/// Refuses a data directory without a database, for a command that needs that file. Unlike the
+/// error of [`database::find`], the advice repeats `--wal-dir`.
+///
+/// # Errors
+/// `given` is such a directory.
+pub fn require_database(given: &Path, wal: &WalOptions) -> Result<()> {
+    match DataDir::find(given) {
+        Some(directory) if matches!(directory.database().try_exists(), Ok(false)) => {
+            directory.refuse_deleted_files()?;
+            Err(without_database(given, wal))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -266,13 +284,17 @@ pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
 
 /// Returns the failure for a command that would lose the data that `plan` recovers.
 pub fn refusal(plan: &Plan, directory: &DataDir) -> Failure {
+    let keys = plural::count(plan.keys, "key");
+    let arguments = directory.arguments();
+    // A repair that needs flags also needs the explanation that `check` gives with them.
+    let next = if plan.refusals.is_empty() {
+        format!("A repair saves {keys}: boltfs repair {arguments}")
+    } else {
+        format!("`boltfs repair` saves {keys}. For its flags: boltfs check {arguments}")
+    };
     Failure::new(
         describe_damage(plan, directory),
-        format!(
-            "Nothing was written; --force goes on regardless. A repair saves {}: boltfs repair {}",
-            plural::count(plan.keys, "key"),
-            directory.arguments()
-        ),
+        format!("Nothing was written; --force goes on regardless. {next}"),
     )
 }
 

@@ -146,8 +146,9 @@ pub(super) fn warn_of_losses(
     state::warn_of_damage(files, wal, applied);
     if let Some(discarded) = directory.discarded_entries(wal, applied) {
         log::warn!(
-            "{}. They are not replayed. For the next step, run boltfs check on the data directory",
-            discarded.what()
+            "{}. They are not replayed. For the next step: boltfs check {}",
+            discarded.what(),
+            directory.arguments()
         );
     }
     state::warn_of_uncommitted(summary.map_or(0, |summary| summary.left_out));

@@ -21,8 +21,8 @@ mod store;
 pub use copies::{in_use, salvaged};
 pub use copies::{salvage, snapshot};
 pub use damaged::{
-    Diagnosed, Idle, diagnose_if_idle, directory_files, find, refusal, warn_of_damage,
-    whole_directory,
+    Diagnosed, Idle, diagnose_if_idle, directory_files, find, refusal, require_database,
+    warn_of_damage, whole_directory,
 };
 pub use data_dir::peek;
 pub use etcd::verify_etcd;

@@ -71,6 +71,7 @@ impl Opened {
 /// # Errors
 /// As [`Transaction::open`].
 pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Transaction> {
+    super::damaged::require_database(&request.database, &wal)?;
     Transaction::open(request, |path, writes, state| {
         let options = Options {
             state,

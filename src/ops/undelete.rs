@@ -78,7 +78,7 @@ impl Undelete<'_> {
             None => own,
         };
         let live = &opened.snapshot;
-        let check = format!("boltfs check {}", self.source.database.maybe_quote());
+        let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
         if index.damaged() > 0 {
             let what = "some of etcd's records cannot be read, so live keys could be overwritten";
@@ -145,8 +145,15 @@ impl Undelete<'_> {
     }
 
     fn advice(&self, e: &PlanError) -> String {
-        let source = self.from.unwrap_or(&self.source.database).maybe_quote();
-        let list = format!("List the changes: boltfs etcd log {source}");
+        let command = |subcommand| match self.from {
+            Some(from) => format!("boltfs {subcommand} {}", from.maybe_quote()),
+            None => self
+                .source
+                .view
+                .wal
+                .command(subcommand, &self.source.database),
+        };
+        let list = format!("List the changes: {}", command("etcd log"));
         match e {
             PlanError::Unknown(_) => format!("{} {list}", self.older_sources()),
             PlanError::NotDeleted(_) | PlanError::NotAtRevision(..) => list,
@@ -174,8 +181,9 @@ impl Undelete<'_> {
                 key to kube-apiserver's key file, and give that file."
                 .to_owned(),
             PlanError::OtherCluster => format!(
-                "Copy objects between clusters with: boltfs etcd get {source} -n NAMESPACE | \
-                 kubectl apply --server-side -f -"
+                "Copy objects between clusters with: {} -n NAMESPACE | kubectl apply \
+                 --server-side -f -",
+                command("etcd get")
             ),
         }
     }

@@ -8,6 +8,7 @@ use super::file_type;
 use crate::host::failure::{Failure, FailureKind};
 use crate::host::file::deleted;
 use crate::keyspace::path_kind::PathKind;
+use crate::keyspace::wal::WalOptions;
 use crate::programs;
 
 /// Returns the failure for the directory `given`, in which no database was found. `otherwise` is
@@ -23,10 +24,7 @@ pub fn refusal(given: &Path, otherwise: &str) -> Failure {
     let likely = likely.iter().find(|path| path.is_file());
     match (programs::classify(given), likely) {
         (PathKind::Denied, _) => no_permission(given, "read"),
-        (PathKind::DataDir, _) => Failure::new(
-            format!("{shown} is an etcd data directory whose database is missing"),
-            format!("See what can be saved: boltfs check {shown}"),
-        ),
+        (PathKind::DataDir, _) => without_database(given, &WalOptions::default()),
         (_, Some(path)) => Failure::new(
             format!("{shown} is a directory"),
             format!("Did you mean {}?", path.maybe_quote()),
@@ -39,6 +37,17 @@ pub fn refusal(given: &Path, otherwise: &str) -> Failure {
             }
         }
     }
+}
+
+/// Returns the failure for the data directory `given`, which has lost its database.
+pub fn without_database(given: &Path, wal: &WalOptions) -> Failure {
+    Failure::new(
+        format!(
+            "{} is an etcd data directory whose database is missing",
+            given.maybe_quote()
+        ),
+        format!("See what can be saved: {}", wal.command("check", given)),
+    )
 }
 
 /// Returns the failure for `given`, which contains the data directories `children`.

@@ -10,13 +10,12 @@ use crate::bolt::Snapshot;
 use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::{Plan, Refusal};
+use crate::datadir::plan::Plan;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
-use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
 
@@ -77,7 +76,7 @@ impl Verdict {
         };
         let plan = recover(files, &diagnosis, recovery, &progress)?.plan;
         let mut advice = plan.describe(SHOWN_KEYS);
-        advice.push(next_step(&plan, path, &options.wal));
+        advice.push(plan.next_step(path, &options.wal));
         Ok(Verdict {
             plan: Some(plan),
             database,
@@ -154,44 +153,6 @@ impl Verdict {
         });
         if let Some(start) = &self.start {
             start.add_to(result);
-        }
-    }
-}
-
-/// Returns the command that runs `plan` on the directory at `path`, and says what it costs.
-fn next_step(plan: &Plan, path: &Path, wal: &WalOptions) -> String {
-    let repair = wal.command("repair", path);
-    let command = format!("{repair}{}", plan.flags());
-    // A member of several is better replaced, whatever its own state is.
-    let is_member = |refusal: &&Refusal| matches!(refusal, Refusal::OtherMembers);
-    match plan
-        .refusals
-        .iter()
-        .find(is_member)
-        .or(plan.refusals.first())
-    {
-        Some(Refusal::OtherMembers) => format!(
-            "This is one of several members. If the others have quorum, replace it: `etcdctl \
-             member remove`, then `etcdctl member add`. Otherwise compare the members (boltfs \
-             check DIR1 DIR2 …), and on the best one run: {command}"
-        ),
-        Some(Refusal::DiscardedEntries(discarded)) => discarded.advice(),
-        Some(Refusal::LostUsers | Refusal::LostDatabase) => {
-            format!("A backup is needed. Run: {repair} --from SNAPSHOT")
-        }
-        Some(Refusal::MostKeysDropped) => format!(
-            "A repair drops {} keys and keeps {}. To accept that, run: {command}",
-            plan.dropped_keys(),
-            plan.keys
-        ),
-        Some(Refusal::NoWalDirectory) => format!("If the WAL is lost, run: {command}"),
-        Some(Refusal::V2Keys) => {
-            format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
-        }
-        Some(refusal @ Refusal::NoMemberName) => plan.failure(refusal, path, wal).to_string(),
-        None if plan.is_exact() => format!("Nothing is lost. Run: {command}"),
-        None => {
-            format!("Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}")
         }
     }
 }

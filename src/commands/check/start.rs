@@ -34,7 +34,7 @@ impl Start {
     /// Adds the errors that keep etcd from serving to `report`. Returns the prediction and the next
     /// steps, with those for etcd's records.
     pub fn conclude(&self, report: &mut EtcdReport) -> Vec<String> {
-        let on_records = report.advice(&self.path);
+        let on_records = report.advice(&self.path, &self.wal);
         let has_bad_records = report.errors > 0;
         let errors = self.errors();
         report.errors += errors.len() as u64;

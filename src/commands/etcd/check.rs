@@ -16,6 +16,7 @@ use crate::etcd::is_etcd;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::RecordKey;
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
+use crate::keyspace::wal::WalOptions;
 use crate::view::name;
 use crate::view::plural;
 use crate::view::visible;
@@ -172,13 +173,14 @@ impl EtcdReport {
     }
 
     /// Returns the next step for the user, if there are findings.
-    pub fn advice(&self, path: &Path) -> Option<String> {
+    pub fn advice(&self, path: &Path, wal: &WalOptions) -> Option<String> {
         let shown = path.maybe_quote();
         match (self.errors - self.misplaced, self.warnings) {
             (0, _) if self.misplaced > 0 => Some(format!(
                 "etcd starts from {shown}, but kube-apiserver cannot serve the objects listed \
-                 above: move each with `boltfs mv {shown} KEY NEW_KEY`, or remove it with `boltfs \
-                 rm {shown} KEY`."
+                 above: move each with `{} KEY NEW_KEY`, or remove it with `{} KEY`.",
+                wal.command("mv", path),
+                wal.command("rm", path)
             )),
             (0, 0) => None,
             (0, _) => Some(format!(

@@ -71,7 +71,7 @@ impl CompactArgs {
     /// The command was refused or failed; the message says whether the database has changed.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = open::find(&self.file.database)?;
+        let path = open::find(&self.file.database, &self.file.wal.options())?;
         let destination =
             crate::commands::args::destination(self.output, self.backup, self.dry_run);
         let destination = destination.resolve(&path, None)?;

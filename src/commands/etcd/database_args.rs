@@ -29,6 +29,11 @@ pub struct DatabaseArgs {
 }
 
 impl DatabaseArgs {
+    /// Returns the command line that runs `subcommand` on the same database and WAL.
+    pub(super) fn command(&self, subcommand: &str) -> String {
+        self.wal.options().command(subcommand, &self.database)
+    }
+
     /// Returns the options to open the database.
     pub(super) fn options(&self) -> Options {
         self.wal.opening(&self.lock)
@@ -47,7 +52,7 @@ pub(super) fn open_as_recorded(file: &DatabaseArgs) -> Result<Opened> {
 }
 
 fn open_for(file: &DatabaseArgs, access: Access) -> Result<Opened> {
-    let path = crate::open::find(&file.database)?;
+    let path = crate::open::find(&file.database, &file.wal.options())?;
     let opened = crate::open::open(&path, access, WalMode::Replay, &file.options())?;
     verify_etcd(&path, &opened.snapshot)?;
     warn_of_edits(&path);

@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
 use clap::Args;
-use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open_with_wal};
@@ -49,20 +48,20 @@ impl DuArgs {
     /// The database cannot be read, or no key has the prefix.
     pub fn run(self) -> Result<u8> {
         let opened = open_with_wal(&self.file)?;
-        let path = self.file.database.maybe_quote();
+        let check = self.file.command("check");
         let prefix = self
             .prefix
             .as_ref()
             .map_or(&b""[..], |prefix| prefix.as_bytes());
         let found = usage(&opened.snapshot, prefix, TOP_KEYS).map_err(|e| {
-            let next = format!("See what is damaged: boltfs check {path}");
+            let next = format!("See what is damaged: {check}");
             Failure::new(format!("the keys cannot be read: {e}"), next)
         })?;
         if found.total.records() == 0 && found.damaged == 0 {
             let shown = visible::key(prefix);
             return Err(Failure::new(
                 format!("no key starts with {shown:?}"),
-                format!("See what there is: boltfs etcd du {path}"),
+                format!("See what there is: {}", self.file.command("etcd du")),
             ));
         }
         let mut text = match self.json {
@@ -72,12 +71,13 @@ impl DuArgs {
         if !self.json && found.total.old > 0 {
             let saved = size(found.total.old_bytes);
             text.push_str(&format!(
-                "\nCompacting the old revisions frees {saved}: boltfs etcd compact {path}\n"
+                "\nCompacting the old revisions frees {saved}: {}\n",
+                self.file.command("etcd compact")
             ));
         }
         if !self.json && found.damaged > 0 {
             text.push_str(&format!(
-                "\nIncomplete: {} cannot be read. See what to do: boltfs check {path}\n",
+                "\nIncomplete: {} cannot be read. See what to do: {check}\n",
                 count(found.damaged, "place")
             ));
         }

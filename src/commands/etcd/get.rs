@@ -8,14 +8,11 @@ mod values;
 
 use std::cell::LazyCell;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
-
-use os_display::Quotable;
 
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
-use super::database_args::{index, open_with_wal, state_for};
+use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
 use super::not_found::{Past, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
@@ -61,7 +58,7 @@ impl GetArgs {
         let is_unknown =
             rebuilt.is_some_and(|range| warn_of_unknown(&self, &range, index.revision()));
         if index.damaged() > 0 {
-            say(&incomplete(&self.file.database, index.damaged()));
+            say(&incomplete(&self.file, index.damaged()));
         }
         report_unmatched(&self, &selection, &snapshot, &index);
         let is_text = matches!(output, Output::Yaml | Output::Json);
@@ -188,11 +185,11 @@ fn warn_of_unknown(get: &GetArgs, range: &HistoryRange, revision: i64) -> bool {
 }
 
 /// Returns the warning that damage may hide keys, or their latest values.
-fn incomplete(database: &Path, places: u64) -> String {
-    let database = database.maybe_quote();
+fn incomplete(file: &DatabaseArgs, places: u64) -> String {
+    let (check, salvage) = (file.command("check"), file.command("salvage"));
     format!(
         "{} of etcd's records cannot be read: keys may be missing, or show an earlier value. See \
-         what is damaged: boltfs check {database}; save the rest: boltfs salvage {database} SAVED",
+         what is damaged: {check}; save the rest: {salvage} SAVED",
         plural::count(places, "place")
     )
 }

@@ -98,8 +98,7 @@ impl LogArgs {
         let unapplied =
             Unapplied::open(database, opened.history.is_some(), &self.file.wal.options());
         let (snapshot, rebuilt) = with_history(opened)?;
-        let check = format!("boltfs check {}", self.file.database.maybe_quote());
-        let check = format!("See what is damaged: {check}");
+        let check = format!("See what is damaged: {}", self.file.command("check"));
         let changes = Changes::read(&snapshot, &keys, Timestamp::now())
             .map_err(|e| Failure::new(e.to_string(), check.clone()))?;
         // Only a kind needs the live keys, for the CRDs among them.

@@ -54,7 +54,7 @@ impl Request<'_> {
         let plan = &recovered.plan;
         let mut lines = plan.describe(usize::MAX);
         lines.push(format!(
-            "{} has the state that `boltfs repair {}` would write: {}\n",
+            "{} has the state that a repair of {} would write: {}\n",
             target.maybe_quote(),
             self.given.maybe_quote(),
             if plan.is_exact() {

@@ -123,10 +123,13 @@ impl Plan {
                      new cluster",
                     self.other_members + 1
                 ),
-                "If the others have quorum, replace this member instead: `etcdctl member remove`, \
-                 then `etcdctl member add`. If they do not, compare the members with `boltfs \
-                 check DIR1 DIR2 …`, and add --force-new-cluster."
-                    .to_owned(),
+                format!(
+                    "If the others have quorum, replace this member instead: `etcdctl member \
+                     remove`, then `etcdctl member add`. If they do not, compare the members with \
+                     `boltfs check DIR1 DIR2 …`. --force-new-cluster continues with this one \
+                     alone.\n{}",
+                    self.own_step(given, wal)
+                ),
             ),
             _ => return self.failure_of_files(refusal, given, wal),
         };
@@ -135,7 +138,7 @@ impl Plan {
 
     /// Explains a refusal that does not concern the keys of the state.
     fn failure_of_files(&self, refusal: &Refusal, given: &Path, wal: &WalOptions) -> Failure {
-        let (shown, options) = (given.maybe_quote(), wal.typed());
+        let shown = given.maybe_quote();
         match refusal {
             Refusal::NoWalDirectory => Failure::new(
                 format!("{shown} has no WAL directory, and etcd's last writes may be only there"),
@@ -143,11 +146,8 @@ impl Plan {
                  add --force.",
             ),
             Refusal::NoMemberName => Failure::new(
-                format!("the name and the peer URL of the member in {shown} are lost"),
-                format!(
-                    "Run: boltfs salvage {shown} {options}saved.db, then boltfs etcd restore \
-                     saved.db {shown} {options}--name NAME --peer-url URL"
-                ),
+                format!("the name of the member in {shown} is lost"),
+                format!("Run: {}", self.naming_command(given, wal)),
             ),
             _ => notices::refuse_to_drop_v2_keys(given, self.v2_keys),
         }

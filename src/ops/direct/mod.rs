@@ -105,13 +105,13 @@ impl Source {
     }
 
     fn find(&self) -> Result<PathBuf> {
-        if self.database.is_dir() && open::find(&self.database).is_err() {
+        if self.database.is_dir() && open::find(&self.database, &self.view.wal).is_err() {
             return Err(crate::store::directory::refusal(
                 &self.database,
                 "Give a database file. In a mount, use the ordinary ls, cat, cp, mv and rm.",
             ));
         }
-        open::find(&self.database)
+        open::find(&self.database, &self.view.wal)
     }
 
     fn open(&self, destination: Destination, wanted: &Wanted<'_>) -> Result<Store> {

@@ -90,6 +90,7 @@ pub(super) struct Source {
 impl Restore {
     /// Restores the files of the source as they are. Returns the report.
     pub(super) fn run_on_files(&self) -> Result<Message> {
+        open::require_database(&self.source, &self.wal)?;
         let path = database::find(&self.source, false)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_own = target.database() == path;
