@@ -2,6 +2,7 @@
 
 mod identity;
 mod json;
+mod repair;
 mod report;
 mod text;
 
@@ -12,6 +13,7 @@ use super::directory;
 use crate::bolt::{OpenOptions, Snapshot};
 use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
 use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::plan::Plan;
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::membership::compare::Comparison;
@@ -19,6 +21,7 @@ use crate::etcd::membership::compare::member::{Health, MemberState};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::open;
+use repair::Planner;
 use report::{Directory, MembersReport, Verdict};
 
 /// Checks and compares the data directories `paths`, and prints the member to continue with.
@@ -38,32 +41,39 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     let open = |found: &DataDir| open::directory_files(found.clone(), false, options);
     let files: Vec<_> = found.iter().map(open).collect();
     let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
-    let all = paths.iter().zip(&files).zip(&databases);
-    let read = all.map(|((path, files), database)| {
-        let read = files.as_ref().map_err(Failure::clone);
-        read.and_then(|files| examine(path, (files, database), options))
-            .unwrap_or_else(|failure| {
-                let unknown = MemberState::new(None, None, Health::Lossy);
-                (unknown, Verdict::Unchecked(failure))
-            })
-    });
-    let (members, verdicts): (Vec<_>, Vec<_>) = read.unzip();
+    // Each member is judged with all its requests; `Tail` decides about the last ones.
+    let mut options = options.clone();
+    options.wal.include_uncommitted = true;
+    let (mut members, mut verdicts, mut plans) = (Vec::new(), Vec::new(), Vec::new());
+    for ((path, files), database) in paths.iter().zip(&files).zip(&databases) {
+        let files = files.as_ref().map_err(Failure::clone);
+        let examined = files.and_then(|files| examine(path, files, database, &options));
+        let examined = examined.unwrap_or_else(|failure| Examined {
+            state: MemberState::new(None, None, Health::Lossy),
+            verdict: Verdict::Unchecked(failure),
+            plan: None,
+        });
+        members.push(examined.state);
+        verdicts.push(examined.verdict);
+        plans.push(examined.plan);
+    }
     identity::verify(paths, &found, &members)?;
-    let comparison = Comparison::of(&members);
+    let checked = files.iter().zip(&verdicts).map(|(files, verdict)| {
+        (files.as_ref().ok()).filter(|_| !matches!(verdict, Verdict::Unchecked(_)))
+    });
+    let planner = Planner {
+        paths,
+        files: checked.collect(),
+        options: &options,
+    };
+    let report = compare(&planner, members, verdicts, &plans)?;
     for wal in files.iter().flatten().flat_map(|files| &files.wal) {
         wal.verify()?;
     }
-    let directories = paths.iter().zip(verdicts).enumerate();
-    let directories =
-        directories.map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));
-    let report = MembersReport {
-        cluster_id: members.iter().find_map(MemberState::cluster_id),
-        directories: directories.collect(),
-        comparison,
-    };
-    print(&match json {
-        true => format!("{:#}\n", json::json(&report)),
-        false => text::text(&report),
+    print(&if json {
+        format!("{:#}\n", json::json(&report))
+    } else {
+        text::text(&report)
     })?;
     let has = |test: fn(&Verdict) -> bool| report.directories.iter().any(|d| test(&d.verdict));
     Ok(if has(|verdict| matches!(verdict, Verdict::Unchecked(_))) {
@@ -75,12 +85,48 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     })
 }
 
+/// Compares the members, and plans the repair of the best one. `plans` are those of the damaged
+/// members by themselves.
+fn compare<'a>(
+    planner: &Planner<'a>,
+    mut members: Vec<MemberState<'_>>,
+    verdicts: Vec<Verdict>,
+    plans: &[Option<Plan>],
+) -> Result<MembersReport<'a>> {
+    for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
+        if let (Health::Lossy, Some(plan)) = (member.health, plan) {
+            member.recoverable = planner.recoverable(number, plan);
+        }
+    }
+    let comparison = Comparison::of(&members);
+    let choice = comparison.choice.as_ref();
+    let repair = choice.map(|c| planner.repair(&comparison, c, plans[c.member].as_ref()));
+    let directories = planner.paths.iter().zip(verdicts).enumerate();
+    let directories =
+        directories.map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));
+    Ok(MembersReport {
+        cluster_id: members.iter().find_map(MemberState::cluster_id),
+        directories: directories.collect(),
+        repair: repair.transpose()?,
+        comparison,
+    })
+}
+
+/// One directory by itself.
+struct Examined<'a> {
+    state: MemberState<'a>,
+    verdict: Verdict,
+    /// The plan of its repair, if it is damaged.
+    plan: Option<Plan>,
+}
+
 /// Diagnoses one data directory. `database` receives the database that the result refers to.
 fn examine<'a>(
     path: &Path,
-    (files, database): (&'a DirectoryFiles, &'a OnceCell<Option<Snapshot>>),
+    files: &'a DirectoryFiles,
+    database: &'a OnceCell<Option<Snapshot>>,
     options: &open::Options,
-) -> Result<(MemberState<'a>, Verdict)> {
+) -> Result<Examined<'a>> {
     let found = directory::Verdict::of_files(path, files, options)?;
     let wal = files.read_wal()?.continuing(u64::MAX);
     let wal = files.wal.is_some().then_some(wal);
@@ -97,5 +143,9 @@ fn examine<'a>(
         (false, true) => (Health::Repairable, Verdict::Damaged(causes)),
         (false, false) => (Health::Lossy, Verdict::Damaged(causes)),
     };
-    Ok((MemberState::new(wal, database.as_ref(), health), verdict))
+    Ok(Examined {
+        state: MemberState::new(wal, database.as_ref(), health),
+        verdict,
+        plan: found.plan,
+    })
 }

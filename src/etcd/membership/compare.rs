@@ -2,7 +2,8 @@
 //! committed, and where the members have diverged.
 //!
 //! Members are ranked as in a raft election: by the term of the last entry, then by its index. The
-//! length of a WAL means nothing, because a leader that is cut off keeps appending entries.
+//! length of a WAL means nothing, because a leader that is cut off keeps appending entries. A
+//! member whose repair is not exact competes with the state that can be recovered from it.
 
 pub mod member;
 pub mod quorum;
@@ -46,7 +47,7 @@ pub struct Comparison {
 pub struct Choice {
     /// The number of the member.
     pub member: usize,
-    /// The members that are further ahead, but have lost data or differ from the majority.
+    /// The members that are further ahead, but have lost too much or differ from the majority.
     pub passed_over: Vec<usize>,
     /// The member's requests after its own committed index.
     pub tail: Tail,
@@ -88,9 +89,16 @@ impl Comparison {
         splits.map(|divergence| divergence.members).chain(records)
     }
 
+    /// Returns true if two members have different entries or records, committed or not.
+    pub fn have_conflict(&self, one: usize, other: usize) -> bool {
+        let wals = self.wals.iter().map(|divergence| divergence.members);
+        let mut pairs = wals.chain(self.diverged_pairs());
+        pairs.any(|pair| pair == [one, other] || pair == [other, one])
+    }
+
     /// Returns true if `member` differs from a majority of the members, which agree among
     /// themselves.
-    fn is_outvoted(&self, member: usize) -> bool {
+    pub fn is_outvoted(&self, member: usize) -> bool {
         let differ = |a, b| self.diverged_pairs().any(|p| p == [a, b] || p == [b, a]);
         let all = 0..self.positions.len();
         let others: Vec<usize> = all.filter(|&other| differ(member, other)).collect();
@@ -99,9 +107,17 @@ impl Comparison {
     }
 
     fn choose(&self, members: &[MemberState<'_>], ranking: &[usize]) -> Option<Choice> {
-        let is_usable = |&n: &usize| members[n].health != Health::Lossy && !self.is_outvoted(n);
-        let place = ranking.iter().position(is_usable).unwrap_or(0);
-        let member = *ranking.get(place)?;
+        let candidates = ranking.iter().copied().filter(|&n| !self.is_outvoted(n));
+        let (lossy, exact): (Vec<_>, Vec<_>) =
+            candidates.partition(|&n| members[n].health == Health::Lossy);
+        let lossy = lossy
+            .into_iter()
+            .min_by_key(|&n| Reverse(members[n].recoverable));
+        let member = match (lossy, exact.first().copied()) {
+            (Some(lossy), Some(exact)) if self.recovers_more(members, lossy, exact) => lossy,
+            (lossy, exact) => exact.or(lossy).or(ranking.first().copied())?,
+        };
+        let place = ranking.iter().position(|&n| n == member)?;
         let is_ahead = |&other: &usize| self.positions[other] != self.positions[member];
         let voters = members[member].voters();
         Some(Choice {
@@ -110,6 +126,21 @@ impl Comparison {
             tail: Tail::of(&members[member], members, &voters),
             voters,
         })
+    }
+
+    /// Returns true if a repair of the member `lossy` keeps more writes than `exact` has.
+    fn recovers_more(&self, members: &[MemberState<'_>], lossy: usize, exact: usize) -> bool {
+        let (Some(own), Some(other)) = (self.positions[lossy], self.positions[exact]) else {
+            return false;
+        };
+        // Only after a later term do the uncommitted entries of `exact` count for nothing.
+        let is_deposed = other.term.is_some() && own.term > other.term;
+        let reached = if is_deposed {
+            members[exact].committed()
+        } else {
+            other.index
+        };
+        members[lossy].recoverable > reached
     }
 }
 

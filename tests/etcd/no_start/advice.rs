@@ -3,7 +3,9 @@
 
 mod access;
 mod deleted;
+mod flags;
 mod later_writes;
+mod members;
 mod outlook;
 
 /// Returns the last printed command that starts with `program`, up to the end of its line.

@@ -48,10 +48,12 @@ pub(super) fn json(report: &MembersReport<'_>) -> Value {
             "message": records_line(report, found),
         })
     });
-    let choice = comparison.choice.as_ref().map(|choice| {
+    let choice = comparison.choice.as_ref().zip(report.repair.as_ref());
+    let choice = choice.map(|(choice, repair)| {
         json!({
-            "directory": path(choice.member),
-            "command": report.command(choice),
+            "directory": path(repair.directory),
+            "state_of": path(choice.member),
+            "command": repair.command,
             "passed_over": Vec::from_iter(choice.passed_over.iter().copied().map(path)),
             "missing_voters": Vec::from_iter(report.missing_voters(choice).into_iter().map(hex)),
             "last_requests": {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use super::repair::Repair;
 use crate::etcd::membership::compare::member::MemberState;
 use crate::etcd::membership::compare::{Choice, Comparison};
 use crate::etcd::mvcc::append::last_revision;
@@ -82,24 +83,14 @@ pub(super) struct MembersReport<'a> {
     pub cluster_id: Option<u64>,
     pub directories: Vec<Directory<'a>>,
     pub comparison: Comparison,
+    /// The repair of the chosen member, if there is one.
+    pub repair: Option<Repair>,
 }
 
 impl MembersReport<'_> {
     /// Returns the path of a directory as it is typed in a shell.
     pub fn shown(&self, number: usize) -> String {
         self.directories[number].path.maybe_quote().to_string()
-    }
-
-    /// Returns the command that creates a new cluster from the chosen member.
-    pub fn command(&self, choice: &Choice) -> String {
-        let flag = match choice.tail.is_needed() {
-            true => " --include-uncommitted",
-            false => "",
-        };
-        format!(
-            "boltfs repair {} --force-new-cluster{flag}",
-            self.shown(choice.member)
-        )
     }
 
     /// Returns the voting members that have no readable WAL among the directories.
@@ -110,28 +101,51 @@ impl MembersReport<'_> {
 
     /// Returns true if the sound members are a quorum, and can simply be started.
     pub fn has_quorum(&self, choice: &Choice) -> bool {
-        let sound = self
-            .directories
-            .iter()
-            .filter(|d| d.verdict == Verdict::Sound);
+        let sound = (0..self.directories.len()).filter(|&number| self.is_healthy(number));
+        let sound = sound.map(|number| &self.directories[number]);
         let voters = sound.filter(|given| given.id.is_some_and(|id| choice.voters.contains(&id)));
         voters.count() > choice.voters.len() / 2
     }
 
+    /// Returns true if a member is sound, and does not differ from the majority.
+    fn is_healthy(&self, number: usize) -> bool {
+        self.directories[number].verdict == Verdict::Sound && !self.comparison.is_outvoted(number)
+    }
+
+    /// Returns two members that have diverged, and of which no majority shows one to be wrong.
+    fn undecided_pair(&self) -> Option<[usize; 2]> {
+        let mut pairs = self.comparison.diverged_pairs();
+        pairs.find(|pair| {
+            !pair
+                .iter()
+                .any(|&member| self.comparison.is_outvoted(member))
+        })
+    }
+
     /// Returns the next steps, one per line.
     pub fn advice(&self) -> Vec<String> {
-        let Some(choice) = &self.comparison.choice else {
+        let (Some(choice), Some(repair)) = (&self.comparison.choice, &self.repair) else {
             let none = "No directory has a readable raft index. Run boltfs check on each alone.";
             return vec![none.to_owned()];
         };
         let mut lines = vec![self.reason(choice)];
         lines.extend(self.doubts(choice));
         lines.extend(self.tail(choice));
-        let command = self.command(choice);
-        if self.has_quorum(choice) && !self.comparison.has_diverged() {
-            let replace = match self.directories.iter().all(|d| d.verdict == Verdict::Sound) {
-                true => "",
-                false => ", and replace the others with etcdctl member remove and member add",
+        if repair.directory != choice.member {
+            lines.push(format!(
+                "{} has lost its member ID with its WAL, so the command writes its state to {1}. \
+                 Start the member of {1} afterwards.",
+                self.shown(choice.member),
+                self.shown(repair.directory)
+            ));
+        }
+        lines.extend(repair.caveat.clone());
+        let command = &repair.command;
+        if self.has_quorum(choice) && self.undecided_pair().is_none() {
+            let replace = if (0..self.directories.len()).all(|number| self.is_healthy(number)) {
+                ""
+            } else {
+                ", and replace the others with etcdctl member remove and member add"
             };
             lines.push(format!(
                 "The sound members are a quorum. If they can reach each other, start them{replace}."
@@ -148,8 +162,8 @@ impl MembersReport<'_> {
         if !choice.passed_over.is_empty() {
             let others: Vec<_> = choice.passed_over.iter().map(|&n| self.shown(n)).collect();
             return format!(
-                "Continue with {shown}. Further ahead, but not exactly repairable or different \
-                 from the majority: {}. The latest writes may be only there.",
+                "Continue with {shown}. Further ahead, but too damaged or different from the \
+                 majority: {}. The latest writes may be only there.",
                 others.join(", ")
             );
         }
@@ -168,9 +182,13 @@ impl MembersReport<'_> {
     /// Lists the reasons why the choice may be wrong.
     fn doubts(&self, choice: &Choice) -> Vec<String> {
         let mut lines = Vec::new();
-        if self.comparison.has_diverged() {
-            let first = self.comparison.diverged_pairs().next().unwrap_or_default();
-            let [one, other] = first.map(|n| self.shown(n));
+        let outvoted = (0..self.directories.len()).filter(|&n| self.comparison.is_outvoted(n));
+        lines.extend(outvoted.map(|number| {
+            let shown = self.shown(number);
+            format!("{shown} differs from the other members, which agree: do not start it.")
+        }));
+        if let Some(pair) = self.undecided_pair() {
+            let [one, other] = pair.map(|n| self.shown(n));
             lines.push(format!(
                 "The members have different data, and boltfs cannot prove which is right. Keep \
                  all directories, and compare them first: boltfs diff {one} {other}"

@@ -36,6 +36,9 @@ pub struct MemberState<'a> {
     pub cluster: Cluster,
     /// The condition of the directory.
     pub health: Health,
+    /// For a [`Health::Lossy`] member, the raft index that its repair reaches, less the number of
+    /// earlier writes that the repair may lose.
+    pub recoverable: u64,
     /// The entries after the first index, up to the second, which a snapshot from the leader has
     /// replaced. They may never have been committed.
     superseded: Option<(u64, u64)>,
@@ -55,6 +58,7 @@ impl<'a> MemberState<'a> {
             database,
             cluster: database.map(Cluster::read).unwrap_or_default(),
             health,
+            recoverable: 0,
             superseded,
         }
     }

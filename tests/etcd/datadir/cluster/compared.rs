@@ -93,7 +93,10 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     let (said, report) = cluster.compare("m0 m1 m2", 0);
     assert_says(&said, "30 requests are not on a quorum");
     let command = &report["continue_with"]["command"];
-    assert_eq!(command, "boltfs repair m1 --force-new-cluster");
+    assert_eq!(
+        command,
+        "boltfs repair m1 --force-new-cluster --from m0 --from m2"
+    );
 
     // The followers elect a leader, and are killed before they store that the last write is
     // committed.
@@ -168,6 +171,9 @@ fn different_records_are_found(cluster: &Cluster) {
         json!(["mvcc", "mvcc"])
     );
     assert_eq!(report["continue_with"]["directory"], "m1");
+    assert_says(&said, "rotten differs from the other members");
+    assert_says(&said, "replace the others");
+    assert!(!said.contains("--from rotten"), "{said}");
 }
 
 fn damage_hides_no_other_member(cluster: &Cluster) {
@@ -185,6 +191,7 @@ fn damage_hides_no_other_member(cluster: &Cluster) {
     let (said, report) = cluster.compare("m0 m1 m2", 2);
     let verdicts = column(&report["members"], "verdict");
     assert_eq!(verdicts, json!(["unchecked", "sound", "sound"]), "{said}");
+    assert_eq!(report["members"][0]["failure"], "in_use");
 }
 
 /// etcd's `--force-new-cluster` keeps the cluster ID.

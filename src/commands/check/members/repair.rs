@@ -1,0 +1,198 @@
+//! The repair that continues the cluster from the chosen member, with the others as inputs.
+
+use std::path::PathBuf;
+
+use os_display::Quotable;
+
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::plan::{Plan, Refusal};
+use crate::datadir::recovery::{RecoveryOptions, recover};
+use crate::etcd::membership::compare::{Choice, Comparison};
+use crate::etcd::rebuild::report::Unproved;
+use crate::host::failure::Result;
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Options};
+
+/// The command that creates a new cluster with the state of the chosen member.
+pub(super) struct Repair {
+    /// The number of the directory that the command replaces. That is another one than the chosen
+    /// member's if only the other one still says whose it is.
+    pub directory: usize,
+    /// The command line.
+    pub command: String,
+    /// The loss that the command accepts, or the input that it lacks, as a sentence.
+    pub caveat: Option<String>,
+}
+
+/// The directories of the members, in the order of the command line.
+pub(super) struct Planner<'a> {
+    pub paths: &'a [PathBuf],
+    /// `None` for a directory that could not be checked.
+    pub files: Vec<Option<&'a DirectoryFiles>>,
+    pub options: &'a Options,
+}
+
+impl Planner<'_> {
+    /// Returns the raft index that a repair of `member` reaches, less the writes that it may lose
+    /// before that index. `alone` is its plan without inputs.
+    pub fn recoverable(&self, member: usize, alone: &Plan) -> u64 {
+        if alone.is_true_state() {
+            return alone.index;
+        }
+        // The WAL may reach back to the state of another member, which then fills the holes.
+        let helped = self.plan(member, &self.others(member), self.options);
+        let helped = helped.ok().flatten().map_or(0, |plan| worth(&plan));
+        helped.max(worth(alone))
+    }
+
+    /// Returns the repair for `choice`. `alone` is the plan of that member without inputs, if it is
+    /// damaged.
+    ///
+    /// # Errors
+    /// A directory cannot be read any more.
+    pub fn repair(
+        &self,
+        comparison: &Comparison,
+        choice: &Choice,
+        alone: Option<&Plan>,
+    ) -> Result<Repair> {
+        let mut options = self.options.clone();
+        options.wal.include_uncommitted = choice.tail.is_needed();
+        let mut agreeing = self.others(choice.member);
+        agreeing.retain(|&other| !comparison.have_conflict(choice.member, other));
+        let Some(alone) = alone else {
+            return self.repair_of_sound(choice.member, &agreeing, &options);
+        };
+        let plan = self.plan(choice.member, &agreeing, &options)?;
+        let plan = plan.as_ref().unwrap_or(alone);
+        if !plan.lacks_member_name() {
+            return Ok(self.planned(choice.member, &agreeing, plan, &options));
+        }
+        // Only a WAL says whose a directory is, so a member that has its WAL takes over the state.
+        for &host in &agreeing {
+            let mut from = vec![choice.member];
+            from.extend(agreeing.iter().filter(|&&other| other != host));
+            if let Some(hosted) = self.plan(host, &from, &options)?
+                && !hosted.lacks_member_name()
+                && worth(&hosted) >= worth(plan)
+            {
+                return Ok(self.planned(host, &from, &hosted, &options));
+            }
+        }
+        let path = &self.paths[choice.member];
+        Ok(Repair {
+            directory: choice.member,
+            command: alone.naming_command(path, &options.wal),
+            caveat: Some(format!(
+                "Replace NAME by the --name of the etcd that ran on {}.",
+                path.maybe_quote()
+            )),
+        })
+    }
+
+    /// A sound member needs no plan, which would read all directories again.
+    fn repair_of_sound(&self, member: usize, from: &[usize], options: &Options) -> Result<Repair> {
+        let mut refusals = Vec::new();
+        if let Some(files) = self.files[member]
+            && files.directory.count_v2_keys(&files.read_wal()?) > 0
+        {
+            refusals.push(Refusal::V2Keys);
+        }
+        Ok(self.with_flags(member, from, &refusals, options))
+    }
+
+    fn planned(&self, member: usize, from: &[usize], plan: &Plan, options: &Options) -> Repair {
+        let mut repair = self.with_flags(member, from, &plan.refusals, options);
+        if repair.caveat.is_none() && !plan.is_true_state() {
+            let caveat = "The result has gaps, which the command lists first if you add --dry-run.";
+            repair.caveat = Some(caveat.to_owned());
+        }
+        repair
+    }
+
+    fn with_flags(
+        &self,
+        member: usize,
+        from: &[usize],
+        refusals: &[Refusal],
+        options: &Options,
+    ) -> Repair {
+        let shown = |number: usize| self.paths[number].maybe_quote();
+        let mut command = format!("boltfs repair {} --force-new-cluster", shown(member));
+        if options.wal.include_uncommitted {
+            command.push_str(" --include-uncommitted");
+        }
+        command.extend(
+            from.iter()
+                .map(|&other| format!(" --from {}", shown(other))),
+        );
+        let needs_backup =
+            |one: &Refusal| matches!(one, Refusal::LostUsers | Refusal::LostDatabase);
+        let is_forced = |one: &Refusal| one.stands(false, true) && !needs_backup(one);
+        if refusals.iter().any(needs_backup) {
+            command.push_str(" --from SNAPSHOT");
+        }
+        if refusals.iter().any(is_forced) {
+            command.push_str(" --force");
+        }
+        Repair {
+            directory: member,
+            command,
+            caveat: refusals.iter().find_map(caveat).map(str::to_owned),
+        }
+    }
+
+    fn others(&self, member: usize) -> Vec<usize> {
+        let checked = (0..self.files.len()).filter(|&other| self.files[other].is_some());
+        checked.filter(|&other| other != member).collect()
+    }
+
+    /// Plans `boltfs repair` of `member` with the inputs `from`; `None` if it was not checked.
+    fn plan(&self, member: usize, from: &[usize], options: &Options) -> Result<Option<Plan>> {
+        let Some(files) = self.files[member] else {
+            return Ok(None);
+        };
+        let from = Vec::from_iter(from.iter().map(|&other| self.paths[other].clone()));
+        let progress = Progress::shown(&self.paths[member]);
+        let diagnosis = files.diagnose(&files.read_wal()?, &progress);
+        let recovery = RecoveryOptions {
+            inputs: &open::inputs(&from, options)?,
+            include_uncommitted: options.wal.include_uncommitted,
+            place: None,
+        };
+        Ok(Some(recover(files, &diagnosis, recovery, &progress)?.plan))
+    }
+}
+
+fn caveat(refusal: &Refusal) -> Option<&'static str> {
+    Some(match refusal {
+        Refusal::LostUsers | Refusal::LostDatabase => "A backup is needed, in place of SNAPSHOT.",
+        Refusal::DiscardedEntries(_) => {
+            "--force gives up the entries that etcd has cut from the WAL. Check that directory \
+             alone first: they can often be put back."
+        }
+        Refusal::MostKeysDropped => "--force drops most of the keys that were found.",
+        Refusal::V2Keys => "--force drops the keys of the v2 store.",
+        Refusal::OtherMembers | Refusal::NoWalDirectory | Refusal::NoMemberName => return None,
+    })
+}
+
+/// Returns the raft index of `plan`, less one for each earlier write that may be lost.
+fn worth(plan: &Plan) -> u64 {
+    let report = &plan.report;
+    if plan.is_true_state() {
+        return plan.index;
+    }
+    if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
+        return 0;
+    }
+    let missing = report.missing.iter();
+    let missing = missing.map(|&(first, last)| last.abs_diff(first).saturating_add(1));
+    let unread = report.unproved.iter().map(|doubt| match doubt {
+        Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
+        _ => 0,
+    });
+    let keys = report.doubtful.len() as u64 + plan.audit.contradictions();
+    let lost = missing.chain(unread).fold(keys, u64::saturating_add);
+    plan.index.saturating_sub(lost.max(1))
+}
