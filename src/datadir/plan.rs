@@ -3,6 +3,7 @@
 //!
 //! `check` prints the plan, and `repair`, `etcd restore` and `salvage` run it.
 
+mod failure;
 mod json;
 mod next_step;
 mod refusal;

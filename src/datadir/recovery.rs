@@ -4,10 +4,10 @@
 //! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
 //! ahead of the directory can then take its place.
 
+mod options;
 mod sources;
 
-use std::path::Path;
-
+pub use self::options::RecoveryOptions;
 use self::sources::{Candidate, Sources};
 use super::diagnosis::{Diagnosis, DirectoryFiles};
 use super::input::{Input, RaftLog, has_every_write, voters};
@@ -23,18 +23,6 @@ use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 
-/// The options of a recovery.
-#[derive(Clone, Copy, Default)]
-pub struct RecoveryOptions<'o> {
-    /// Snapshots, and other members.
-    pub inputs: &'o [Input],
-    /// Also apply the entries that are not known to be committed.
-    pub include_uncommitted: bool,
-    /// The place for an unnamed file with the result. With `None` only the plan is needed: a state
-    /// from pages then lacks its keys.
-    pub place: Option<&'o Path>,
-}
-
 /// Recovers the last state of the directory, which need not be damaged.
 ///
 /// # Errors
@@ -46,9 +34,7 @@ pub fn recover(
     progress: &Progress,
 ) -> Result<Recovered> {
     let wal = files.read_wal()?;
-    let received = Vec::from_iter(files.received.iter().map(|(.., state)| state.map()));
-    let others = Vec::from_iter(options.inputs.iter().map(|input| witness(input, &wal)));
-    let evidence = Evidence::read(&files.map, &received, &wal, &others);
+    let evidence = evidence(files, &wal, options.inputs);
     let peers = peer_logs(options.inputs, &wal);
     let mut sources = Sources::new(files, &wal, &evidence, options, progress);
     if let Some(input) = options.inputs.iter().find(|input| input.member.is_some()) {
@@ -110,6 +96,12 @@ pub fn recover(
         snapshot: best.snapshot,
         checksum: best.checksum,
     })
+}
+
+fn evidence<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, inputs: &'a [Input]) -> Evidence<'a> {
+    let received = Vec::from_iter(files.received.iter().map(|(.., state)| state.map()));
+    let others = Vec::from_iter(inputs.iter().map(|input| witness(input, wal)));
+    Evidence::read(&files.map, &received, wal, &others)
 }
 
 fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {

@@ -5,17 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::damaged::{Idle, diagnose_if_idle};
-use super::data_dir::{
-    data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
-    warn_of_v2_keys,
-};
+use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::datadir::layer::{commit_to, state_of};
-use crate::datadir::state;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
@@ -142,25 +138,18 @@ fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Re
         return Ok(FromWal::Nothing);
     };
     let files = wal_files(&directory, &base, options)?;
-    let wal = files.read()?;
-    let Some(mut summary) = state::summarize(&files, &wal, &base) else {
-        return Ok(FromWal::Nothing);
-    };
-    warn_of_v2_keys(&directory, directory.count_v2_keys(&wal));
+    let mut read = WalRead::new(&directory, &files, &base)?;
     if !replay {
-        let writes = unapplied((copy, &base), &wal, options, &mut summary);
+        read.warn_of_v2_keys();
+        let writes = read.unapplied((copy, &base), options);
         return Ok(writes.map_or(FromWal::Nothing, |writes| {
             FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
         }));
     }
-    state::refuse_gap(&directory, &wal)?;
-    let options = replay_options(options);
-    let done = state::replay((copy, &base), &wal, options, &mut summary, |replayed| {
+    let done = read.replay((copy, &base), Access::Copy, options, |replayed| {
         commit_to(copy, &base, replayed.edits()).map_err(failed)
     })?;
-    warn_of_losses(&directory, &files, &wal, Some(&summary));
     files.verify()?;
-    Ok(done.map_or(FromWal::Nothing, |meta| {
-        FromWal::Included(meta, included(&summary))
-    }))
+    let note = read.summary.as_ref().and_then(included);
+    Ok(done.map_or(FromWal::Nothing, |meta| FromWal::Included(meta, note)))
 }

@@ -14,7 +14,8 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::directory::DataDir;
 use crate::etcd::is_etcd;
 use crate::etcd::meta::Cluster;
-use crate::etcd::wal::read;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::store::database;
@@ -128,45 +129,91 @@ pub(super) fn wal_files(
     Ok(files)
 }
 
-pub(super) fn replay_options(options: &WalOptions) -> ReplayOptions {
+fn replay_options(options: &WalOptions) -> ReplayOptions {
     ReplayOptions {
         include_uncommitted: options.include_uncommitted,
         ..ReplayOptions::default()
     }
 }
 
-/// Warns of damage in `wal`, and of entries that etcd has discarded or replay has skipped.
-pub(super) fn warn_of_losses(
-    directory: &DataDir,
-    files: &WalFiles,
-    wal: &read::Wal<'_>,
-    summary: Option<&WalSummary>,
-) {
-    let applied = summary.map_or(0, |summary| summary.applied);
-    state::warn_of_damage(files, wal, applied);
-    if let Some(discarded) = directory.discarded_entries(wal, applied) {
-        log::warn!(
-            "{}. They are not replayed. For the next step: boltfs check {}",
-            discarded.what(),
-            directory.arguments()
-        );
-    }
-    state::warn_of_uncommitted(summary.map_or(0, |summary| summary.left_out));
+/// The WAL of a data directory, compared with one state of its database.
+pub(super) struct WalRead<'a> {
+    directory: &'a DataDir,
+    files: &'a WalFiles,
+    wal: Wal<'a>,
+    /// A summary, if the WAL has entries.
+    pub summary: Option<WalSummary>,
+    /// The number of keys in the v2 store.
+    pub v2_keys: u64,
 }
 
-/// Counts what `wal` has beyond `database`: "3 writes". Returns `None` if it has nothing.
-pub(super) fn unapplied(
-    database: (&DbFile, &Snapshot),
-    wal: &read::Wal<'_>,
-    options: &WalOptions,
-    summary: &mut WalSummary,
-) -> Option<String> {
-    match state::replay(database, wal, replay_options(options), summary, |_| Ok(())) {
-        Ok(_) if summary.writes == 0 => None,
-        Ok(_) => Some(plural::count(summary.writes, "write")),
-        Err(_) => {
-            let entries = summary.entries.1.saturating_sub(summary.applied);
-            Some(format!("up to {}", plural::count(entries, "request")))
+impl<'a> WalRead<'a> {
+    /// Reads `files`, the WAL of `directory`, whose database is `base`.
+    pub fn new(directory: &'a DataDir, files: &'a WalFiles, base: &Snapshot) -> Result<Self> {
+        let wal = files.read()?;
+        Ok(WalRead {
+            summary: state::summarize(files, &wal, base),
+            v2_keys: directory.count_v2_keys(&wal),
+            directory,
+            files,
+            wal,
+        })
+    }
+
+    /// Returns the ID of the member that wrote the WAL.
+    pub fn member_id(&self) -> u64 {
+        self.wal.metadata.member
+    }
+
+    /// Replays the entries that `database` lacks, hands the result to `store`, and warns of all
+    /// that is left out. Returns `None` if the database needs no change.
+    pub fn replay<T>(
+        &mut self,
+        database: (&DbFile, &Snapshot),
+        access: Access,
+        options: &WalOptions,
+        store: impl FnOnce(&Replayed<'_>) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let mut stored = None;
+        if let Some(summary) = &mut self.summary {
+            if !access.shows() {
+                state::refuse_gap(self.directory, &self.wal)?;
+            }
+            stored = state::replay(database, &self.wal, replay_options(options), summary, store)?;
+        }
+        let applied = self.summary.map_or(0, |summary| summary.applied);
+        state::warn_of_damage(self.files, &self.wal, applied);
+        if let Some(discarded) = self.directory.discarded_entries(&self.wal, applied) {
+            let (what, check) = (discarded.what(), self.directory.arguments());
+            log::warn!("{what}. They are not replayed. For the next step: boltfs check {check}");
+        }
+        state::warn_of_uncommitted(self.summary.map_or(0, |summary| summary.left_out));
+        self.warn_of_v2_keys();
+        Ok(stored)
+    }
+
+    /// Counts the writes that `database` lacks: "3 writes". Returns `None` if it lacks none.
+    pub fn unapplied(
+        &mut self,
+        database: (&DbFile, &Snapshot),
+        options: &WalOptions,
+    ) -> Option<String> {
+        let (summary, options) = (self.summary.as_mut()?, replay_options(options));
+        match state::replay(database, &self.wal, options, summary, |_| Ok(())) {
+            Ok(_) if summary.writes == 0 => None,
+            Ok(_) => Some(plural::count(summary.writes, "write")),
+            Err(_) => {
+                let entries = summary.entries.1.saturating_sub(summary.applied);
+                Some(format!("up to {}", plural::count(entries, "request")))
+            }
+        }
+    }
+
+    /// Warns if the v2 store has keys.
+    pub fn warn_of_v2_keys(&self) {
+        if self.v2_keys > 0 {
+            let keys = notices::v2_keys(self.directory.member(), self.v2_keys);
+            log::warn!("{keys}, which boltfs does not show, copy or keep in a commit");
         }
     }
 }
@@ -187,11 +234,4 @@ pub(super) fn warn_of_unapplied(directory: &DataDir, writes: &str) {
         "this is the database file alone, without the {writes} that only the WAL in {} has",
         directory.wal().maybe_quote()
     );
-}
-
-pub(super) fn warn_of_v2_keys(directory: &DataDir, count: u64) {
-    if count > 0 {
-        let keys = notices::v2_keys(directory.member(), count);
-        log::warn!("{keys}, which boltfs does not show, copy or keep in a commit");
-    }
 }

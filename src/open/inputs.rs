@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use super::damaged::directory_files;
+use super::database::open;
 use super::etcd::verify_etcd;
-use super::opened::open;
 use super::options::{Access, Depth, Options, WalMode};
 use crate::datadir::input::{Input, OtherMember, RaftLog};
 use crate::datadir::recovery::{RecoveryOptions, recover};

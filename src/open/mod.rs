@@ -9,6 +9,7 @@
 mod copies;
 mod damaged;
 mod data_dir;
+mod database;
 mod etcd;
 mod inputs;
 mod member;
@@ -25,10 +26,11 @@ pub use damaged::{
     warn_of_damage, whole_directory,
 };
 pub use data_dir::peek;
+pub use database::open;
 pub use etcd::verify_etcd;
 pub use inputs::inputs;
 pub use member::find_member;
-pub use opened::{Opened, open, to_check, to_replace};
+pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use store::transaction;

@@ -1,4 +1,4 @@
-//! Opens and locks a database, and replays its WAL.
+//! An open, locked database, and the replay of its WAL.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,15 +19,10 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
-use crate::store::commit::lost_commit;
 use crate::store::database;
 use crate::view::plural;
 
-use super::damaged::Diagnosed;
-use super::data_dir::{
-    data_dir, included, pending_snap_db, replay_options, unapplied, wal_files, warn_of_losses,
-    warn_of_unapplied, warn_of_v2_keys,
-};
+use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
 use super::options::{Access, Options, WalMode};
 
 /// An open, locked database.
@@ -48,37 +43,6 @@ pub struct Opened {
     pub plan: Option<Plan>,
     /// The state is that of the files, although the plan has another source.
     pub lacks_recovered_keys: bool,
-}
-
-/// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
-/// data directory.
-///
-/// # Errors
-/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; or the
-/// data directory is damaged, and `access` would lose data.
-pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
-    let (mut locked, mut parsed, mut plan) = (None, None, None);
-    if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
-        if let Some(recovered) = diagnosed.decide(access, wal, options)? {
-            return Ok(recovered);
-        }
-        (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
-        plan = diagnosed.damage.map(|recovered| recovered.plan);
-    }
-    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok)?;
-    let snapshot = database::read(&file, options.state)?;
-    // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
-    if access == Access::Rewrite && !options.overwrite_lost_commit {
-        lost_commit::refuse_overwriting(path, &snapshot)?;
-    } else if matches!(access, Access::Copy | Access::EditCopy) {
-        lost_commit::warn_of_copy(path, &snapshot);
-    }
-    let opened = Opened {
-        lacks_recovered_keys: (plan.as_ref()).is_some_and(|plan| plan.source != Source::Database),
-        plan,
-        ..Opened::alone(file, snapshot)
-    };
-    opened.with_wal(parsed, access, wal, options)
 }
 
 /// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
@@ -141,7 +105,7 @@ impl Opened {
     }
 
     /// Like [`with_data_dir`](Self::with_data_dir). `parsed` is the WAL, if it was read before.
-    fn with_wal(
+    pub(super) fn with_wal(
         mut self,
         parsed: Option<WalFiles>,
         access: Access,
@@ -217,34 +181,19 @@ impl Opened {
         mode: WalMode,
         options: &WalOptions,
     ) -> Result<()> {
-        let wal = files.read()?;
         let database = (&self.file, &self.snapshot);
-        let mut summary = state::summarize(&files, &wal, &self.snapshot);
+        let mut read = WalRead::new(&directory, &files, &self.snapshot)?;
         let (mut replayed, mut lacks_writes) = (None, false);
-        match (&mut summary, mode) {
-            (None, _) => {}
-            (Some(summary), WalMode::Replay) => {
-                if !access.shows() {
-                    state::refuse_gap(&directory, &wal)?;
-                }
-                let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
-                replayed =
-                    state::replay(database, &wal, replay_options(options), summary, layered)?;
-            }
-            (Some(summary), _) => {
-                let writes = unapplied(database, &wal, options, summary);
-                lacks_writes = writes.is_some();
-                writes.inspect(|writes| warn_of_unapplied(&directory, writes));
-            }
-        }
-        let v2_keys = directory.count_v2_keys(&wal);
         if mode == WalMode::Replay {
-            warn_of_losses(&directory, &files, &wal, summary.as_ref());
-            warn_of_v2_keys(&directory, v2_keys);
+            let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
+            replayed = read.replay(database, access, options, layered)?;
+        } else if let Some(writes) = read.unapplied(database, options) {
+            warn_of_unapplied(&directory, &writes);
+            lacks_writes = true;
         }
+        let (summary, id, v2_keys) = (read.summary, read.member_id(), read.v2_keys);
         lacks_writes |= self.is_inexact() || summary.is_some_and(|wal| wal.is_cut);
-        let id = wal.metadata.member;
-        drop(wal);
+        drop(read);
         files.verify()?;
         if let Some(replayed) = replayed {
             self.continue_with(replayed);

@@ -76,7 +76,7 @@ impl DirectoryRepair {
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             if self.output.is_none() {
                 let note = files.directory.repair_access(self.dry_run)?;
-                note.inspect(|note| say(note));
+                note.inspect(say);
             }
             return Ok(Repaired::Sound);
         }

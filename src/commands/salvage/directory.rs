@@ -14,6 +14,7 @@ use crate::host::terminal::stdout::print;
 use crate::open::{self, Diagnosed, Options};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
+use crate::view::name;
 
 /// The arguments of `boltfs salvage`.
 pub struct Request<'a> {
@@ -71,7 +72,10 @@ impl Request<'_> {
 /// Returns the report, with the keys of the report on a database file, and the plan.
 fn report_of(recovered: &Recovered, database: &Path, output: &Path) -> Value {
     let plan = &recovered.plan;
-    let first_of = |main: i64| super::named(&Revision::first_of(main).to_bytes());
+    let first_of = |main: i64| {
+        let key = Revision::first_of(main).to_bytes();
+        String::from_utf8_lossy(&name::encode(&key, false)).into_owned()
+    };
     let missing = plan.report.missing.iter().map(|&(first, last)| {
         json!({
             "bucket": ["key"],

@@ -13,7 +13,7 @@
 
 use std::path::PathBuf;
 
-use super::RecoveryOptions;
+use super::options::RecoveryOptions;
 use crate::bolt::check::{Severity, check};
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{CommitError, DbFile, Error, OpenOptions, Snapshot};
@@ -162,7 +162,8 @@ impl<'a> Sources<'a> {
         let database = database.filter(|(_, state)| is_well_formed(state));
         let mut attempts = Vec::from_iter(database.map(|(f, state)| Attempt::Database(f, state)));
         // The same B+tree is not tried twice.
-        let has_newer_tree = self.rebuilder.applied() >= self.applied + attempts.len() as u64;
+        let lowest = self.applied.saturating_add(attempts.len() as u64);
+        let has_newer_tree = self.rebuilder.applied() >= lowest;
         let received = self.files.received.iter();
         attempts.extend(received.map(|(_, file, state)| Attempt::Received(file, state)));
         attempts.push(Attempt::WalAlone);

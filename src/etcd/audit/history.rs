@@ -13,7 +13,7 @@ use crate::etcd::mvcc::record::{Record, Revision};
 use crate::etcd::wal::apply::auth::Auth;
 use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::request::Request;
+use crate::etcd::wal::request::{Put, Request};
 
 /// The number of revisions at the end of a database that are compared with the WAL.
 const NEWEST_REVISIONS: i64 = 64;
@@ -88,23 +88,31 @@ fn has_later_writes(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
 
 /// Returns true if the newest record of `database` can be that of one of the last writes up to the
 /// entry `applied`. This reads few pages, and the pages that a power cut leaves stale are usually
-/// among them. A healthy database can fail the test, after many requests without effect.
+/// among them. A healthy database can fail the test, after requests without effect.
 pub fn ends_like_wal(database: &Snapshot, applied: u64, wal: &Wal<'_>) -> bool {
     const ENTRIES: u64 = 1000;
+    const WRITES: usize = 8;
+    let Some(&Record { key, kv }) = newest_records(database).last() else {
+        return false;
+    };
     let indexes = (applied.saturating_sub(ENTRIES)..=applied).rev();
-    let mut writes = indexes.filter_map(|index| Write::of(wal.entry(index)?));
-    match newest_records(database).last() {
-        // A database that a restore has written is older than all writes of its WAL.
-        Some(_) if writes.clone().next().is_none() => true,
-        Some(newest) if newest.key.is_tombstone => writes.any(|write| write.can_delete()),
-        Some(Record { kv, .. }) => {
-            let mut puts = writes
-                .take(NEWEST_REVISIONS as usize)
-                .flat_map(|one| one.puts);
-            puts.any(|put| put.key == kv.key && (put.ignore_value || put.value == kv.value))
-        }
-        None => false,
+    let entries = indexes.filter_map(|index| wal.entry(index));
+    let mut writes = (entries.filter_map(|entry| Some((entry, Write::of(entry)?)))).peekable();
+    // A database that a restore has written is older than all writes of its WAL.
+    if writes.peek().is_none() {
+        return true;
     }
+    let leaves = |put: &Put<'_>| put.key == kv.key && (put.ignore_value || put.value == kv.value);
+    for (entry, write) in writes.take(WRITES) {
+        if key.is_tombstone && write.can_delete() || write.puts.iter().any(leaves) {
+            return true;
+        }
+        // A put without a condition has created a later revision than any earlier request.
+        if matches!(request(entry), Some((_, Request::Put(_)))) {
+            break;
+        }
+    }
+    false
 }
 
 fn newest_records(database: &Snapshot) -> Vec<Record<'_>> {

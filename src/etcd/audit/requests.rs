@@ -129,7 +129,7 @@ impl<'a> Requests<'a> {
     }
 }
 
-/// Returns the keys whose last put, up to the entry `last`, has certainly succeeded, with its value.
+/// Returns each key and value whose put is the last up to the entry `last`, and cannot have failed.
 /// `auth` has the users after that entry, and no alarm is active then.
 pub fn certain_puts<'a>(wal: &Wal<'a>, last: u64, auth: &Auth) -> HashMap<&'a [u8], &'a [u8]> {
     let mut certain = HashMap::new();

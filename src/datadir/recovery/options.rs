@@ -1,0 +1,17 @@
+//! The options of a recovery.
+
+use std::path::Path;
+
+use crate::datadir::input::Input;
+
+/// The options of a recovery.
+#[derive(Clone, Copy, Default)]
+pub struct RecoveryOptions<'o> {
+    /// Snapshots, and other members.
+    pub inputs: &'o [Input],
+    /// Also apply the entries that are not known to be committed.
+    pub include_uncommitted: bool,
+    /// The place for an unnamed file with the result. With `None` only the plan is needed: a state
+    /// from pages then lacks its keys.
+    pub place: Option<&'o Path>,
+}

@@ -1,0 +1,42 @@
+//! Opens a database for a command: locks it, diagnoses its data directory, and replays its WAL.
+
+use std::path::Path;
+
+use super::damaged::Diagnosed;
+use super::opened::Opened;
+use super::options::{Access, Options, WalMode};
+use crate::datadir::plan::Source;
+use crate::host::failure::Result;
+use crate::store::commit::lost_commit;
+use crate::store::database;
+
+/// Opens and locks the database at `path`, as [`find`](super::find) returns it, and diagnoses its
+/// data directory.
+///
+/// # Errors
+/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; or the
+/// data directory is damaged, and `access` would lose data.
+pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
+    let (mut locked, mut parsed, mut plan) = (None, None, None);
+    if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
+        if let Some(recovered) = diagnosed.decide(access, wal, options)? {
+            return Ok(recovered);
+        }
+        (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
+        plan = diagnosed.damage.map(|recovered| recovered.plan);
+    }
+    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok)?;
+    let snapshot = database::read(&file, options.state)?;
+    // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
+    if access == Access::Rewrite && !options.overwrite_lost_commit {
+        lost_commit::refuse_overwriting(path, &snapshot)?;
+    } else if matches!(access, Access::Copy | Access::EditCopy) {
+        lost_commit::warn_of_copy(path, &snapshot);
+    }
+    let opened = Opened {
+        lacks_recovered_keys: (plan.as_ref()).is_some_and(|plan| plan.source != Source::Database),
+        plan,
+        ..Opened::alone(file, snapshot)
+    };
+    opened.with_wal(parsed, access, wal, options)
+}
