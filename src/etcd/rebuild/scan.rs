@@ -254,7 +254,10 @@ fn with_coverage<'a>(
             covered.push(start);
         }
         gaps.extend((earlier >= in_tree || earlier > 0 && !is_current).then_some(start));
-    } else if first.is_none() && !records.is_empty() {
+    } else if let Some(first) = first {
+        // Revisions are missing before the first leaf, so the page above it may be stale as well.
+        gaps.push((FIRST_REVISION, first.revision.main - 1));
+    } else if !records.is_empty() {
         gaps.push((FIRST_REVISION, i64::MAX));
     }
     PageRecords {

@@ -288,8 +288,19 @@ impl<'a> Walk<'a> {
 
     /// Returns true if the transaction is a compare-and-swap of a live key, as Kubernetes writes.
     fn is_update(&self, transaction: &Txn<'a>) -> bool {
-        matches!(transaction.comparisons[..], [Compare { keys, operator: CompareOperator::Equal, with }]
-            if matches!(with, CompareTarget::Modified(1..)) && self.live(keys.key).is_some())
+        let [
+            Compare {
+                keys,
+                operator,
+                with,
+            },
+        ] = transaction.comparisons[..]
+        else {
+            return false;
+        };
+        operator == CompareOperator::Equal
+            && matches!(with, CompareTarget::Modified(1..))
+            && self.live(keys.key).is_some()
     }
 
     /// Returns true if the snapshot is compatible with the success of one of these puts.

@@ -129,7 +129,10 @@ impl<'a> Applier<'a> {
             return false;
         };
         let is_unavailable = |revision| revision != 0 && self.can_read(revision) == Answer::No;
-        let reads = |chosen: &Chosen<'_>| matches!(chosen.action, Action::Read(revision) if is_unavailable(revision));
+        let reads = |chosen: &Chosen<'_>| match chosen.action {
+            Action::Read(revision) => is_unavailable(revision),
+            _ => false,
+        };
         let mut outermost = transaction.success.iter().chain(&transaction.failure);
         outermost.any(|one| matches!(*one, Operation::Read(revision) if is_unavailable(revision)))
             && self.evaluate(transaction).actions.iter().any(reads)

@@ -7,9 +7,9 @@
 //! WAL. It counts as changed if a put has its key and length, and one of these rules out its age:
 //!
 //! 1. The WAL begins with the cluster, and has a put for every record.
-//! 2. [`WITNESSES`] earlier records are *witnesses*: each has the value of exactly one put, which is
-//!    unconditional or names the key's revision. An older record matches only by a failed
-//!    repetition of its request, and clients repeat "create if missing", but hardly these.
+//! 2. [`WITNESSES`] earlier records are *witnesses*: each has the value of exactly one put, which
+//!    is unconditional or names the key's revision. An older record matches only by a failed
+//!    repetition of its request. Clients repeat "create if missing", but rarely such a put.
 //! 3. The put cannot have failed, and no record has its value.
 
 use std::cell::Cell;
