@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use crate::bolt::Snapshot;
-use crate::bolt::salvage::Log;
 use crate::etcd::program::Etcd;
 use crate::keyspace::Program;
 use crate::keyspace::objects::{ObjectFormat, Saved};
@@ -60,14 +59,4 @@ pub fn save(content: &[u8], stored: Option<&[u8]>) -> Option<Saved> {
 /// `new`.
 pub fn review(old: Option<&[u8]>, new: &[u8]) -> bool {
     ALL.into_iter().any(|program| program.reviews(old, new))
-}
-
-/// Returns the rules that a salvage can rely on for an application's records; see [`Program::log`].
-pub fn log(
-    state: &Snapshot,
-    before: Option<&Snapshot>,
-    likely: bool,
-) -> Option<(&'static dyn Program, Log)> {
-    let log = |program: &'static dyn Program| Some((program, program.log(state, before, likely)?));
-    ALL.into_iter().find_map(log)
 }

@@ -61,6 +61,8 @@ pub(crate) mod create;
 pub(crate) mod db;
 pub(crate) mod edit;
 pub(crate) mod free;
+#[cfg(feature = "cli")]
+pub(crate) mod recovery;
 pub mod repair;
 pub mod salvage;
 pub mod stats;

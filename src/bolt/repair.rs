@@ -9,6 +9,7 @@ use super::cursor::Cursor;
 use super::edit::{BucketEdit, Changes, Edit, Edits, Source};
 use super::error::Error;
 use super::file::Disk;
+use super::meta::Meta;
 use super::snapshot::{Bucket, Snapshot};
 use super::writer::{CommitError, CommitOptions, Committed, commit};
 use std::borrow::Cow;
@@ -95,8 +96,13 @@ impl Plan {
             moved: HashSet::new(),
         };
         let done = commit(disk, base, None, changes, &options)?;
-        // The previous state's meta page is no longer needed, so its header can be repaired now.
-        let page = base.meta().to_page(base.slot());
+        // The previous state's meta page is no longer needed. It gets the new tree and the preceding
+        // transaction ID, because a gap between the two IDs is a sign of a lost write.
+        let previous = Meta {
+            txid: done.meta.txid - 1,
+            ..done.meta
+        };
+        let page = previous.to_page(base.slot());
         let offset = u64::from(base.slot()) * base.page_size() as u64;
         let mended = disk.write_all_at(&page, offset).and_then(|()| disk.sync());
         match mended {

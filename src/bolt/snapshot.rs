@@ -67,6 +67,20 @@ impl Snapshot {
         Snapshot::with(map, metas, options)
     }
 
+    /// Opens the state of `meta`, which no meta page need describe, in place of the one in `slot`.
+    /// A commit on it overwrites no page of the file, and replaces the other meta page.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[cfg(feature = "cli")]
+    pub(crate) fn with_state(&self, meta: Meta, slot: u8) -> Result<Snapshot> {
+        let state = Snapshot::as_if(self.map.clone(), meta, slot)?;
+        Ok(Snapshot {
+            metas: self.metas,
+            ..state
+        })
+    }
+
     fn with(map: Map, metas: Metas, options: OpenOptions) -> Result<Snapshot> {
         let slot = match options.meta {
             Some(slot) => slot,

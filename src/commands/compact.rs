@@ -25,6 +25,7 @@ use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::commit::output_lock;
 use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::lost_writes;
 use crate::store::proof::Proved;
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 
@@ -105,6 +106,9 @@ impl CompactArgs {
         }
         if report.free.is_none() {
             return Err(refused(&path, &report));
+        }
+        if !self.overwrite.force {
+            lost_writes::refuse_stale(&path, &base, &report)?;
         }
         let job = Job {
             file: &file,

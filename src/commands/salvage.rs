@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::size::size;
 use crate::bolt::check::show_path;
-use crate::bolt::salvage::{Doubt, Missing, Options, Start, Stray};
+use crate::bolt::salvage::{self, Doubt, Missing, Options, Start, Stray};
 use crate::bolt::{DbFile, Disk, Meta};
 use crate::commands::args::{LockArgs, WalArgs};
 use crate::host::failure::{Failure, Result};
@@ -25,23 +25,24 @@ use crate::store::commit::output_lock;
 use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::recovery::warn_of_edits;
-use crate::store::{copy, database};
+use crate::store::{copy, database, lost_writes};
 use crate::view::name;
 use crate::view::plural::count;
 
 /// Exit status: the new file has all content.
 const COMPLETE: u8 = 0;
-/// Exit status: keys are missing or orphaned.
+/// Exit status: keys are missing, orphaned or unverified.
 const INCOMPLETE: u8 = 1;
 
 /// Maximum number of printed lines of each kind. The `--report` file has all of them.
-const SHOWN: usize = 100;
+const SHOWN: usize = 10;
 
 /// Recover the readable data of a damaged database
 ///
-/// Copies everything readable into OUT, a sound database, and lists what is missing. Orphaned keys
-/// go into the bucket lost+found, which may also contain recently deleted keys. DB is not changed.
-/// Exit status: 0 nothing is missing, 1 something is missing, 2 no file was created.
+/// Copies everything readable into OUT, a valid database, fills holes from earlier states, and lists
+/// what is missing or older. Orphaned keys go into the bucket lost+found, which may also contain
+/// recently deleted keys. DB is not changed. Exit status: 0 DB passes all tests and nothing is
+/// missing, 1 something is missing, older or unverified, 2 no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
 pub struct SalvageArgs {
@@ -145,7 +146,11 @@ impl SalvageArgs {
             job.report(report)?;
         }
         print(&job.summary(len, report.as_deref()))?;
-        Ok(if lost.is_whole { COMPLETE } else { INCOMPLETE })
+        Ok(if lost.is_complete() {
+            COMPLETE
+        } else {
+            INCOMPLETE
+        })
     }
 }
 
@@ -178,8 +183,19 @@ impl Job<'_> {
             self.meta.txid,
             lost.verdict()
         ));
+        if !lost.damaged_buckets.is_empty() {
+            let (buckets, total) = (&lost.damaged_buckets, lost.damaged_buckets.len());
+            lines.push(format!(
+                "Buckets that may be stale or incomplete: {}. A stale page in another bucket \
+                 cannot be ruled out.",
+                lost_writes::buckets(buckets, total as u64)
+            ));
+        }
         if let Some(report) = report {
             lines.push(format!("Full list as JSON: {}", report.maybe_quote()));
+        }
+        if !lost.is_complete() {
+            lines.push(lost_writes::COPY_DATA_DIRECTORY.to_owned());
         }
         lines.push(String::new());
         lines.join("\n")
@@ -219,7 +235,8 @@ impl Job<'_> {
             "output": self.target.display().to_string(),
             "transaction": self.meta.txid,
             "root": self.start.root,
-            "whole": lost.is_whole,
+            "whole": lost.is_complete(),
+            "damaged_buckets": lost.damaged_buckets.iter().map(named_path).collect::<Vec<_>>(),
             "missing": lost.missing.iter().map(missing_json).collect::<Vec<_>>(),
             "older": lost.older,
             "lost+found": lost.strays.iter().map(stray_json).collect::<Vec<_>>(),
@@ -241,10 +258,14 @@ fn named(key: &[u8]) -> Value {
     String::from_utf8_lossy(&name::encode(key, false)).into()
 }
 
+fn named_path(path: &salvage::Path) -> Value {
+    path.iter().map(|name| named(name)).collect()
+}
+
 fn missing_json(missing: &Missing) -> Value {
     let found = missing.found.as_ref();
     json!({
-        "bucket": missing.bucket.iter().map(|name| named(name)).collect::<Vec<_>>(),
+        "bucket": named_path(&missing.bucket),
         "from": missing.from.as_deref().map(named),
         "to": missing.to.as_deref().map(named),
         "page": missing.page,

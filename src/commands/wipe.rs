@@ -23,6 +23,7 @@ use crate::open;
 use crate::store::commit::errors::room_for;
 use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy::snapshot_hash;
+use crate::store::lost_writes;
 use crate::view::plural::count;
 
 /// Erase deleted data: overwrite free pages with zeros
@@ -80,6 +81,9 @@ fn run_wipe(request: &TransactionRequest, wal: &WalOptions) -> Result<()> {
     let path = transaction.path();
     if report.findings.count(Severity::Error) > 0 {
         return Err(refused(path, report));
+    }
+    if !request.force {
+        lost_writes::refuse_stale(path, base, report)?;
     }
     remove_leftover(path, transaction.is_dry_run())?;
     let progress = &transaction.progress;

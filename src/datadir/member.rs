@@ -329,7 +329,7 @@ fn write(path: &Path, content: &[u8], mode: u32, len: u64) -> io::Result<File> {
 }
 
 /// Returns `member.old-2026-12-31T23-59-59`, with a number if that name is taken.
-fn backup_name(place: &Path) -> PathBuf {
+pub fn backup_name(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default().to_string_lossy();
     let now = ZonedDateTime::now()
         .strftime("%Y-%m-%dT%H-%M-%S")

@@ -1,6 +1,5 @@
 //! Implements [`Program`] for etcd: all that the generic layers know about it.
 
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,12 +7,11 @@ use serde_json::{Value, json};
 
 use super::check::{self, Finding};
 use super::directory::{self, DataDir};
+use super::is_etcd;
 use super::meta::Cluster;
 use super::mvcc::append::last_revision;
 use super::mvcc::index::{Index, IndexError};
 use super::tree::mounted::EtcdTree;
-use super::{is_etcd, salvage};
-use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Snapshot};
 use crate::k8s::apply_form;
 use crate::k8s::display::{self, Form, Shown};
@@ -164,13 +162,5 @@ impl Program for Etcd {
             path: [bucket.to_vec()].into_iter().chain(element).collect(),
             why: problem.to_string(),
         })
-    }
-
-    fn log(&self, state: &Snapshot, before: Option<&Snapshot>, likely: bool) -> Option<Log> {
-        salvage::log(state, before, likely)
-    }
-
-    fn missing_revisions(&self, snapshot: &Snapshot) -> Vec<RangeInclusive<i64>> {
-        salvage::missing_revisions(snapshot)
     }
 }

@@ -22,13 +22,11 @@ pub mod tree;
 pub mod wal;
 
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::bolt::salvage::Log;
 use crate::bolt::{Element, Error, Snapshot};
 use crate::view::name::Style;
 pub use history::HistorySource;
@@ -96,15 +94,6 @@ pub trait Program: Sync {
 
     /// Returns the first problem outside the key records that keeps the application from starting.
     fn end(&self, snapshot: &Snapshot) -> Option<StartupError>;
-
-    /// Returns the rules that a salvage can rely on for the records of `state`, which may be
-    /// damaged. `before` is the previous state, if it is readable. `likely` also restores records
-    /// that probably survived compaction.
-    fn log(&self, state: &Snapshot, before: Option<&Snapshot>, likely: bool) -> Option<Log>;
-
-    /// Returns the revisions whose records are partly or wholly missing. The keys that they changed
-    /// have their earlier values.
-    fn missing_revisions(&self, snapshot: &Snapshot) -> Vec<RangeInclusive<i64>>;
 }
 
 /// The names under which a mount shows the keys of an application.

@@ -29,7 +29,7 @@ pub fn find_member(given: &Path) -> Result<DataDir> {
                     "{shown} is not a directory, and several paths are compared as the members of \
                      an etcd cluster"
                 ),
-                format!("{next} Check database files one at a time."),
+                format!("{next} Check database files without data directories."),
             ),
             Err(e) => Failure::new(format!("{shown}: {e}"), "Check the path."),
         },

@@ -136,6 +136,8 @@ fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Sa
     let older = older_values(records, written, likely).into_iter();
     SalvageLosses {
         is_whole: false,
+        is_verified: false,
+        damaged_buckets: vec![vec![KEY_BUCKET.to_vec()]],
         missing: missing.collect(),
         older: older.map(|line| format!("etcd: {line}")).collect(),
         strays: Vec::from_iter(stray),

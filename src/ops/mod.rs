@@ -7,6 +7,7 @@ pub mod direct;
 pub mod kube_api;
 pub mod redact;
 pub mod repair;
+pub mod repair_file;
 pub mod restore;
 pub mod undelete;
 pub mod worktree;

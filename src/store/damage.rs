@@ -26,6 +26,7 @@ use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit::{refuse_overwriting, refuse_overwriting_mounted};
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::copy::snapshot_hash;
+use crate::store::lost_writes;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
@@ -109,7 +110,7 @@ pub fn report_losses(store: &Store, lost: &SalvageLosses) {
     let older = lost.older.iter().cloned();
     let lines = missing.chain(older).chain(strays).map(|line| (None, line));
     store.vfs().note_check(lines, 0);
-    if !lost.is_whole {
+    if !lost.is_complete() {
         log::warn!(
             "{} is damaged, and this mount shows the salvaged data: {}. Full list: {}",
             store.path().maybe_quote(),
@@ -171,7 +172,7 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     let (shown, base) = (path.maybe_quote(), vfs.snapshot());
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
     let next = match can_repair && base.newer().is_none() {
-        true => format!("No content is damaged. To repair the file: boltfs repair {shown}"),
+        true => format!("To repair the file: boltfs repair {shown}"),
         false => format!(
             "To save the remaining data: boltfs salvage {shown} OUT, or mount it with -o salvage \
              and copy the data out with cp -a or tar"
@@ -224,6 +225,7 @@ pub fn check_in_background(store: &Arc<Store>) -> Option<BackgroundCheck> {
             ..snapshot_hash::check_options()
         };
         let report = check(&snapshot, options, &mut |_| pace.keep());
+        let report = lost_writes::before_commit(&snapshot, report);
         // If the file was truncated meanwhile, the findings are worthless.
         if !ended.load(Ordering::Relaxed) && snapshot.map().cut().is_none() {
             warn(&store.vfs, store.path(), store.proof.get_or_init(|| report));

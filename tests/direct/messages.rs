@@ -105,6 +105,7 @@ fn said(case: &Case, line: &str) -> String {
     );
     let said = hidden(&said, "Mounted by boltfs: ", |c| c != '\n', "…");
     let said = hidden(&said, ".rescued-", |c| c.is_ascii_digit(), "N");
+    let said = hidden(&said, "db.old-", |c| c != '\n', "DATE");
     let said = hidden(&said, "pid ", |c| c.is_ascii_digit(), "N");
     let said = hidden(&said, ", since 20", |c| c != ',', "…");
     let lines = said.split_inclusive('\n');

@@ -39,6 +39,14 @@ const MENDED: &[&str] = &[
     "shape-single-child.db",
 ];
 
+/// The freelist of these files is lost or contradicts the tree, so their content is not verified.
+pub const UNVERIFIED: &[&str] = &[
+    "freelist-count-huge.db",
+    "freelist-count-past-page.db",
+    "freelist-live-page.db",
+    "freelist-zeroed.db",
+];
+
 /// Damaged, and the older of the two states is not.
 const OLDER_IS_SOUND: &[&str] = &[
     "bucket-root-is-freelist.db",
@@ -95,7 +103,8 @@ fn everything_but_content_is_repaired() {
             assert_said(&repair(&path, &[]), 1, "boltfs salvage");
             options.push("--force");
         }
-        assert_said(&repair(&path, &options), 0, "boltfs: repaired ");
+        let status = i32::from(UNVERIFIED.contains(name));
+        assert_said(&repair(&path, &options), status, "boltfs: repaired ");
         assert_bbolt_takes(&path, &before, name);
         let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
         assert!(check.text().contains(": sound. Transaction "), "{check}");
@@ -112,6 +121,9 @@ fn damaged_content_is_refused_and_the_file_stays() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
+        if OLDER_IS_SOUND.contains(&name) {
+            continue;
+        }
         let (directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
         for options in [&[][..], &["--dry-run"], &["--output", "made"]] {
@@ -131,7 +143,7 @@ fn damaged_content_is_refused_and_the_file_stays() {
         assert!(bytes == fs::read(&path).unwrap(), "{name}");
         refused += 1;
     }
-    assert!(refused > 40, "{refused}");
+    assert!(refused > 36, "{refused}");
     for name in MENDED {
         assert_ne!(Fixture::named(name).class(), "corrupt", "{name}");
     }
@@ -199,24 +211,13 @@ fn the_older_state_becomes_the_current_one() {
     for name in OLDER_IS_SOUND {
         let (_directory, path) = Fixture::named(name).copy();
         let before = content(&path, Some(1));
-        let shown = path.display();
-        let refused = repair(&path, &[]);
-        assert_said(
-            &refused,
-            1,
-            &format!("with `boltfs repair {shown} --meta 1 --backup FILE`."),
-        );
-        let check = run(Command::new(BOLTFS).arg("check").arg(&path));
-        let next = format!("Roll back to it with: boltfs repair {shown} --meta 1\n");
-        assert!(check.text().ends_with(&next), "{check}");
+        let copy = path.with_extension("copy");
+        let found = repair(&path, &["--output", copy.to_str().unwrap()]);
+        assert_said(&found, 1, "rolled back to transaction 3");
+        assert_bbolt_takes(&copy, &before, name);
 
         let done = repair(&path, &["--meta", "1"]);
-        assert_said(&done, 0, "this state is the current one again");
-        assert_said(
-            &done,
-            0,
-            "note: transaction 4, which was newer, is given up",
-        );
+        assert_said(&done, 0, "rolled back to transaction 3");
         assert_bbolt_takes(&path, &before, name);
     }
     // Of a sound file too; and one whose newer meta page leads nowhere is opened by its older one.
@@ -249,7 +250,7 @@ fn a_check_names_the_repair() {
 // Proves D15.
 #[test]
 fn backup_output_and_dry_run() {
-    let (directory, path) = Fixture::named("freelist-live-page.db").copy();
+    let (directory, path) = Fixture::named("freelist-past-hwm.db").copy();
     let before = content(&path, None);
     let bytes = fs::read(&path).unwrap();
     let in_directory = |name: &str| directory.join(name).display().to_string();
@@ -322,9 +323,9 @@ fn an_etcd_snapshot_stays_one() {
 // Proves D15.
 #[test]
 fn the_edits_of_a_killed_mount_and_a_lock_are_respected() {
-    let (directory, path) = Fixture::named("freelist-live-page.db").copy();
+    let (directory, path) = Fixture::named("freelist-past-hwm.db").copy();
     let bytes = fs::read(&path).unwrap();
-    let journal = directory.join("freelist-live-page.db.boltfs-journal");
+    let journal = directory.join("freelist-past-hwm.db.boltfs-journal");
     fs::write(&journal, b"edits").unwrap();
     assert_said(&repair(&path, &[]), 1, "holds edits of an earlier mount");
     assert_said(
@@ -367,7 +368,7 @@ fn a_full_disk_leaves_the_file_as_it_was() {
 #[test]
 fn holes_are_kept() {
     let directory = TempDir::new("holes");
-    let (_fixture, path) = Fixture::named("freelist-live-page.db").copy();
+    let (_fixture, path) = Fixture::named("freelist-past-hwm.db").copy();
     let file = File::options().write(true).open(&path).unwrap();
     let len = 4 << 30;
     file.set_len(len).unwrap();

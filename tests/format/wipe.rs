@@ -292,7 +292,7 @@ fn bad_input_is_refused_in_words() {
     fs::remove_file(&journal).unwrap();
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_said(&wipe(&[&path]), 1, "truncated");
+    assert_said(&wipe(&[&path]), 1, "it was cut short");
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
     assert_said(&wipe(&[&foreign]), 1, "big-endian");
 

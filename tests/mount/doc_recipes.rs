@@ -73,8 +73,8 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     (
         "docs/troubleshooting.md",
         "boltfs repair DB",
-        After("cp \"${SAMPLE%/*}/../tests/fixtures/freelist-live-page.db\" DB"),
-        "boltfs check DB; not boltfs check DB.before",
+        After("cp \"${SAMPLE%/*}/../tests/fixtures/freelist-zeroed.db\" DB; set +e"),
+        "[ $? = 1 ] && boltfs check DB && not boltfs check DB.old-*",
     ),
     (
         "docs/troubleshooting.md",

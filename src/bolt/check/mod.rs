@@ -92,6 +92,19 @@ impl Report {
         self.worst() < Some(Severity::Warning)
     }
 
+    /// Returns a copy without the result for the other meta page.
+    #[cfg(feature = "cli")]
+    pub(crate) fn duplicate(&self) -> Report {
+        Report {
+            findings: self.findings.clone(),
+            reachable: self.reachable.clone(),
+            free: self.free.clone(),
+            dangling: self.dangling.clone(),
+            other: None,
+            ..*self
+        }
+    }
+
     /// Returns the severity of the worst finding.
     pub fn worst(&self) -> Option<Severity> {
         [Severity::Error, Severity::Warning, Severity::Note]
@@ -330,12 +343,9 @@ fn name_first_users(
     if wanted.is_empty() {
         return;
     }
-    let ground = Ground::new(snapshot, list);
-    let mut walker = Walker::new(&ground);
-    walker.wanted = wanted;
-    walk_alone(&mut walker, progress);
+    let users = first_users(snapshot, list, wanted, progress);
     for finding in findings.kept_mut().iter_mut().filter(twice) {
-        let user = finding.pgid.and_then(|pgid| walker.wanted.get(&pgid));
+        let user = finding.pgid.and_then(|pgid| users.get(&pgid));
         if let Some(Some(user)) = user {
             let text = if *user == finding.place {
                 "; the other one is in this bucket too".into()
@@ -345,6 +355,30 @@ fn name_first_users(
             finding.text.push_str(&text);
         }
     }
+}
+
+/// Walks the tree to fill in the bucket that first reaches each page of `wanted`.
+fn first_users(
+    snapshot: &Snapshot,
+    list: &StoredList,
+    wanted: HashMap<u64, Option<Place>>,
+    progress: &mut dyn FnMut(Progress),
+) -> HashMap<u64, Option<Place>> {
+    let ground = Ground::new(snapshot, list);
+    let mut walker = Walker::new(&ground);
+    walker.wanted = wanted;
+    walk_alone(&mut walker, progress);
+    walker.wanted
+}
+
+/// Returns the bucket of each of `pages` that `snapshot` reaches. This takes a walk.
+#[cfg(feature = "cli")]
+pub(super) fn places_of(
+    snapshot: &Snapshot,
+    pages: impl Iterator<Item = u64>,
+) -> HashMap<u64, Option<Place>> {
+    let wanted = pages.map(|pgid| (pgid, None)).collect();
+    first_users(snapshot, &StoredList::default(), wanted, &mut |_| {})
 }
 
 /// Computes the unreachable pages and compares them with the stored freelist.
@@ -373,7 +407,7 @@ fn free_pages(
             let why = if damaged {
                 "some may hold what was lost by the damage"
             } else {
-                "harmless, but bbolt never uses them again"
+                "old releases of boltdb leak pages, and so does a stale page"
             };
             let text = format!(
                 "{n} page{} neither in use nor listed as free: {}; {why}",

@@ -114,8 +114,8 @@ impl StoredList {
                 list.unreadable = true;
                 findings.add(Kind::FreelistUnreadable, || {
                     let text = format!(
-                        "{e}. No content is lost by it; bbolt does not open the file for writing, \
-                         boltfs does not need the freelist"
+                        "{e}; bbolt does not open the file for writing, and without the freelist \
+                         stale pages in the tree may go unnoticed"
                     );
                     (Place::Freelist, Some(pgid), text)
                 });
@@ -266,7 +266,7 @@ pub(super) fn extent(
     let looked_at = &rest[..rest.len().min(TRAILING)];
     if looked_at.iter().any(|&b| b != 0) {
         let cause = match snapshot.metas().get(1 - snapshot.slot().min(1)) {
-            Some(_) => "as an interrupted commit leaves it; harmless",
+            Some(_) => "as an interrupted commit leaves it",
             None => "which may belong to the commit of the damaged meta page",
         };
         let text = format!("has data after the pages in use (from byte {need} on), {cause}");

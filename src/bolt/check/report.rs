@@ -274,7 +274,7 @@ pub struct Findings {
 
 impl Findings {
     /// Counts a finding. If there is room to keep it, calls `describe` and stores the result.
-    pub(super) fn add(
+    pub(in crate::bolt) fn add(
         &mut self,
         kind: Kind,
         describe: impl FnOnce() -> (Place, Option<u64>, String),
@@ -306,13 +306,24 @@ impl Findings {
         self.kept_counts[severity as usize] >= KEPT || self.name_bytes >= NAME_BYTES
     }
 
+    /// Removes and returns the kept findings that `is_wanted` selects.
+    #[cfg(feature = "cli")]
+    pub(in crate::bolt) fn take(&mut self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<Finding> {
+        let taken: Vec<_> = self.kept.extract_if(.., |found| is_wanted(found)).collect();
+        for finding in &taken {
+            self.counts[finding.severity() as usize] -= 1;
+            self.kept_counts[finding.severity() as usize] -= 1;
+        }
+        taken
+    }
+
     pub(super) fn kept_mut(&mut self) -> &mut Vec<Finding> {
         &mut self.kept
     }
 
     /// Sorts the worst first, and otherwise keeps the order found. Messages quote the first
     /// finding, so among the errors a wrong freelist, which loses no content, comes last.
-    pub(super) fn sort(&mut self) {
+    pub(in crate::bolt) fn sort(&mut self) {
         let rank = |f: &Finding| (std::cmp::Reverse(f.severity()), f.kind.condemns_freelist());
         self.kept.sort_by_key(rank);
     }

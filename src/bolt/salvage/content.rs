@@ -28,7 +28,7 @@ impl<'a> Follow<'a> for Planned<'_, 'a> {
 impl<'a> Salvage<'a> {
     /// Returns the edits for the root bucket, including `lost+found`.
     pub(super) fn content(&self) -> Edits<'_> {
-        let mut entries = self.entries(Box::new(self.root()), false).peekable();
+        let mut entries = self.entries(self.root(), false).peekable();
         let mut strays = Some(self.lost_and_found()).filter(|_| !self.strays.is_empty());
         Box::new(std::iter::from_fn(move || {
             let name = &self.lost_and_found[..];
@@ -41,8 +41,19 @@ impl<'a> Salvage<'a> {
     }
 
     /// Returns the elements of the root bucket.
-    pub(super) fn root(&self) -> Elements<'a, Planned<'_, 'a>> {
-        Elements::below(Link::to_root(0, self.root), Planned(self))
+    pub(super) fn root(&self) -> Content<'_, 'a> {
+        self.with_adopted(
+            0,
+            Elements::below(Link::to_root(0, self.root), Planned(self)),
+        )
+    }
+
+    /// Adds the older elements that fill the holes of the bucket whose element is at offset `at`.
+    fn with_adopted<'p>(&'p self, at: u64, own: Elements<'a, Planned<'p, 'a>>) -> Content<'p, 'a> {
+        match self.adopted.get(&at) {
+            Some(adopted) => Box::new(merge(own, adopted)),
+            None => Box::new(own),
+        }
     }
 
     /// Returns the elements of the orphaned tree with this root page.
@@ -59,7 +70,7 @@ impl<'a> Salvage<'a> {
         if element.offset == self.log_at {
             return Some(Box::new(merge(elements, &self.records)));
         }
-        Some(Box::new(elements))
+        Some(self.with_adopted(element.offset, elements))
     }
 
     fn elements(&self, element: &Element<'a>) -> Option<Elements<'a, Planned<'_, 'a>>> {
@@ -77,8 +88,12 @@ impl<'a> Salvage<'a> {
             let page = inline_page(on, element.value, element.value_offset).ok()?;
             return Some(Elements::on(vec![page], Planned(self)));
         };
+        let has_adopted = self
+            .adopted
+            .get(&element.offset)
+            .is_some_and(|all| !all.is_empty());
         let is_bucket = len == BUCKET_HEADER || (is_inline && len > BUCKET_HEADER);
-        (is_bucket || !instead.pages.is_empty())
+        (is_bucket || !instead.pages.is_empty() || has_adopted)
             .then(|| Elements::below(Link::to_root(element.offset, 0), Planned(self)))
     }
 

@@ -94,8 +94,7 @@ impl<'a> Salvage<'a> {
                     .extend(elements.filter(|element| log.has(element)));
             }
         }
-        let mut buckets = self.root();
-        let bucket = buckets.find(|element| element.key == log.bucket);
+        let bucket = self.root().find(|element| element.key == log.bucket);
         if let Some(end) = &log.kept_from {
             let state = bucket.and_then(|bucket| self.below(&bucket));
             let mut likely = likely.kept(log, end, state.into_iter().flatten());

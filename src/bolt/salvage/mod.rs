@@ -10,27 +10,39 @@
 //! 2. `survey`: walk the state and record its holes (links that lead to no valid page).
 //! 3. `orphans`: assemble intact, unreachable pages into subtrees.
 //! 4. `fill`: match those subtrees to holes.
-//! 5. `log`: recover records of an append-only bucket from stale pages. On request, `likely` adds
-//!    records that are only probably live.
-//! 6. `old`: collect data on free pages that the state does not have.
-//! 7. `content`: turn the result into edits for the writer.
+//! 5. `mixture`, only in `boltfs salvage` of a file that has lost writes: fill the other holes with
+//!    older content. `roots` finds the other states, and `versions` their buckets.
+//! 6. `log`, only with the deprecated [`Log`]: recover records of an append-only bucket from stale
+//!    pages. On request, `likely` adds records that are only probably live.
+//! 7. `old`: collect data on free pages that the state does not have.
+//! 8. `content`: turn the result into edits for the writer.
 //!
-//! Each page is read at most a few times and assigned to at most one position, so salvage
-//! terminates on any file. Memory use is a few bits per page, the list of holes, and a few bytes
-//! for each element on free pages.
+//! Each page is assigned to at most one position, so salvage terminates on any file. Memory use is
+//! a few bits per page, the list of holes, and a few bytes for each element on free pages. A search
+//! of all states takes about a hundred bytes per page.
 
+// `Log` is released, and keeps working.
+#![allow(deprecated)]
+
+mod catalog;
 mod content;
 mod fill;
 mod likely;
 mod log;
+mod mixture;
 mod old;
 mod orphans;
-mod pages;
+pub(in crate::bolt) mod pages;
 mod places;
 mod plan;
 mod report;
+mod roots;
+#[cfg(feature = "cli")]
+pub(crate) mod search;
 mod start;
 mod survey;
+pub(in crate::bolt) mod tree;
+mod versions;
 mod walk;
 
 pub use fill::Rule;

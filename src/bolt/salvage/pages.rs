@@ -5,13 +5,15 @@
 //! writer packs the data in order directly after the element headers, which reveals their count.
 
 use crate::bolt::error::{Damage, Error, Result};
+use crate::bolt::freelist;
 use crate::bolt::map::Map;
 use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF, META, Page, u32_at};
 use crate::bolt::snapshot::Snapshot;
+use std::ops::Range;
 
 /// Reads the pages of a file.
 #[derive(Clone, Copy)]
-pub(super) struct Pages<'a> {
+pub(in crate::bolt) struct Pages<'a> {
     pub map: &'a Map,
     /// Page size in bytes.
     pub page_size: usize,
@@ -159,7 +161,50 @@ impl<'a> Pages<'a> {
         }
         let page = self.with(pgid, header, rest).ok()?;
         let is_whole = page.verify_order().is_ok() && self.has_possible_children(&page);
-        (is_whole && !self.is_overwritten(&page)).then_some(page)
+        (is_whole && self.overwritten(page.pgid(), page.bytes()).is_none()).then_some(page)
+    }
+
+    /// Returns a leaf or branch page with at least one element, only if it is laid out as bbolt
+    /// writes it. Such pages never overlap, so that reading all of them takes linear time.
+    pub fn as_written(&self, pgid: u64) -> Option<Page<'a>> {
+        let (header, run) = self.run(pgid)?;
+        let page = Page::new(pgid, header, pgid * self.page_size as u64, run).ok()?;
+        let is_right = page.count() > 0 && is_packed(&page) && page.verify_count().is_ok();
+        (is_right && self.lost_overflow(&page).is_none()).then_some(page)
+    }
+
+    /// Returns the pages and the IDs of the freelist at `pgid`, if there is one.
+    pub fn freelist(&self, pgid: u64) -> Option<(Range<u64>, impl Iterator<Item = u64> + 'a)> {
+        let (header, run) = self.run(pgid)?;
+        let ids = freelist::ids(pgid, run).ok()?;
+        Some((pgid..pgid + 1 + u64::from(header.overflow), ids))
+    }
+
+    /// Returns the run that page `pgid` claims, unless a later page has taken a part of it.
+    fn run(&self, pgid: u64) -> Option<(Header, &'a [u8])> {
+        let rest = self.from(pgid).ok()?;
+        let header = Header::read(rest).filter(|header| is_header_of(header, pgid))?;
+        let run = rest.get(..(header.overflow as usize + 1) * self.page_size)?;
+        self.overwritten(pgid, run)
+            .is_none()
+            .then_some((header, run))
+    }
+
+    /// Returns the first overflow page of `page` that visibly has the content of another run: it
+    /// starts with a page header of its own, or lacks the zeros with which every writer pads a run.
+    pub fn lost_overflow(&self, page: &Page<'_>) -> Option<u64> {
+        if page.overflow() == 0 {
+            return None;
+        }
+        self.overwritten(page.pgid(), page.bytes()).or_else(|| {
+            let used = page.used().ok()?;
+            let dirty = page
+                .bytes()
+                .get(used..)?
+                .iter()
+                .position(|&byte| byte != 0)?;
+            Some(page.pgid() + ((used + dirty) / self.page_size) as u64)
+        })
     }
 
     fn has_possible_children(&self, page: &Page<'a>) -> bool {
@@ -171,16 +216,19 @@ impl<'a> Pages<'a> {
         page.is_leaf() || (0..page.count()).all(is_possible)
     }
 
-    /// Returns true if one of the overflow pages starts with the header of a later page.
-    fn is_overwritten(&self, page: &Page<'a>) -> bool {
-        let first = page.pgid() + 1;
-        let later = page.bytes().chunks(self.page_size).skip(1);
-        (first..).zip(later).any(|(pgid, bytes)| {
-            Header::read(bytes).is_some_and(|header| {
-                header.id == pgid && [BRANCH, LEAF, META, FREELIST].contains(&header.flags)
-            })
-        })
+    /// Returns the first overflow page of `run`, which starts at page `first`, that starts with a
+    /// page header of its own.
+    fn overwritten(&self, first: u64, run: &[u8]) -> Option<u64> {
+        let mut later = (first..).zip(run.chunks(self.page_size)).skip(1);
+        let has_header = |(pgid, bytes): &(u64, &[u8])| {
+            Header::read(bytes).is_some_and(|header| is_header_of(&header, *pgid))
+        };
+        later.find(has_header).map(|(pgid, _)| pgid)
     }
+}
+
+fn is_header_of(header: &Header, pgid: u64) -> bool {
+    header.id == pgid && [BRANCH, LEAF, META, FREELIST].contains(&header.flags)
 }
 
 /// Returns true if the elements' data is contiguous and the keys ascend.

@@ -20,6 +20,11 @@ impl Places {
 
     /// Returns true if the element is a member.
     pub fn contains(&self, element: &Element<'_>) -> bool {
-        self.0.contains(Places::number(element.offset))
+        self.has_offset(element.offset)
+    }
+
+    /// Returns true if the element whose header lies at `offset` is a member.
+    pub fn has_offset(&self, offset: u64) -> bool {
+        self.0.contains(Places::number(offset))
     }
 }

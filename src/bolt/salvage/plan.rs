@@ -7,6 +7,8 @@ use super::places::Places;
 use super::report::{Found, Kind, LOST_AND_FOUND, Missing, Stray};
 use super::start::{Log, Start};
 use super::survey::Survey;
+#[cfg(feature = "cli")]
+use super::versions::Versions;
 use crate::bolt::error::{Error, Result};
 use crate::bolt::file::Disk;
 use crate::bolt::map::Map;
@@ -28,6 +30,14 @@ pub(super) struct Instead {
     pub sequence: Option<u64>,
 }
 
+/// The older content that was put into one hole.
+pub(super) struct Guess {
+    /// The page that replaces the lost root page of a bucket.
+    pub page: Option<u64>,
+    /// Number of keys and buckets.
+    pub elements: usize,
+}
+
 /// The plan for salvaging a file.
 pub struct Salvage<'a> {
     pub(super) pages: Pages<'a>,
@@ -43,6 +53,10 @@ pub struct Salvage<'a> {
     pub likely: usize,
     /// File offset of the append-only bucket's element; 0 if there is none.
     pub(super) log_at: u64,
+    /// Older elements that fill holes, in key order, by the file offset of their bucket's element.
+    pub(super) adopted: HashMap<u64, Vec<Element<'a>>>,
+    /// The same elements as a set.
+    pub(super) adopted_places: Places,
     /// The elements that exist only on free pages.
     pub(super) only: Places,
     /// The unreadable parts, each with its replacement if one was found.
@@ -64,8 +78,25 @@ impl<'a> Salvage<'a> {
         log: Option<&Log>,
         tick: &'a dyn Fn(),
     ) -> Salvage<'a> {
-        let pages = start.pages(map);
-        let mut survey = Survey::of(pages, start.root, tick);
+        let survey = Survey::of(start.pages(map), start.root, None, tick);
+        Salvage::from_survey(survey, start, log)
+    }
+
+    /// Like [`plan`](Self::plan), for a file that has lost writes: pages that look stale are
+    /// rejected, and holes are filled with older content from `versions`.
+    #[cfg(feature = "cli")]
+    pub(super) fn plan_mixture(
+        map: &'a Map,
+        start: &'a Start,
+        versions: &'a Versions<'a>,
+        tick: &'a dyn Fn(),
+    ) -> Salvage<'a> {
+        let survey = Survey::of(start.pages(map), start.root, Some(versions), tick);
+        Salvage::from_survey(survey, start, None)
+    }
+
+    fn from_survey(mut survey: Survey<'a>, start: &'a Start, log: Option<&Log>) -> Salvage<'a> {
+        let pages = survey.pages;
         let mut salvage = Salvage {
             pages,
             shape: Shape {
@@ -79,6 +110,8 @@ impl<'a> Salvage<'a> {
             records: Vec::new(),
             likely: 0,
             log_at: 0,
+            adopted: HashMap::new(),
+            adopted_places: Places::default(),
             only: Places::default(),
             missing: Vec::new(),
             strays: Vec::new(),
@@ -111,12 +144,24 @@ impl<'a> Salvage<'a> {
         let mut orphans: Vec<_> = trees(self.pages, &whole).collect();
         let before = |nest| start.before(&survey.path(nest)).map(|bucket| bucket.root);
         for filling in fillings(survey, &orphans, &before) {
+            // These two rules trust the previous state, which may have the same stale page.
+            let nest = survey.holes[filling.hole].nest;
+            if matches!(filling.rule, Rule::Before | Rule::Other)
+                && survey.holes[filling.hole].link.parent.is_none()
+                && filling
+                    .pages
+                    .iter()
+                    .any(|&top| survey.rejects_top(nest, top))
+            {
+                continue;
+            }
             if let Entry::Vacant(hole) = found.entry(filling.hole) {
-                survey.fill(survey.holes[filling.hole].nest, &filling.pages);
+                survey.fill(nest, &filling.pages);
                 hole.insert((filling.pages, filling.rule));
             }
         }
-        self.take(survey, found, start);
+        let guesses = self.mix(survey, &|hole| found.contains_key(&hole));
+        self.take(survey, found, &guesses, start);
         if let Some(log) = log {
             let pages = self.find_records(survey, start, log, &is_in_use);
             orphans.retain(|orphan| !pages.contains(orphan.page.pgid()));
@@ -132,9 +177,12 @@ impl<'a> Salvage<'a> {
         let mut misplaced = self.doubtful(survey, Kind::Misplaced);
         misplaced.retain(|orphan| claim(survey, orphan));
         let free = self.claim_all(survey);
-        // A link from an orphaned page to a reachable page is not a loss.
+        // A link from an orphaned page to a reachable page is not a loss. An adopted bucket is met
+        // a second time on the page that it came from, and keeps its link.
         for hole in &survey.holes {
-            self.instead.entry(hole.link.at).or_default();
+            if !self.adopted_places.has_offset(hole.link.at) {
+                self.instead.entry(hole.link.at).or_default();
+            }
         }
         let mut roots: Vec<_> = misplaced.iter().map(|orphan| orphan.page.pgid()).collect();
         roots.extend(&free);
@@ -227,16 +275,19 @@ impl<'a> Salvage<'a> {
         &mut self,
         survey: &Survey<'a>,
         mut found: HashMap<usize, (Vec<u64>, Rule)>,
+        guesses: &HashMap<usize, Guess>,
         start: &Start,
     ) {
         for (index, hole) in survey.holes.iter().enumerate() {
             let found = found.remove(&index);
             let path = survey.path(hole.nest);
             let found = found.map(|(pages, rule)| Found { pages, rule });
+            let guess = guesses.get(&index);
             let instead = Instead {
-                pages: found
-                    .as_ref()
-                    .map_or(Vec::new(), |found| found.pages.clone()),
+                pages: match &found {
+                    Some(found) => found.pages.clone(),
+                    None => Vec::from_iter(guess.and_then(|guess| guess.page)),
+                },
                 sequence: start.before(&path).map(|bucket| bucket.sequence),
             };
             self.instead.insert(hole.link.at, instead);
@@ -251,7 +302,7 @@ impl<'a> Salvage<'a> {
                 keys: None,
                 why: hole.why.to_string(),
                 found,
-                records: 0,
+                records: guess.map_or(0, |guess| guess.elements),
             });
         }
         for gap in &survey.gaps {

@@ -27,8 +27,7 @@ pub struct Missing {
     pub why: String,
     /// The orphaned pages that were reattached here, if any.
     pub found: Option<Found>,
-    /// Number of the missing keys that were recovered from stale pages. Only for a
-    /// [`Log`](super::Log).
+    /// Number of keys in this range that were recovered from stale pages.
     pub records: usize,
 }
 

@@ -2,13 +2,15 @@
 //! there is none, the file is scanned for the root page of an earlier state. If both meta pages are
 //! lost, the page size is inferred from the pages too.
 
+use super::catalog::Catalog;
 use super::pages::Pages;
+use super::roots;
 use super::survey::Survey;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::error::{OpenError, Result};
 use crate::bolt::map::Map;
 use crate::bolt::meta::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, Metas};
-use crate::bolt::page::{BRANCH, Element, FREELIST, Header, LEAF, Page};
+use crate::bolt::page::{BRANCH, Element, FREELIST, Header, LEAF};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::snapshot::{OpenOptions, Snapshot};
 use std::fmt;
@@ -16,9 +18,6 @@ use std::ops::Range;
 
 /// Maximum number of root pages tried when both meta pages are lost.
 const MOST_CANDIDATES: usize = 8;
-
-/// Maximum number of pages read to decide whether a tree may be the root bucket.
-const MOST_PAGES: usize = 1000;
 
 /// Number of pages sampled to infer the page size.
 const SAMPLE: u64 = 1 << 16;
@@ -62,7 +61,9 @@ impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Doubt::NoMeta => f.write_str("both meta pages are lost"),
-            Doubt::NoRoot => f.write_str("the last root page is lost, and an earlier one is taken"),
+            Doubt::NoRoot => f.write_str(
+                "the last root page is lost, and an earlier one is taken if there is one",
+            ),
             Doubt::Older(txid) => write!(
                 f,
                 "the root page of the last transaction, {txid}, is lost: this is the one before"
@@ -102,6 +103,7 @@ pub struct Start {
 }
 
 /// An application's guarantees about an append-only bucket, such as etcd's MVCC bucket `key`.
+#[deprecated(note = "pass `None`; `boltfs salvage` recovers etcd's records with its own rules")]
 pub struct Log {
     /// The bucket's name in the root bucket.
     pub bucket: Vec<u8>,
@@ -185,7 +187,7 @@ impl Start {
     }
 
     /// Switches to the state with this root page.
-    fn leave_for(&mut self, root: u64) {
+    pub(super) fn leave_for(&mut self, root: u64) {
         (self.root, self.slot) = (root, None);
         // The freelist and the other snapshot belong to another state.
         (self.free, self.other) = (None, None);
@@ -321,65 +323,21 @@ pub(in crate::bolt) fn page_size(map: &Map) -> Option<u32> {
     (count > 0).then_some(size)
 }
 
-/// Returns candidate root pages, best first. A candidate holds only buckets; those that reach much
-/// data with the fewest holes rank highest.
+/// Returns candidate root pages, best first.
 fn candidates(pages: &Pages<'_>) -> Vec<Candidate> {
-    let mut likely: Vec<_> = (2..pages.end)
-        .filter_map(|pgid| {
-            let page = pages.whole(pgid)?;
-            let (sound, broken) = buckets(pages, page)?;
-            Some((std::cmp::Reverse(sound), broken, pgid))
-        })
-        .collect();
-    likely.sort_unstable();
-    likely.truncate(MOST_CANDIDATES);
-    let mut candidates: Vec<_> = likely
-        .into_iter()
-        .map(|(.., page)| {
-            let survey = Survey::of(*pages, page, &|| ());
-            Candidate {
-                page,
-                elements: survey.elements,
-                holes: survey.holes.len(),
-            }
-        })
-        .collect();
-    // A small, long outdated state may have no holes either.
-    let most = candidates.iter().map(|c| c.elements).max().unwrap_or(0);
-    candidates.retain(|c| c.elements > 0);
-    candidates.sort_by_key(|c| {
-        (
-            c.elements < most / 2,
-            c.holes,
-            std::cmp::Reverse(c.elements),
-        )
-    });
-    candidates
-}
-
-/// Counts the readable and unreadable buckets of a tree. Returns `None` if the tree has a plain
-/// key. Only a part of a large tree is examined.
-fn buckets(pages: &Pages<'_>, root: Page<'_>) -> Option<(usize, usize)> {
-    let (mut sound, mut broken) = (0, 0);
-    let mut left = vec![root];
-    for _ in 0..MOST_PAGES {
-        let Some(page) = left.pop() else { break };
-        for index in 0..page.count() {
-            let is_there = if page.is_leaf() {
-                let element = page
-                    .leaf(index)
-                    .ok()
-                    .filter(|element| element.is_bucket())?;
-                let bucket = BucketRef::read(&element, page.pgid()).ok()?;
-                bucket.is_inline() || pages.page(bucket.root).is_ok()
-            } else {
-                let child = page.child(index).and_then(|child| pages.page(child.pgid));
-                let is_there = child.is_ok();
-                left.extend(child.ok().filter(|_| left.len() < MOST_PAGES));
-                is_there
-            };
-            if is_there { sound += 1 } else { broken += 1 }
+    let roots = roots::find(&Catalog::of(*pages, &|| ()), &[]);
+    let candidates = roots.iter().take(MOST_CANDIDATES).map(|root| {
+        let survey = Survey::of(*pages, root.page, None, &|| ());
+        Candidate {
+            page: root.page,
+            elements: survey.elements,
+            holes: survey.holes.len(),
         }
-    }
-    Some((sound, broken))
+    });
+    let mut candidates: Vec<_> = candidates.collect();
+    // A small, long outdated state may have no holes either. The sort is stable.
+    let most = candidates.iter().map(|c| c.elements).max().unwrap_or(0);
+    let is_accounted = |page| roots.iter().any(|r| r.page == page && r.freelist.is_some());
+    candidates.sort_by_key(|c| (c.elements < most / 2, !is_accounted(c.page), c.holes));
+    candidates
 }

@@ -4,6 +4,7 @@
 //! match the same page, neither is certain: the survey is repeated, and both become holes.
 
 use super::pages::{Pages, Sound};
+use super::versions::Versions;
 use super::walk::{Elements, Follow, Link};
 use crate::bolt::bucket::{BUCKET_HEADER, BucketRef, inline_page};
 use crate::bolt::error::{Damage, Error, Result};
@@ -19,6 +20,12 @@ pub(super) struct Nest<'a> {
     pub has_buckets: bool,
     /// True if any part of the bucket is readable.
     pub is_read: bool,
+    /// File offset of the bucket's element; 0 for the root bucket.
+    pub at: u64,
+    /// The bucket's top page, once it is accepted.
+    pub top: Option<Page<'a>>,
+    /// The top pages that the bucket has in other states, best first.
+    pub versions: Vec<Page<'a>>,
 }
 
 /// A link that points to no acceptable page.
@@ -60,6 +67,10 @@ pub(super) struct Survey<'a> {
     pub reached: PageSet,
     /// Pages to which more than one link leads.
     pub disputed: PageSet,
+    /// Pages from which single elements were adopted. No link may lead to them any more.
+    pub donors: PageSet,
+    /// The other states, while the survey watches for stale pages.
+    pub versions: Option<&'a Versions<'a>>,
     pub nests: Vec<Nest<'a>>,
     pub holes: Vec<Hole<'a>>,
     pub gaps: Vec<Gap<'a>>,
@@ -75,11 +86,13 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    fn new(pages: Pages<'a>, tick: &'a dyn Fn()) -> Survey<'a> {
+    fn new(pages: Pages<'a>, versions: Option<&'a Versions<'a>>, tick: &'a dyn Fn()) -> Survey<'a> {
         Survey {
             pages,
             reached: PageSet::new(),
             disputed: PageSet::new(),
+            donors: PageSet::new(),
+            versions,
             nests: Vec::new(),
             holes: Vec::new(),
             gaps: Vec::new(),
@@ -91,13 +104,18 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Walks the state whose root page is `root`.
-    pub fn of(pages: Pages<'a>, root: u64, tick: &'a dyn Fn()) -> Survey<'a> {
-        let mut survey = Survey::new(pages, tick);
+    /// Walks the state whose root page is `root`. With `versions`, pages that look stale are holes.
+    pub fn of(
+        pages: Pages<'a>,
+        root: u64,
+        versions: Option<&'a Versions<'a>>,
+        tick: &'a dyn Fn(),
+    ) -> Survey<'a> {
+        let mut survey = Survey::new(pages, versions, tick);
         survey.walk_root(root);
         if !survey.reached_twice.is_empty() {
             let disputed = std::mem::take(&mut survey.reached_twice);
-            survey = Survey::new(pages, tick);
+            survey = Survey::new(pages, versions, tick);
             survey.disputed = disputed;
             survey.walk_root(root);
         }
@@ -105,7 +123,8 @@ impl<'a> Survey<'a> {
     }
 
     fn walk_root(&mut self, root: u64) {
-        self.add_nest(0, &[]);
+        let versions = self.versions.map(|versions| versions.roots.clone());
+        self.add_nest(0, &[], 0, versions.unwrap_or_default());
         self.tasks.push(Task {
             nest: 0,
             source: Source::Link(Link::to_root(0, root)),
@@ -122,8 +141,22 @@ impl<'a> Survey<'a> {
     /// Walks the pages that replace a lost page of the bucket `nest`.
     pub fn fill(&mut self, nest: usize, pages: &[u64]) {
         let found = pages.iter().filter_map(|&pgid| self.pages.page(pgid).ok());
-        let found = found.collect();
+        let found: Vec<_> = found.collect();
+        self.nests[nest].top = self.nests[nest].top.or(found.first().copied());
         self.walk_pages(nest, found);
+    }
+
+    /// Walks single `elements` of other pages as a part of the bucket `nest`.
+    pub fn adopt(&mut self, nest: usize, elements: &[Element<'a>]) {
+        self.nest = nest;
+        for element in elements.iter().filter(|element| element.is_bucket()) {
+            let header_page = element.offset / self.pages.page_size as u64;
+            self.donors.insert(header_page);
+        }
+        for element in elements {
+            self.element(element);
+        }
+        self.run();
     }
 
     fn walk_pages(&mut self, nest: usize, pages: Vec<Page<'a>>) {
@@ -137,12 +170,15 @@ impl<'a> Survey<'a> {
         self.run();
     }
 
-    fn add_nest(&mut self, above: usize, name: &'a [u8]) {
+    fn add_nest(&mut self, above: usize, name: &'a [u8], at: u64, versions: Vec<Page<'a>>) {
         self.nests.push(Nest {
             above,
             name,
             has_buckets: false,
             is_read: false,
+            at,
+            top: None,
+            versions,
         });
     }
 
@@ -167,7 +203,16 @@ impl<'a> Survey<'a> {
             return;
         }
         self.nests[nest].has_buckets = true;
-        self.add_nest(nest, element.key);
+        let parents = &self.nests[nest].versions;
+        let versions = self
+            .versions
+            .map(|all| all.of_bucket(parents, &[&[element.key], &self.names(nest)[..]].concat()));
+        self.add_nest(
+            nest,
+            element.key,
+            element.offset,
+            versions.unwrap_or_default(),
+        );
         let below = self.nests.len() - 1;
         match self.bucket(element) {
             Ok(source) => self.tasks.push(Task {
@@ -207,7 +252,7 @@ impl<'a> Survey<'a> {
     fn enter(&mut self, link: &Link<'a>) -> Result<Page<'a>, (Error, bool)> {
         let pgid = link.pgid;
         let shared = || (Error::page(pgid, Damage::Shared), false);
-        if self.disputed.contains(pgid) {
+        if self.disputed.contains(pgid) || self.donors.contains(pgid) {
             return Err(shared());
         }
         let page = self.pages.page(pgid).map_err(|why| {
@@ -227,7 +272,10 @@ impl<'a> Survey<'a> {
             page.verify_order()
         };
         order.map_err(|why| (why, true))?;
-        if !link.fits(&page) {
+        if self.versions.is_some() && self.pages.lost_overflow(&page).is_some() {
+            return Err((Error::page(pgid, Damage::Displaced), true));
+        }
+        if !link.fits(&page) || self.looks_stale(link, page) {
             return Err((Error::page(pgid, Damage::Displaced), false));
         }
         if self.reached.contains(pgid) || !self.claim(&page) {
@@ -238,10 +286,37 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Returns true if `page`, whose keys are in the range of `link`, probably belongs elsewhere.
+    fn looks_stale(&self, link: &Link<'a>, page: Page<'a>) -> bool {
+        if link.parent.is_none() {
+            return self.rejects_top(self.nest, page.pgid());
+        }
+        // Keys that lie between two neighbours are this bucket's, if perhaps from an older page.
+        let is_enclosed = link.low.is_some() && link.high.is_some();
+        self.versions.is_some() && !is_enclosed && !link.names(&page)
+    }
+
     fn is_freelist(&self, pgid: u64) -> bool {
         let start = pgid as usize * self.pages.page_size;
         let header = self.pages.map.get(start..).and_then(Header::read);
         header.is_some_and(|header| header.id == pgid && header.flags == FREELIST)
+    }
+
+    /// Returns the name of the bucket `nest`, and then those of its nearest ancestors.
+    pub fn names(&self, nest: usize) -> Vec<&'a [u8]> {
+        const NEAREST: usize = 4;
+        let nests = std::iter::successors(Some(nest), |&at| Some(self.nests[at].above));
+        let nests = nests.take_while(|&at| at != 0).take(NEAREST);
+        nests.map(|at| self.nests[at].name).collect()
+    }
+
+    /// Returns true if the survey watches for stale pages, and `pgid` is no page for the top of the
+    /// bucket `nest`.
+    pub fn rejects_top(&self, nest: usize, pgid: u64) -> bool {
+        let (Some(versions), Ok(page)) = (self.versions, self.pages.page(pgid)) else {
+            return false;
+        };
+        nest != 0 && versions.is_stale(page, &self.names(nest), &self.nests[nest].versions)
     }
 
     /// Returns the path from the root bucket to the bucket `nest`.
@@ -260,7 +335,10 @@ impl<'a> Survey<'a> {
 impl<'a> Follow<'a> for Survey<'a> {
     fn follow(&mut self, link: Link<'a>, pages: &mut Vec<Page<'a>>) {
         match self.enter(&link) {
-            Ok(page) => pages.push(page),
+            Ok(page) => {
+                self.nests[self.nest].top.get_or_insert(page);
+                pages.push(page);
+            }
             Err((why, is_page_lost)) => self.holes.push(Hole {
                 link,
                 nest: self.nest,

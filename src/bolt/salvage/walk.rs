@@ -56,6 +56,24 @@ impl<'a> Link<'a> {
         Some(parent.child(index as usize).ok()?.key)
     }
 
+    /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root page
+    /// of a bucket has no key, and names any page.
+    pub fn names(&self, page: &Page<'_>) -> bool {
+        let first = page.key(0).ok();
+        self.named().is_none_or(|named| Some(named) == first)
+    }
+
+    /// Returns true if `key` is in the link's range.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.low.is_none_or(|low| low <= key) && self.high.is_none_or(|high| key < high)
+    }
+
+    /// Returns true if the ranges of the two links may have a key in common.
+    pub fn overlaps(&self, other: &Link<'_>) -> bool {
+        let is_before = |high: Option<&[u8]>, low| high.zip(low).is_some_and(|(h, l)| h <= l);
+        !is_before(self.high, other.low) && !is_before(other.high, self.low)
+    }
+
     /// Returns true if all keys of `page` are in the link's range.
     pub fn fits(&self, page: &Page<'_>) -> bool {
         let Some(last) = page.count().checked_sub(1) else {

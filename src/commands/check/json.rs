@@ -4,36 +4,60 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::file::FileCheck;
 use crate::bolt::Snapshot;
-use crate::bolt::check::{Finding, Place, Report, Severity};
+use crate::bolt::check::{Place, Report, Severity};
+use crate::bolt::recovery::{Cure, Rollback};
 use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::view::name;
 
-/// Returns the result of a check. `advice` holds the same next steps as the text output.
+/// Returns the result of checking a file, with the same next steps as the text output.
+pub(super) fn file(path: &Path, check: &FileCheck) -> Value {
+    let found = &check.found;
+    let mut result = json(
+        path,
+        &check.state,
+        &found.report,
+        &check.etcd,
+        &check.advice,
+    );
+    if let Some(findings) = result["findings"].as_array_mut() {
+        let hints = found.hints.iter();
+        findings.extend(hints.map(|h| bbolt_finding(Severity::Warning, &h.place, h.pgid, &h.text)));
+    }
+    result["warnings"] = check.warnings().into();
+    result["rollback"] = match &check.cure {
+        Cure::RollBack(rollback) | Cure::Salvage(Some(rollback)) => rollback_json(rollback),
+        Cure::Keep | Cure::Salvage(None) => Value::Null,
+    };
+    result
+}
+
+/// Returns the findings and counts of a check.
 pub(super) fn json(
     path: &Path,
-    snapshot: &Snapshot,
+    state: &Snapshot,
     report: &Report,
     etcd: &EtcdReport,
     advice: &[String],
 ) -> Value {
     let (findings, counts) = (&report.findings, &report.counts);
-    let errors = findings.count(Severity::Error) + etcd.errors;
-    let listed = findings.iter().map(bbolt_finding);
+    let listed = findings.iter();
+    let listed = listed.map(|f| bbolt_finding(f.severity(), &f.place, f.pgid, &f.text));
     let listed = listed.chain(etcd.findings.iter().map(etcd_finding));
     json!({
         "database": path.to_string_lossy(),
-        "txid": snapshot.meta().txid,
-        "meta": snapshot.slot(),
-        "errors": errors,
+        "txid": state.meta().txid,
+        "meta": state.slot(),
+        "errors": findings.count(Severity::Error) + etcd.errors,
         "warnings": findings.count(Severity::Warning) + etcd.warnings,
         "findings": Vec::from_iter(listed),
         "omitted": findings.dropped() + etcd.omitted(),
         "buckets": counts.buckets + counts.inline_buckets,
         "keys": counts.keys,
-        "page_size": snapshot.page_size(),
+        "page_size": state.page_size(),
         "pages": {
-            "total": snapshot.meta().hwm,
+            "total": state.meta().hwm,
             "branch": counts.branches,
             "leaf": counts.leaves,
             "overflow": counts.overflow,
@@ -44,18 +68,34 @@ pub(super) fn json(
     })
 }
 
-fn bbolt_finding(finding: &Finding) -> Value {
-    let bucket = match &finding.place {
+fn rollback_json(rollback: &Rollback) -> Value {
+    let cost = &rollback.cost;
+    let buckets = cost.buckets.iter();
+    let buckets = buckets.map(|path| name::path(path.iter().map(Vec::as_slice)));
+    json!({
+        "txid": rollback.txid,
+        "root": rollback.state.meta().root,
+        "advised": !rollback.is_excessive,
+        "keys": rollback.keys_after(),
+        "restored": cost.added,
+        "lost": cost.removed,
+        "changed": cost.changed,
+        "buckets": Vec::from_iter(buckets),
+    })
+}
+
+fn bbolt_finding(severity: Severity, place: &Place, page: Option<u64>, text: &str) -> Value {
+    let bucket = match place {
         Place::Bucket(path) => Some(name::path(path.iter().map(Vec::as_slice))),
         _ => None,
     };
     json!({
-        "severity": finding.severity().to_string(),
+        "severity": severity.to_string(),
         "layer": "bbolt",
-        "place": finding.place.to_string(),
+        "place": place.to_string(),
         "bucket": bucket,
-        "page": finding.pgid,
-        "message": finding.text,
+        "page": page,
+        "message": text,
     })
 }
 

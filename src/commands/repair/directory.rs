@@ -17,7 +17,7 @@ use crate::open::{self, Options};
 use crate::ops::repair::{DirectoryRepair, Repaired};
 use crate::store::commit::transaction::TransactionRequest;
 
-/// The data directory was repaired, and the result is not provably exact.
+/// The database was repaired, and the result is not provably exact.
 const NOT_EXACT: u8 = 1;
 
 #[derive(Debug, Args)]
@@ -87,10 +87,9 @@ impl DirectoryArgs {
         if self.json {
             print(&ended.json(request))?;
         }
-        // A file that is rolled back with --meta has the state that the user asked for.
-        Ok(match (ended.outcome?, ended.plan) {
-            (Outcome::WithLosses, Some(_)) => NOT_EXACT,
-            _ => SUCCESS,
+        Ok(match ended.outcome? {
+            Outcome::WithLosses => NOT_EXACT,
+            Outcome::NothingToDo | Outcome::Exact | Outcome::RolledBack => SUCCESS,
         })
     }
 
@@ -124,7 +123,7 @@ impl Ended {
         let outcome = match self.outcome {
             Ok(Outcome::NothingToDo) => "nothing_to_repair",
             Ok(Outcome::Exact) => "repaired_exactly",
-            Ok(Outcome::WithLosses) => "repaired_with_losses",
+            Ok(Outcome::WithLosses | Outcome::RolledBack) => "repaired_with_losses",
             Err(_) => "refused",
         };
         let failure = self.outcome.as_ref().err();

@@ -7,6 +7,8 @@ pub enum Outcome {
     NothingToDo,
     /// The result provably has all content.
     Exact,
+    /// The database has the older state that the user asked for, which passes all tests.
+    RolledBack,
     /// The result lacks content, or is not proved to have all of it.
     WithLosses,
 }

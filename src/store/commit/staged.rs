@@ -27,6 +27,7 @@ use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
 use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::damage;
+use crate::store::lost_writes;
 use crate::store::open_store::{CommitState, FileStamp, Store};
 use crate::store::proof::Proved;
 use crate::vfs::{Committing, StagedSnapshot};
@@ -378,9 +379,9 @@ impl Store {
     /// warns of damage.
     pub fn check(&self) -> &check::Report {
         let base = self.vfs.snapshot();
-        let proof = self
-            .proof
-            .get_or_init(|| snapshot_hash::check(base, &self.progress));
+        let proof = self.proof.get_or_init(|| {
+            lost_writes::before_commit(base, snapshot_hash::check(base, &self.progress))
+        });
         damage::warn(&self.vfs, self.path(), proof);
         proof
     }

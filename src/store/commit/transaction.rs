@@ -93,7 +93,7 @@ impl Transaction {
         let writes = !request.dry_run && output.is_none();
         let options = OpenOptions {
             meta: request.meta,
-            allow_truncated: false,
+            allow_truncated: true,
         };
         let (file, base) = open(&path, writes, options)?;
         if !request.dry_run {
@@ -143,6 +143,19 @@ impl Transaction {
         self.dry_run
     }
 
+    /// Returns true if the transaction changes the database, and no backup was requested.
+    pub fn loses_original(&self) -> bool {
+        !self.dry_run && self.output.is_none() && self.backup.is_none()
+    }
+
+    /// Copies the database as it is to the new file `place`.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn back_up(&self, place: &Path) -> Result<()> {
+        self.copy_to(place, NewFileOption::Backup)
+    }
+
     /// Creates the file of `--output` when there is nothing to write: the user expects it.
     ///
     /// # Errors
@@ -176,7 +189,7 @@ impl Transaction {
             return Ok(TransactionResult { committed, notes });
         }
         if let Some(backup) = &self.backup {
-            self.copy_to(backup, NewFileOption::Backup)?;
+            self.back_up(backup)?;
             notes.push(format!(
                 "the database as it was before is kept in {}",
                 backup.maybe_quote()

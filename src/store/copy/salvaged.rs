@@ -1,23 +1,25 @@
 //! Salvages a damaged database into a new file: for `boltfs salvage` and for `-o salvage`.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::bolt::salvage::{Doubt, Kind, Log, Missing, Options, Salvage, Start, Stray};
+use crate::bolt::check::{self, Place};
+use crate::bolt::recovery::Examination;
+use crate::bolt::salvage::search::Search;
+use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, Stray};
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::host::file::new_file::NewFile;
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::keyspace::Program;
 use crate::programs;
 use crate::store::advice::unusable;
 use crate::store::proof::{Proved, any};
-use crate::store::{copy, database};
-use crate::view::plural;
+use crate::store::{copy, database, lost_writes};
 
 /// A new database with the recoverable content of a damaged one.
 pub struct Salvaged {
@@ -37,6 +39,10 @@ pub struct Salvaged {
 pub struct SalvageLosses {
     /// True if nothing is missing or orphaned.
     pub is_whole: bool,
+    /// True if the salvaged state passes all tests for lost writes.
+    pub is_verified: bool,
+    /// The buckets in which a page is missing or stale.
+    pub damaged_buckets: Vec<salvage::Path>,
     /// The missing parts, each with its replacement if one was found.
     pub missing: Vec<Missing>,
     /// One sentence for each part that may have outdated values.
@@ -48,6 +54,11 @@ pub struct SalvageLosses {
 }
 
 impl SalvageLosses {
+    /// Returns true if the new database provably has all content.
+    pub fn is_complete(&self) -> bool {
+        self.is_whole && self.is_verified
+    }
+
     /// Summarizes the losses in a few words.
     pub fn verdict(&self) -> String {
         let count = |n: usize, one: &str, many: &str| match n {
@@ -65,12 +76,18 @@ impl SalvageLosses {
             .iter()
             .filter(|stray| stray.kind != Kind::Free)
             .count();
+        let open = self
+            .missing
+            .iter()
+            .filter(|missing| missing.found.is_none());
+        let mixed = open.filter(|missing| missing.records > 0).count();
         let parts = [
             count(
-                self.missing.len() - found,
+                self.missing.len() - found - mixed,
                 "part is missing",
                 "parts are missing",
             ),
+            count(mixed, "part has older content", "parts have older content"),
             count(found, "gap was refilled", "gaps were refilled"),
             count(
                 strays,
@@ -79,10 +96,16 @@ impl SalvageLosses {
             ),
         ];
         let parts: Vec<_> = parts.into_iter().flatten().collect();
-        match (parts.is_empty(), self.older.is_empty()) {
-            (true, true) => "all content is there".to_owned(),
-            (true, false) => "all content of this state is there".to_owned(),
-            (false, _) => parts.join(", "),
+        if mixed > 0 {
+            format!("a mixture of states: {}", parts.join(", "))
+        } else if !parts.is_empty() {
+            parts.join(", ")
+        } else if !self.is_verified {
+            "no part is known to be missing, but the content is not verified".to_owned()
+        } else if self.older.is_empty() {
+            "all content is there".to_owned()
+        } else {
+            "all content of this state is there".to_owned()
         }
     }
 }
@@ -106,35 +129,47 @@ pub fn salvage(
         Failure::new(what, "Copy it to a local disk and try there.")
     })?;
     let start = map.steady(|| Start::find(&map, state));
-    let start = start.map_err(|e| nothing(path, &map, state.meta, &e))?;
+    let mut start = start.map_err(|e| nothing(path, &map, state.meta, &e))?;
 
-    // Most pages are visited three times.
+    // Most pages are visited four times.
     let pages = map.len() as u64 / u64::from(start.page_size.max(1));
-    let tick = progress.each(Phase::Searching, pages.saturating_mul(3));
-    // Read errors here are not lost: the next pass meets them again.
-    let log = log(&map, &start, state.likely);
-    let salvage =
-        map.steady(|| Salvage::plan(&map, &start, log.as_ref().map(|(_, log)| log), &tick));
-    let written = progress.each(Phase::Salvaging, salvage.elements);
-    let write = || -> Result<_, CommitError> {
-        let new = copy::start_empty(place)?;
-        let disk = Unsynced(&new.1);
-        let disk = Proved::empty(&disk, &any, progress);
-        let meta = salvage.write(&disk, &mut || written());
-        let meta = disk.judge(meta.map_err(CommitError::from))?;
-        Ok((new, meta))
+    let tick = progress.each(Phase::Searching, pages.saturating_mul(4));
+    let named = start.slot.and_then(|slot| open_slot(&map, slot));
+    let found = named
+        .as_ref()
+        .map(|state| lost_writes::examine(state, progress));
+    let has_lost_root = matches!(start.doubt, Some(Doubt::Older(_) | Doubt::NoRoot));
+    let mut job = Job {
+        place,
+        is_verified: !has_lost_root && found.as_ref().is_some_and(Examination::is_verified),
+        found: found.as_ref(),
+        progress,
     };
-    let (new, meta) = write().map_err(|e| copy::failed(place, &e))?;
-    let mut older = log.map_or(Vec::new(), |log| older_values(&log, &salvage, &new.1));
-    let doubt = start.doubt.filter(|doubt| *doubt != Doubt::NoMeta);
-    older.extend(doubt.map(|doubt| doubt.to_string()));
-    let lost = SalvageLosses {
-        is_whole: salvage.is_whole() && doubt.is_none(),
-        older,
-        missing: salvage.missing,
-        strays: salvage.strays,
-        lost_and_found: salvage.lost_and_found,
+    // etcd has rules of its own, and is never given older values by a guess.
+    let is_etcd = named.is_some_and(|state| programs::of(&state).is_some());
+    let written = if is_etcd || found.as_ref().is_some_and(|f| !f.is_tree_damaged()) {
+        // Read errors here are not lost: the next pass meets them again.
+        job.write(
+            map.steady(|| Salvage::plan(&map, &start, None, &tick)),
+            &start,
+        )
+    } else {
+        let search = map.steady(|| Search::new(&map, &start, &tick));
+        // Plain keys in the root bucket remain a warning only if they are the application's own.
+        let has_own_root = found.as_ref().is_some_and(|f| f.has(check::Kind::RootKey));
+        if state.meta.is_none() && state.root.is_none() && !has_own_root {
+            search.replace_stale_root(&mut start);
+        }
+        let is_accounted = match &found {
+            Some(found) => start.slot.is_some() && found.is_accounted(),
+            None => search.accounts_for(start.root),
+        };
+        job.is_verified = found.is_none() && state.root.is_some() && is_accounted;
+        search.mix(&start, is_accounted, &tick, |salvage| {
+            job.write(salvage, &start)
+        })
     };
+    let Written { new, meta, lost } = written.map_err(|e| copy::failed(place, &e))?;
     Ok(Salvaged {
         source,
         new,
@@ -142,6 +177,76 @@ pub fn salvage(
         start,
         lost,
     })
+}
+
+/// The parts of a salvage that do not depend on its plan.
+struct Job<'a> {
+    place: &'a Path,
+    /// The result of the tests of the state, if a meta page names it.
+    found: Option<&'a Examination>,
+    is_verified: bool,
+    progress: &'a Progress,
+}
+
+/// The new database.
+struct Written {
+    new: (NewFile, DbFile),
+    meta: Meta,
+    lost: SalvageLosses,
+}
+
+impl Job<'_> {
+    fn write(&self, salvage: Salvage<'_>, start: &Start) -> Result<Written, CommitError> {
+        let written = self.progress.each(Phase::Salvaging, salvage.elements);
+        let new = copy::start_empty(self.place)?;
+        let disk = Unsynced(&new.1);
+        let disk = Proved::empty(&disk, &any, self.progress);
+        let meta = salvage.write(&disk, &mut || written());
+        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        let map = new.1.map().map_err(|e| Error::io("map the new file", e))?;
+        let result = Snapshot::open(map, OpenOptions::default())?;
+
+        let mut older = Vec::from_iter(start.doubt.map(|doubt| doubt.to_string()));
+        let damaged_buckets = self.damaged_buckets(&salvage);
+        if !self.is_verified {
+            older.extend(lost_writes::id_gaps(&result, &salvage.lost_and_found));
+        }
+        let lost = SalvageLosses {
+            is_whole: salvage.is_whole() && start.doubt.is_none_or(|doubt| doubt == Doubt::NoMeta),
+            is_verified: self.is_verified,
+            damaged_buckets,
+            older,
+            missing: salvage.missing,
+            strays: salvage.strays,
+            lost_and_found: salvage.lost_and_found,
+        };
+        Ok(Written { new, meta, lost })
+    }
+
+    /// Returns the buckets with holes, errors or hints, in the order of their paths.
+    fn damaged_buckets(&self, salvage: &Salvage<'_>) -> Vec<salvage::Path> {
+        let holes = salvage.missing.iter().map(|missing| &missing.bucket);
+        let mut buckets: BTreeSet<_> = holes.collect();
+        if let Some(found) = self.found {
+            let errors = found.report.findings.iter();
+            let errors = errors.filter(|found| found.kind.hides_pages());
+            let hints = found.hints.iter().map(|hint| &hint.place);
+            for place in errors.map(|error| &error.place).chain(hints) {
+                if let Place::Bucket(path) = place {
+                    buckets.insert(path);
+                }
+            }
+        }
+        buckets.into_iter().cloned().collect()
+    }
+}
+
+fn open_slot(map: &Map, slot: u8) -> Option<Snapshot> {
+    let options = OpenOptions {
+        meta: Some(slot),
+        allow_truncated: true,
+    };
+    Snapshot::open(map.clone(), options).ok()
 }
 
 /// Opens the result of salvaging the database at `path` into a temporary file for `place`. Returns
@@ -164,83 +269,6 @@ pub fn open_copy(
     // Reopened without the lock: the mount does not depend on the original.
     let source = database::open_file(path, false)?;
     Ok((source, file, snapshot, salvaged.lost))
-}
-
-/// Returns the application's rules for its append-only bucket (etcd's MVCC records), if the
-/// database has one and the current state is being salvaged.
-fn log(map: &Map, start: &Start, likely: bool) -> Option<(&'static dyn Program, Log)> {
-    let state = |slot| {
-        let options = OpenOptions {
-            meta: Some(slot),
-            allow_truncated: true,
-        };
-        Snapshot::open(map.clone(), options).ok()
-    };
-    let slot = start.slot?;
-    let (now, other) = (state(slot)?, state(1 - slot.min(1)));
-    if now.newer().is_some() {
-        return None;
-    }
-    programs::log(&now, other.as_ref(), likely)
-}
-
-/// Describes the revisions of `program` that are missing in `copy`; the keys that they changed have
-/// older values. Also describes the records from before the last compaction.
-fn older_values(
-    (program, log): &(&dyn Program, Log),
-    salvage: &Salvage<'_>,
-    copy: &DbFile,
-) -> Vec<String> {
-    let title = program.title();
-    let is_open =
-        |missing: &&Missing| missing.bucket == [log.bucket.clone()] && missing.found.is_none();
-    let open: Vec<_> = salvage.missing.iter().filter(is_open).collect();
-    // The number of revisions after the last surviving record is unknown.
-    let mut missing = salvage.missing.iter();
-    let has_lost_end =
-        missing.any(|missing| missing.bucket == [log.bucket.clone()] && missing.to.is_none());
-    if open.is_empty() && !has_lost_end {
-        return Vec::new();
-    }
-    let snapshot = copy.map().map_err(|e| Error::io("map the new file", e));
-    let snapshot = snapshot.and_then(|map| Snapshot::open(map, OpenOptions::default()));
-    let missing = snapshot.map_or(Vec::new(), |new| program.missing_revisions(&new));
-    let words = missing.iter().map(|revisions| {
-        let (first, last) = (revisions.start(), revisions.end());
-        let which = match first == last {
-            true => format!("revision {first} is missing"),
-            false => format!("revisions {first} to {last} are missing"),
-        };
-        format!(
-            "{title}: {which}: keys that were created there may be missing, and changed keys have \
-             their previous value"
-        )
-    });
-    let mut words: Vec<_> = words.collect();
-    if has_lost_end {
-        words.push(format!(
-            "{title}: the latest revisions may be missing: keys that were changed there have \
-             their previous value, and deleted keys are back"
-        ));
-    }
-    let is_earlier = |missing: &&Missing| match (&missing.from, &log.kept_from) {
-        (Some(from), Some(kept)) => from < kept,
-        (None, Some(kept)) => !kept.is_empty(),
-        (_, None) => true,
-    };
-    match salvage.likely {
-        0 if log.likely || !open.iter().any(is_earlier) => {}
-        0 => words.push(format!(
-            "{title}: records that may have been compacted are not restored but in lost+found; \
-             --likely restores the ones that were probably still live"
-        )),
-        likely => words.push(format!(
-            "{title}: restored {} that probably belong there: a key that was deleted long ago may \
-             be among them",
-            plural::count(likely as u64, "earlier record")
-        )),
-    }
-    words
 }
 
 /// Returns the error for a file without a state to salvage.

@@ -65,7 +65,7 @@ fn damage_is_named_with_what_to_do() {
             .contains("/page-zeroed.db: 1 error. Transaction 4 (meta 0): ")
     );
     assert!(
-        output.text().contains("can be read: boltfs -r "),
+        output.text().contains("new database: boltfs salvage "),
         "{output}"
     );
 
@@ -135,11 +135,8 @@ fn the_other_state_can_be_checked() {
     let (_directory, path) = Fixture::named("shared-bucket-root.db").copy();
     let output = check(&path);
     exits(&output, 1);
-    let next = format!(
-        "has no such error. Look at it with: boltfs --meta 1 -r {0} MOUNTPOINT\n\
-         Roll back to it with: boltfs repair {0} --meta 1\n",
-        path.display()
-    );
+    assert!(output.text().contains("transaction 3 passes"), "{output}");
+    let next = format!(": boltfs repair {}\n", path.display());
     assert!(output.text().ends_with(&next), "{output}");
     let output = run(boltfs().args(["check", "--meta", "1"]).arg(&path));
     exits(&output, 0);
@@ -192,7 +189,7 @@ fn a_cut_file_is_checked_as_far_as_it_goes() {
         output.text().contains("Copy it again")
             && output
                 .text()
-                .contains("Save what is left in a new database: boltfs salvage "),
+                .contains("save what is left in a new database: boltfs salvage "),
         "{output}"
     );
 }

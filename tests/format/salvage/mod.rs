@@ -17,6 +17,7 @@ use crate::common::process::{Output, run};
 use crate::common::read::{open, read, read_all, show};
 use crate::common::steps::at_each_step;
 use crate::common::{Edit, Fixture, Node, Options, Oracle, TempDir, Tree};
+use crate::repair::UNVERIFIED;
 
 fn salvage(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("salvage").args(arguments))
@@ -83,6 +84,7 @@ fn a_sound_database_is_whole() {
         let has_both = open(&path).unwrap().metas().slots.iter().all(Result::is_ok);
         let output = salvage(&[&path, &made]);
         match has_both {
+            true if UNVERIFIED.contains(&name) => assert_said(&output, 1, "not verified"),
             true => assert_said(&output, 0, "all content is there"),
             false => assert_said(&output, 1, "is damaged: if it was the newer one"),
         }
@@ -97,7 +99,7 @@ const LOST: &[(&str, usize, usize)] = &[
     ("truncated-2-pages.db", 117, 112),
     ("cycle-branch-ancestor.db", 11, 11),
     ("leaf-unsorted.db", 11, 0),
-    ("leaf-key-past-next.db", 11, 1),
+    ("leaf-key-past-next.db", 1, 1),
     ("page-id-mismatch.db", 11, 0),
     ("page-zeroed.db", 11, 11),
     ("page-stale.db", 11, 11),
@@ -190,8 +192,8 @@ fn what_is_missing_is_listed() {
 
     let (directory, path) = Fixture::named("branch-zeroed.db").copy();
     let output = salvage(&[&path, &directory.join("made")]);
-    assert_said(&output, 0, "filled: bucket bad: its keys: page ");
-    assert_said(&output, 0, "their keys follow each other");
+    assert_said(&output, 1, "filled: bucket bad: its keys: page ");
+    assert_said(&output, 1, "their keys follow each other");
 }
 
 /// Both meta pages are zeros: the pages tell how large they are, and which may be the root. Which
@@ -215,8 +217,8 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
         let made = directory.join("made");
         let output = salvage(&[&path, &made]);
         let candidate = format!("both meta pages are lost: --root {root} gives ");
-        assert_said(&output, 0, &candidate);
-        assert_said(&output, 0, "; this was taken");
+        assert_said(&output, 1, &candidate);
+        assert_said(&output, 1, "; this was taken");
         let (tree, aside) = parts(&made);
         let (tree, aside) = (elements(&tree), elements(&aside));
         let everything = tree.iter().chain(&aside);
@@ -261,7 +263,7 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
     let made = directory.join("made");
     let output = salvage(&[&path, &made]);
     assert_said(&output, 1, "the last root page is lost: --root ");
-    assert_said(&output, 1, ": all content of this state is there");
+    assert_said(&output, 1, "the content is not verified");
     let (tree, _) = parts(&made);
     // A member that was added last stood on the page that is lost.
     assert_eq!(tree.nodes[&b"key"[..]], before.nodes[&b"key"[..]]);
@@ -460,7 +462,7 @@ fn bad_input_is_refused_in_words() {
 // Proves R3.
 #[test]
 fn nothing_half_made_is_left() {
-    let (directory, path) = Fixture::named("branch-zeroed.db").copy();
+    let (directory, path) = Fixture::named("freelist-missing.db").copy();
     let made = directory.join("made");
     let command = [
         BOLTFS,

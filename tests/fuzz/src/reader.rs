@@ -4,6 +4,7 @@
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::check::{Options as CheckOptions, Severity, check};
+use boltfs::bolt::salvage::{self, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use boltfs::overlay::{Ino, Kind};
 use boltfs::vfs::{Error, Vfs, VfsOptions};
@@ -41,6 +42,10 @@ pub fn database(file: Vec<u8>) {
             Ok(_) => {}
             Err(e) => is_harmless(&e.to_string()),
         }
+    }
+    // Without a root page, this searches all states of the file.
+    if let Ok(start) = Start::find(&map, salvage::Options::default()) {
+        Salvage::plan(&map, &start, None, &|| ());
     }
     let _ = Snapshot::open(
         map,

@@ -1,5 +1,8 @@
 //! What is left of a damaged file.
 
+// The released API includes `Log`.
+#![allow(deprecated)]
+
 use std::fs;
 
 use boltfs::bolt::salvage::{

@@ -1,0 +1,233 @@
+//! Compares two states of one file, either of which may be damaged. Pages that both states have at
+//! the same place are not read.
+
+use std::cmp::Ordering;
+
+use crate::bolt::page::{Element, Page};
+use crate::bolt::pageset::PageSet;
+use crate::bolt::salvage::Path;
+use crate::bolt::salvage::pages::Pages;
+use crate::bolt::salvage::tree::{Item, Items, top_page};
+use crate::bolt::snapshot::Snapshot;
+
+/// Maximum number of bucket paths that a [`Difference`] lists.
+const LISTED: usize = 1000;
+/// Maximum number of names in a listed path.
+const DEEPEST: usize = 64;
+
+/// One step through two versions of a bucket.
+pub(super) enum Pair<'a> {
+    /// A subtree that both versions share.
+    Shared,
+    /// The elements with one key; at least one is there.
+    Elements {
+        old: Option<Element<'a>>,
+        new: Option<Element<'a>>,
+    },
+}
+
+/// One state of a comparison. Each of its pages is read at most once, so that a comparison ends.
+struct Side<'a> {
+    items: Items<'a>,
+    opened: PageSet,
+}
+
+impl<'a> Side<'a> {
+    fn start(&mut self, pages: &Pages<'a>, top: Option<Page<'a>>) {
+        let is_new = |top: &Page<'a>| {
+            let is_inline = top.offset() != top.pgid() * pages.page_size as u64;
+            is_inline || self.opened.insert(top.pgid())
+        };
+        self.items = Items::of(top.filter(is_new));
+    }
+
+    /// Opens the next item if it is a subtree, and returns true then.
+    fn descend(&mut self, pages: &Pages<'a>) -> bool {
+        let Some(Item::Subtree(link)) = self.items.peek() else {
+            return false;
+        };
+        self.items.pop();
+        let is_new = !self.opened.contains(link.pgid);
+        if is_new && self.items.open(pages, &link) {
+            self.opened.insert(link.pgid);
+        }
+        true
+    }
+
+    fn next_key(&self) -> Option<&'a [u8]> {
+        match self.items.peek()? {
+            Item::Element(element) => Some(element.key),
+            Item::Subtree(link) => link.named(),
+        }
+    }
+
+    fn pop_element(&mut self) -> Option<Element<'a>> {
+        match self.items.pop()? {
+            Item::Element(element) => Some(element),
+            Item::Subtree(_) => None,
+        }
+    }
+}
+
+/// Two versions of a bucket.
+#[derive(Clone, Copy)]
+pub(super) struct Bucket<'a> {
+    /// Index of the parent in [`Comparison::buckets`].
+    parent: usize,
+    name: &'a [u8],
+    pub old: Option<Page<'a>>,
+    pub new: Option<Page<'a>>,
+}
+
+/// A walk over two states, bucket by bucket.
+pub(super) struct Comparison<'a> {
+    pages: Pages<'a>,
+    old: Side<'a>,
+    new: Side<'a>,
+    /// The buckets that were found to differ; the root bucket is the first.
+    buckets: Vec<Bucket<'a>>,
+    /// Number of buckets that were started.
+    started: usize,
+}
+
+impl<'a> Comparison<'a> {
+    /// Compares the tree below the page `old_root` with the state `new`.
+    pub fn new(old_root: u64, new: &'a Snapshot) -> Comparison<'a> {
+        let pages = Pages::of(new);
+        let side = || Side {
+            items: Items::default(),
+            opened: PageSet::new(),
+        };
+        let root = Bucket {
+            parent: 0,
+            name: &[],
+            old: pages.page(old_root).ok(),
+            new: pages.page(new.meta().root).ok(),
+        };
+        let differs = old_root != new.meta().root;
+        Comparison {
+            pages,
+            old: side(),
+            new: side(),
+            buckets: Vec::from_iter(differs.then_some(root)),
+            started: 0,
+        }
+    }
+
+    /// Moves on to the next bucket, whose pairs [`next_pair`](Self::next_pair) then returns.
+    pub fn next_bucket(&mut self) -> Option<Bucket<'a>> {
+        let bucket = *self.buckets.get(self.started)?;
+        self.started += 1;
+        self.old.start(&self.pages, bucket.old);
+        self.new.start(&self.pages, bucket.new);
+        Some(bucket)
+    }
+
+    pub fn next_pair(&mut self) -> Option<Pair<'a>> {
+        loop {
+            if let (Some(Item::Subtree(old)), Some(Item::Subtree(new))) =
+                (self.old.items.peek(), self.new.items.peek())
+                && (old.pgid, old.named()) == (new.pgid, new.named())
+            {
+                self.old.items.pop();
+                self.new.items.pop();
+                return Some(Pair::Shared);
+            }
+            let order = match (self.old.next_key(), self.new.next_key()) {
+                (None, None) => return None,
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some(old), Some(new)) => old.cmp(new),
+            };
+            let old_descends = order.is_le() && self.old.descend(&self.pages);
+            let new_descends = order.is_ge() && self.new.descend(&self.pages);
+            if !old_descends && !new_descends {
+                let old = order.is_le().then(|| self.old.pop_element()).flatten();
+                let new = order.is_ge().then(|| self.new.pop_element()).flatten();
+                return Some(Pair::Elements { old, new });
+            }
+        }
+    }
+
+    /// Queues the nested bucket in `old`, `new` or both, unless the two are the same.
+    pub fn follow(&mut self, old: Option<Element<'a>>, new: Option<Element<'a>>) {
+        let (old, new) = (
+            old.filter(Element::is_bucket),
+            new.filter(Element::is_bucket),
+        );
+        let Some(name) = old.or(new).map(|element| element.key) else {
+            return;
+        };
+        if old.map(|old| old.value) != new.map(|new| new.value) {
+            self.buckets.push(Bucket {
+                parent: self.started - 1,
+                name,
+                old: old.and_then(|old| top_page(&self.pages, &old)),
+                new: new.and_then(|new| top_page(&self.pages, &new)),
+            });
+        }
+    }
+
+    /// Returns the path of the current bucket. Of a very deep one, only the last names.
+    pub fn path(&self) -> Path {
+        let indexes = std::iter::successors(self.started.checked_sub(1), |&index| {
+            self.buckets.get(index).map(|bucket| bucket.parent)
+        });
+        let indexes = indexes.take_while(|&index| index != 0).take(DEEPEST);
+        let mut path: Path = indexes.map(|at| self.buckets[at].name.to_vec()).collect();
+        path.reverse();
+        path
+    }
+}
+
+/// The readable keys in which a second state differs from a first one.
+#[derive(Debug, Clone, Default)]
+pub struct Difference {
+    /// Keys that only the first state has.
+    pub removed: u64,
+    /// Keys that only the second state has.
+    pub added: u64,
+    /// Keys with another value.
+    pub changed: u64,
+    /// The first buckets that differ. A bucket that only one state has counts for its parent.
+    pub buckets: Vec<Path>,
+    /// The number of all such buckets.
+    pub bucket_count: u64,
+}
+
+impl Difference {
+    /// Compares two states of one file.
+    pub fn between(first: &Snapshot, second: &Snapshot) -> Difference {
+        let mut difference = Difference::default();
+        let mut comparison = Comparison::new(first.meta().root, second);
+        while let Some(bucket) = comparison.next_bucket() {
+            let mut differs = false;
+            while let Some(pair) = comparison.next_pair() {
+                if let Pair::Elements { old, new } = pair {
+                    differs |= difference.count(old, new);
+                    comparison.follow(old, new);
+                }
+            }
+            if differs && (bucket.old.is_some() && bucket.new.is_some() || bucket.parent == 0) {
+                difference.bucket_count += 1;
+                if difference.buckets.len() < LISTED {
+                    difference.buckets.push(comparison.path());
+                }
+            }
+        }
+        difference
+    }
+
+    /// Counts one pair of elements. Returns true if the pair makes its own bucket differ.
+    fn count(&mut self, old: Option<Element<'_>>, new: Option<Element<'_>>) -> bool {
+        let value = |element: Option<Element<'_>>| element.filter(|e| !e.is_bucket()).is_some();
+        match (value(old), value(new)) {
+            (true, true) if old.map(|e| e.value) == new.map(|e| e.value) => return false,
+            (true, true) => self.changed += 1,
+            (true, false) => self.removed += 1,
+            (false, true) => self.added += 1,
+            (false, false) => return old.is_none() || new.is_none(),
+        }
+        true
+    }
+}

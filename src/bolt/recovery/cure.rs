@@ -1,0 +1,160 @@
+//! Decides what can be done about an examined state.
+
+use super::compare::Difference;
+use super::examine::{Examination, examine};
+use crate::bolt::check::{self, Severity};
+use crate::bolt::meta::{Meta, NO_FREELIST};
+use crate::bolt::salvage::search::{Root, all_roots};
+use crate::bolt::snapshot::Snapshot;
+
+/// Maximum number of states that are examined in full. Each takes a walk.
+const MOST_EXAMINED: usize = 4;
+
+/// The way to a usable database.
+pub enum Cure {
+    /// The state keeps its content. At most its freelist, its meta pages and the shape of its
+    /// B+tree need a repair.
+    Keep,
+    /// Another state of the file passes all tests.
+    RollBack(Box<Rollback>),
+    /// Only a salvage keeps the readable data. The file may have a state that passes all tests,
+    /// and costs more than the damage did.
+    Salvage(Option<Box<Rollback>>),
+}
+
+/// The reason to trust a state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Evidence {
+    /// A meta page names the tree, and the tree has no fault. No freelist confirms it.
+    Structure,
+    /// The tree has no fault, and a freelist page lists exactly the other pages.
+    Freelist,
+}
+
+/// Another state than the current one, and what going to it costs.
+pub struct Rollback {
+    /// The state. A commit on it overwrites no page.
+    pub state: Snapshot,
+    /// The result of its tests.
+    pub examination: Examination,
+    /// Its transaction ID, if a meta page names it.
+    pub txid: Option<u64>,
+    /// The reason to trust it.
+    pub evidence: Evidence,
+    /// The difference from the readable part of the current state.
+    pub cost: Difference,
+    /// Number of readable keys in the current state.
+    pub keys_now: u64,
+    /// True if the current state is damaged, and the rollback loses far more than the damage did.
+    pub is_excessive: bool,
+}
+
+impl Rollback {
+    /// Weighs going from `current`, whose tests gave `now`, to `state`.
+    pub fn new(
+        current: &Snapshot,
+        now: &Examination,
+        state: Snapshot,
+        examination: Examination,
+    ) -> Rollback {
+        let cost = Difference::between(current, &state);
+        let meta = state.meta();
+        let mut metas = current.metas().slots.into_iter().flatten();
+        let named = metas.find(|named| (named.root, named.txid) == (meta.root, meta.txid));
+        let is_accounted = meta.freelist != NO_FREELIST && examination.is_verified();
+        let counts = &now.report.counts;
+        let errors = now.count(Severity::Error);
+        // Each error stands for at least one leaf. Going back a few transactions always loses some
+        // keys; that price is worth a consistent state up to a fifth of the database.
+        let unreadable = errors.saturating_mul(counts.keys / counts.leaves.max(1));
+        let loss = counts.keys.saturating_sub(examination.report.counts.keys);
+        Rollback {
+            txid: named.map(|named| named.txid),
+            evidence: if is_accounted {
+                Evidence::Freelist
+            } else {
+                Evidence::Structure
+            },
+            keys_now: counts.keys,
+            is_excessive: errors > 0 && loss > unreadable.max(counts.keys / 5),
+            cost,
+            state,
+            examination,
+        }
+    }
+
+    /// Returns the number of keys after the rollback.
+    pub fn keys_after(&self) -> u64 {
+        self.examination.report.counts.keys
+    }
+}
+
+/// Finds the cure for the state `current`, whose tests gave `now`. If writes were lost, all root
+/// pages of the file are searched; `tick` is called for each page then.
+pub fn cure(current: &Snapshot, now: &Examination, tick: &dyn Fn()) -> Cure {
+    if !now.is_tree_damaged() && !now.is_freelist_lost() {
+        return Cure::Keep;
+    }
+    let mut roots = all_roots(current, tick);
+    roots.retain(|root| root.is_faultless && (root.freelist.is_some() || root.txid.is_some()));
+    let is_readable = !now.is_tree_damaged();
+    let (mut hinted, mut excessive) = (None, None);
+    for root in roots.iter().take(MOST_EXAMINED) {
+        let is_current = root.page == current.meta().root;
+        if is_current && is_readable {
+            return Cure::Keep;
+        }
+        // The current tree gets a second chance if only its length or its freelist is in doubt.
+        if is_current && !current.is_cut() && root.freelist.is_none() {
+            continue;
+        }
+        let Some(rollback) = examined(current, now, root).map(Box::new) else {
+            continue;
+        };
+        // If only the freelist is lost, a stale page shows as keys that an earlier state has and
+        // this one lacks. Without such keys, a rollback only loses committed transactions.
+        if is_readable && rollback.cost.added == 0 {
+            return Cure::Keep;
+        }
+        if rollback.is_excessive {
+            excessive.get_or_insert(rollback);
+        } else if rollback.examination.is_verified() {
+            return Cure::RollBack(rollback);
+        } else {
+            hinted.get_or_insert(rollback);
+        }
+    }
+    match hinted {
+        _ if is_readable => Cure::Keep,
+        Some(rollback) => Cure::RollBack(rollback),
+        None => Cure::Salvage(excessive),
+    }
+}
+
+/// Returns the rollback to `root` if its state passes the tests that the current one has failed.
+fn examined(current: &Snapshot, now: &Examination, root: &Root) -> Option<Rollback> {
+    let pages_in_file = current.file_len() / current.page_size() as u64;
+    // The freelist of a truncated file may list pages that are gone.
+    let freelist = root.freelist.filter(|_| root.end <= pages_in_file);
+    let meta = Meta {
+        root: root.page,
+        freelist: freelist.unwrap_or(NO_FREELIST),
+        hwm: root.end.min(pages_in_file),
+        txid: root.txid.unwrap_or(0),
+        ..*current.meta()
+    };
+    // If the write of the new meta page is torn, the file must open as it does now, or better.
+    let slot =
+        if root.page == current.meta().root || current.metas().slots.iter().any(Result::is_err) {
+            current.slot()
+        } else {
+            1 - current.slot().min(1)
+        };
+    let state = current.with_state(meta, slot).ok()?;
+    let report = check::check(&state, check::Options::default(), &mut |_| ());
+    let examination = examine(&state, report);
+    // A hint that the application itself causes must not rule out a tree that a freelist confirms.
+    let passes = examination.count(Severity::Error) == 0
+        && (root.freelist.is_some() || examination.is_verified());
+    passes.then(|| Rollback::new(current, now, state, examination))
+}

@@ -1,0 +1,244 @@
+//! Adds the signs of lost writes to the report of a check.
+
+use super::hints::{self, Hint, HintKind};
+use super::leak::{self, Leak};
+use super::pages::{self, PageSign};
+use crate::bolt::check::{Finding, Kind, Place, Report, Severity, places_of};
+use crate::bolt::meta::NO_FREELIST;
+use crate::bolt::snapshot::{OpenOptions, Snapshot};
+
+/// The result of all tests on one state.
+#[derive(Debug)]
+pub struct Examination {
+    /// The report of the check. Each proof of a stale page is an error in it, and leaves no page
+    /// proven to be free.
+    pub report: Report,
+    /// Signs of a lost write that a healthy file can show, too.
+    pub hints: Vec<Hint>,
+    /// True if pages are leaked, and no comparison shows that they hold nothing of the state.
+    pub has_unexplained_leak: bool,
+}
+
+impl Examination {
+    /// Returns true if keys are unreadable, or a page of the tree is proved to be stale.
+    pub fn is_tree_damaged(&self) -> bool {
+        self.report.free.is_none()
+    }
+
+    /// Returns true if the freelist is lost or lists pages of the tree. Then either the freelist
+    /// page or a page of the tree did not reach the disk.
+    pub fn is_freelist_lost(&self) -> bool {
+        self.has(Kind::FreelistUnreadable) || self.has(Kind::FreelistLive)
+    }
+
+    /// Returns true if a stored freelist lists exactly the pages that the tree does not lead to.
+    pub fn is_accounted(&self) -> bool {
+        !self.has(Kind::NoFreelist) && !self.is_freelist_lost() && self.report.counts.leaked == 0
+    }
+
+    /// Returns true if the state passes every test of its content. Only such a state may be called
+    /// complete.
+    pub fn is_verified(&self) -> bool {
+        let is_misshapen = |found: &Finding| found.kind.misshapes_bucket();
+        !self.is_tree_damaged()
+            && !self.is_freelist_lost()
+            && !self.has_unexplained_leak
+            && self.hints.is_empty()
+            && (self.is_accounted() || !self.report.findings.iter().any(is_misshapen))
+    }
+
+    /// Returns true if the report has a finding of this kind.
+    pub fn has(&self, kind: Kind) -> bool {
+        self.report.findings.iter().any(|found| found.kind == kind)
+    }
+
+    fn has_hint(&self, kind: HintKind) -> bool {
+        self.hints.iter().any(|hint| hint.kind == kind)
+    }
+
+    /// Returns the number of findings of this severity. Hints count as warnings.
+    pub fn count(&self, severity: Severity) -> u64 {
+        let hints = match severity {
+            Severity::Warning => self.hints.len() as u64,
+            Severity::Error | Severity::Note => 0,
+        };
+        self.report.findings.count(severity) + hints
+    }
+
+    /// Searches the other root pages of the file for a far larger tree than that of `state`. Not for
+    /// an application that deletes most of its keys regularly. `tick` is called for each page.
+    pub fn compare_with_other_roots(&mut self, state: &Snapshot, tick: &dyn Fn()) {
+        let is_suspect = self.has_hint(HintKind::RepeatsRoot);
+        if !self.is_tree_damaged()
+            && let Some(hint) = hints::shrunk(state, &self.report, is_suspect, tick)
+        {
+            self.add_hint(hint);
+        }
+    }
+
+    /// Adds a hint. One oddity may be the application's doing. With a second, independent one, or
+    /// with a lost freelist, the hint counts as a stale page.
+    fn add_hint(&mut self, hint: Hint) {
+        let is_confirmed = self.hints.iter().any(|other| other.kind != hint.kind)
+            || self.has_unexplained_leak
+            || self.is_freelist_lost();
+        if is_confirmed && hint.kind != HintKind::Gap {
+            self.add_proof(hint.place, hint.pgid, hint.text);
+        } else {
+            self.hints.push(hint);
+        }
+    }
+
+    fn add_proof(&mut self, place: Place, pgid: Option<u64>, text: String) {
+        // The content that belongs on the page cannot be read.
+        let findings = &mut self.report.findings;
+        findings.add(Kind::Unreadable, || (place, pgid, text));
+        findings.sort();
+        self.report.free = None;
+    }
+
+    /// Turns the warnings about shapes that bbolt never writes into errors.
+    fn escalate(&mut self, is_proof: impl Fn(&Finding) -> bool) {
+        for finding in self.report.findings.take(is_proof) {
+            let text = format!("{}. bbolt never writes that: a page is stale", finding.text);
+            self.add_proof(finding.place, finding.pgid, text);
+        }
+    }
+
+    fn add_leak(&mut self, leak: Leak) {
+        let (place, text) = match leak {
+            Leak::CutOff { bucket, keys } => (
+                Place::Bucket(bucket),
+                format!(
+                    "a page is stale: neither the tree nor the freelist has the pages that \
+                     hold {keys} keys and buckets of an earlier state"
+                ),
+            ),
+            Leak::Unlinked { pages } => (
+                Place::File,
+                format!(
+                    "a page is stale: nothing leads to {pages} of the last transaction's pages"
+                ),
+            ),
+            Leak::Unexplained if !self.hints.is_empty() => (
+                Place::File,
+                "a page is stale: pages are leaked, and there are other signs of a lost write"
+                    .to_owned(),
+            ),
+            Leak::Unexplained => {
+                self.has_unexplained_leak = true;
+                return;
+            }
+            Leak::Replaced => return,
+        };
+        self.add_proof(place, None, text);
+    }
+
+    fn add_page_signs(&mut self, state: &Snapshot) {
+        let signs = pages::signs(state, &self.report);
+        if signs.is_empty() {
+            return;
+        }
+        let places = places_of(state, signs.iter().map(|(pgid, _)| *pgid));
+        for (pgid, sign) in signs {
+            let place = places.get(&pgid).cloned().flatten().unwrap_or(Place::File);
+            let (kind, text) = match sign {
+                PageSign::LostOverflow(lost) => {
+                    let text = format!(
+                        "page {lost}, which continues page {pgid}, is stale: it has the content of \
+                         another page, and a value on it is wrong"
+                    );
+                    self.add_proof(place, Some(pgid), text);
+                    continue;
+                }
+                PageSign::ZeroedText(zeroed) => (
+                    HintKind::ZeroedText,
+                    format!("a text value runs into zeros on page {zeroed}, which may be lost"),
+                ),
+                PageSign::RepeatsRoot => (
+                    HintKind::RepeatsRoot,
+                    format!("page {pgid} lists the top-level buckets: it may be a stale root page"),
+                ),
+            };
+            self.add_hint(Hint {
+                kind,
+                place,
+                pgid: Some(pgid),
+                text,
+            });
+        }
+    }
+}
+
+/// Examines `state`, whose check gave `report`.
+pub fn examine(state: &Snapshot, report: Report) -> Examination {
+    let mut found = Examination {
+        report,
+        hints: Vec::new(),
+        has_unexplained_leak: false,
+    };
+    let other = other_state(state);
+    let previous = other.clone().filter(|_| state.newer().is_none());
+    let older = state.metas().get(1 - state.slot().min(1));
+    found
+        .hints
+        .extend(older.and_then(|older| hints::gap(state.meta(), &older)));
+    // A leak needs no explanation where damage has cut pages off, or the freelist is not this
+    // state's.
+    let has_leak = found.report.counts.leaked > 0 && !found.is_tree_damaged();
+    found.add_page_signs(state);
+    let is_root_damage = |f: &Finding| f.kind.hides_pages() && f.place == Place::Bucket(Vec::new());
+    let has_own_root_keys = found.has(Kind::RootKey)
+        && !has_leak
+        && !found.report.findings.iter().any(is_root_damage)
+        && other.as_ref().is_some_and(|other| keeps_root(state, other));
+    found.escalate(|finding| match finding.kind {
+        Kind::BranchKey => true,
+        Kind::RootKey => !has_own_root_keys,
+        _ => false,
+    });
+    if has_leak && !found.is_freelist_lost() {
+        found.add_leak(leak::explain(state, &found.report, previous.as_ref()));
+    }
+    if let Some(previous) = previous.filter(|_| !found.is_tree_damaged()) {
+        for hint in hints::replaced_buckets(state, &found.report, &previous) {
+            found.add_hint(hint);
+        }
+    }
+    // An application may well repeat a name, and a stale root page inside the tree upsets the
+    // freelist or the other state.
+    if found.is_accounted()
+        && found.has_hint(HintKind::RepeatsRoot)
+        && other.is_none_or(|other| hints::keys_if_intact(&other).is_some())
+    {
+        found
+            .hints
+            .retain(|hint| hint.kind != HintKind::RepeatsRoot);
+    }
+    found
+}
+
+/// Returns the state of the other meta page.
+fn other_state(state: &Snapshot) -> Option<Snapshot> {
+    let options = OpenOptions {
+        meta: Some(1 - state.slot().min(1)),
+        allow_truncated: true,
+    };
+    Snapshot::open(state.map().clone(), options).ok()
+}
+
+/// Returns true if the root page of `state` is a version of that of `other`. An
+/// application can put plain keys into the root bucket through a cursor, and a few do.
+fn keeps_root(state: &Snapshot, other: &Snapshot) -> bool {
+    let elements: Vec<_> = state
+        .root()
+        .iter()
+        .map_while(Result::ok)
+        .take(1000)
+        .collect();
+    let has_evidence = state.meta().freelist != NO_FREELIST;
+    elements.iter().any(|element| {
+        let was_there = matches!(other.root().get(element.key), Ok(Some(_)));
+        was_there && (has_evidence || element.is_bucket())
+    })
+}

@@ -1,0 +1,179 @@
+//! Hints of a lost write: things that are unusual, but that a healthy file can show.
+
+use super::compare::{Comparison, Pair};
+use crate::bolt::check::{self, Finding, Kind, Place, Report, Severity};
+use crate::bolt::meta::{Meta, NO_FREELIST};
+use crate::bolt::page::Page;
+use crate::bolt::salvage::pages::Pages;
+use crate::bolt::salvage::search::all_roots;
+use crate::bolt::salvage::tree::{mentions, top_page};
+use crate::bolt::snapshot::Snapshot;
+
+/// Maximum number of keys that are compared with the previous state. After a large transaction, a
+/// check would otherwise read everything twice.
+const MOST_COMPARED: usize = 50_000;
+
+/// The kind of a [`Hint`]. Each kind has an innocent explanation of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HintKind {
+    /// The transaction IDs of the meta pages are not consecutive.
+    Gap,
+    /// Keys have disappeared in bulk, as they also do when the application deletes them.
+    Vanished,
+    /// A nested bucket lists exactly the top-level buckets.
+    RepeatsRoot,
+    /// A value may have lost an overflow page.
+    ZeroedText,
+}
+
+/// Something that a lost write causes, and a healthy file rarely has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hint {
+    /// The kind of hint.
+    pub kind: HintKind,
+    /// The location.
+    pub place: Place,
+    /// The affected page, if any.
+    pub pgid: Option<u64>,
+    /// The description, worded to follow the location. Safe to print.
+    pub text: String,
+}
+
+/// Returns a hint if the meta page of a transaction between `previous` and `state` was lost.
+pub(super) fn gap(state: &Meta, previous: &Meta) -> Option<Hint> {
+    // Each transaction writes the slot of its parity, so a lost write leaves an odd distance. An
+    // even one is left by the first commit to a copy from `Tx.WriteTo`.
+    let distance = state.txid.checked_sub(previous.txid)?;
+    if distance < 3 || distance.is_multiple_of(2) || is_rollback(state, previous) {
+        return None;
+    }
+    Some(Hint {
+        kind: HintKind::Gap,
+        place: Place::File,
+        pgid: None,
+        text: format!(
+            "the meta pages have the transactions {} and {}, and bbolt leaves consecutive ones: \
+             the disk has lost a write, and may have lost others",
+            previous.txid, state.txid
+        ),
+    })
+}
+
+/// Returns true if `state` looks like a commit of boltfs on the older state `previous`. Such a
+/// commit skips a transaction ID, and only appends pages.
+fn is_rollback(state: &Meta, previous: &Meta) -> bool {
+    let is_appended = |pgid| pgid >= previous.hwm;
+    if state.freelist == NO_FREELIST {
+        return is_appended(state.root);
+    }
+    is_appended(state.freelist) && (is_appended(state.root) || state.root == previous.root)
+}
+
+/// Returns a hint for each bucket that has no key in common with its larger version in `previous`.
+/// `report` is the check of `state`.
+pub(super) fn replaced_buckets(
+    state: &Snapshot,
+    report: &Report,
+    previous: &Snapshot,
+) -> Vec<Hint> {
+    let mut hints = Vec::new();
+    let mut comparison = Comparison::new(previous.meta().root, state);
+    let mut budget = 0..MOST_COMPARED;
+    while let Some(bucket) = comparison.next_bucket() {
+        let (mut common, mut before, mut now) = (0, 0, 0);
+        while let Some(pair) = budget.next().and_then(|_| comparison.next_pair()) {
+            match pair {
+                Pair::Elements { new: None, .. } => before += 1,
+                Pair::Elements { old: None, .. } => now += 1,
+                Pair::Elements { old, new } => {
+                    common += 1;
+                    comparison.follow(old, new);
+                }
+                Pair::Shared => common += 1,
+            }
+        }
+        // Only a page that was used before can be stale, and an inline bucket has no page.
+        let reused = bucket.new.filter(|top| {
+            let has_own_page = top.offset() == top.pgid() * state.page_size() as u64;
+            has_own_page && top.pgid() < previous.meta().hwm
+        });
+        let is_replaced = |top: &Page<'_>| {
+            common == 0 && 0 < now && now < before && !is_nested_in(state, bucket.old, *top)
+        };
+        if let Some(top) = reused.filter(is_replaced) {
+            hints.push(Hint {
+                kind: HintKind::Vanished,
+                place: Place::Bucket(comparison.path()),
+                pgid: Some(top.pgid()),
+                text: format!(
+                    "has none of the {before} keys that it had in transaction {}: page {} is \
+                     stale, unless the application has replaced the bucket",
+                    previous.meta().txid,
+                    top.pgid()
+                ),
+            });
+        }
+    }
+    if !hints.is_empty() && keys_if_intact(previous).is_none_or(|keys| keys <= report.counts.keys) {
+        hints.clear();
+    }
+    hints
+}
+
+/// Returns true if `old` looks like a page of a bucket that is nested in `top`. An interrupted
+/// commit has then written the next version of that bucket over the page of the previous state.
+fn is_nested_in<'a>(state: &'a Snapshot, old: Option<Page<'a>>, top: Page<'a>) -> bool {
+    const MOST_BUCKETS: usize = 64;
+    let Some(key) = old.and_then(|old| old.key(0).ok()) else {
+        return false;
+    };
+    let pages = Pages::of(state);
+    let mut tops = vec![top];
+    for index in 0..MOST_BUCKETS {
+        let Some(page) = tops.get(index).copied().filter(Page::is_leaf) else {
+            continue;
+        };
+        let elements = (0..page.count().min(MOST_BUCKETS)).flat_map(|index| page.leaf(index));
+        tops.extend(elements.filter_map(|element| top_page(&pages, &element)));
+    }
+    tops.iter().any(|&top| mentions(&pages, top, key))
+}
+
+/// Returns the number of keys in `previous`, unless it shows damage. An interrupted commit
+/// overwrites pages of the previous state, which then proves nothing.
+pub(super) fn keys_if_intact(previous: &Snapshot) -> Option<u64> {
+    let before = check::check(previous, check::Options::default(), &mut |_| ());
+    let is_damage = |found: &Finding| found.severity() > Severity::Note && found.kind != Kind::Leak;
+    (!before.findings.iter().any(is_damage)).then_some(before.counts.keys)
+}
+
+/// Returns a hint if `state` has no freelist that would show pages to be cut off, and another root
+/// page reaches far more: twice as much, or a quarter more if the state `is_suspect` already.
+/// Searches the whole file if enough of it is free.
+pub(super) fn shrunk(
+    state: &Snapshot,
+    report: &Report,
+    is_suspect: bool,
+    tick: &dyn Fn(),
+) -> Option<Hint> {
+    /// Small databases double and halve all the time.
+    const SLACK: u64 = 8;
+    let limit = |now: u64| now + SLACK + if is_suspect { now / 4 } else { now };
+    if state.meta().freelist != NO_FREELIST || state.meta().hwm <= limit(report.reachable.len()) {
+        return None;
+    }
+    let counts = &report.counts;
+    let now = counts.keys + counts.buckets + counts.inline_buckets;
+    let roots = all_roots(state, tick).into_iter();
+    let largest = roots.max_by_key(|root| root.elements)?;
+    (largest.elements > limit(now)).then(|| Hint {
+        kind: HintKind::Vanished,
+        place: Place::File,
+        pgid: Some(largest.page),
+        text: format!(
+            "the tree has {now} keys and buckets, and the recent root page {} leads to {}: a page \
+             is stale, unless the application has just deleted the others",
+            largest.page, largest.elements
+        ),
+    })
+}

@@ -1,0 +1,102 @@
+//! Explains leaked pages: pages that are neither in the tree nor in the stored freelist.
+//!
+//! A stale page cuts off the pages that its true version leads to, and these then look leaked. But
+//! old releases of boltdb leaked pages, too. The previous state tells the two apart.
+
+use super::compare::{Comparison, Pair};
+use crate::bolt::check::{self, Report, Severity};
+use crate::bolt::pageset::PageSet;
+use crate::bolt::salvage::Path;
+use crate::bolt::salvage::search::all_roots;
+use crate::bolt::snapshot::Snapshot;
+
+/// The cause of leaked pages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Leak {
+    /// An earlier state has keys on leaked pages that the current one lacks.
+    /// `bucket` is the first bucket that lacks keys.
+    CutOff { bucket: Path, keys: u64 },
+    /// The last transaction allocated leaked pages, and its tree does not lead to them.
+    Unlinked { pages: u64 },
+    /// The last transaction replaced all leaked pages, and still has each of their keys.
+    Replaced,
+    /// The file does not show the cause.
+    Unexplained,
+}
+
+/// Explains the leak in `report`, the check of `state`.
+pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snapshot>) -> Leak {
+    let (Some(previous), Some(leaked)) = (previous, leaked(state, report)) else {
+        return Leak::Unexplained;
+    };
+    let before = check::check(previous, check::Options::default(), &mut |_| ());
+    // A commit of boltfs to a damaged database appends, and frees no page that may be shared.
+    if before.free.is_none() && state.meta().root >= previous.meta().hwm {
+        return Leak::Unexplained;
+    }
+    if let Some(cut_off) = cut_off(previous.meta().root, state, &leaked) {
+        return cut_off;
+    }
+    let list = previous.meta().freelist;
+    let list = list..list.saturating_add(before.counts.freelist);
+    if before.findings.count(Severity::Error) == 0
+        && leaked
+            .iter()
+            .all(|pgid| before.reachable.contains(pgid) || list.contains(&pgid))
+    {
+        return Leak::Replaced;
+    }
+    let was_leaked = self::leaked(previous, &before);
+    let is_new = |pgid: &u64| {
+        let was_free = was_leaked.as_ref().is_some_and(|old| !old.contains(*pgid));
+        *pgid >= previous.meta().hwm || was_free && !before.reachable.contains(*pgid)
+    };
+    match leaked.iter().filter(is_new).count() as u64 {
+        0 => cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),
+        pages => Leak::Unlinked { pages },
+    }
+}
+
+/// Returns the leaked pages of `state`; `None` if it has no readable freelist.
+fn leaked(state: &Snapshot, report: &Report) -> Option<PageSet> {
+    let pages = state.file_len() / state.page_size() as u64;
+    let mut leaked = report.reachable.absent_in(2, state.meta().hwm.min(pages));
+    for pgid in state.freelist().ok()?? {
+        leaked.remove(pgid);
+    }
+    leaked.remove_run(state.meta().freelist, report.counts.freelist);
+    Some(leaked)
+}
+
+/// Looks for keys on leaked pages in the faultless trees of the file. The previous state may have
+/// the same stale page. A leak of long ago is in no such tree, whose root page has been reused.
+fn cut_off_earlier(state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
+    const MOST_COMPARED: usize = 3;
+    let roots = all_roots(state, &|| ()).into_iter();
+    let roots = roots.filter(|root| root.is_faultless && root.txid.is_none());
+    roots
+        .take(MOST_COMPARED)
+        .find_map(|root| cut_off(root.page, state, leaked))
+}
+
+/// Returns the keys on `leaked` pages that the tree below `earlier_root` has, and `state` lacks.
+fn cut_off(earlier_root: u64, state: &Snapshot, leaked: &PageSet) -> Option<Leak> {
+    let mut comparison = Comparison::new(earlier_root, state);
+    let (mut first_bucket, mut keys) = (None, 0);
+    while comparison.next_bucket().is_some() {
+        while let Some(pair) = comparison.next_pair() {
+            let Pair::Elements { old, new } = pair else {
+                continue;
+            };
+            if let (Some(old), None) = (old, new) {
+                first_bucket.get_or_insert_with(|| comparison.path());
+                keys += u64::from(leaked.contains(state.pgid_at(old.offset)));
+            }
+            if old.is_some() {
+                comparison.follow(old, new);
+            }
+        }
+    }
+    let bucket = first_bucket.filter(|_| keys > 0)?;
+    Some(Leak::CutOff { bucket, keys })
+}

@@ -1,0 +1,92 @@
+//! Signs of a lost write on single pages that are well-formed.
+
+use crate::bolt::check::{KEPT, Report};
+use crate::bolt::page::{Element, Page};
+use crate::bolt::salvage::pages::Pages;
+use crate::bolt::snapshot::Snapshot;
+
+/// Number of leading bytes without a zero that make a value count as text.
+const TEXT: usize = 128;
+/// Number of zeros at the end of a page that text does not have.
+const ZEROS: usize = 16;
+
+/// What is wrong with a page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PageSign {
+    /// This overflow page of the run has the content of another run.
+    LostOverflow(u64),
+    /// A text value has zeros at the end of this overflow page.
+    ZeroedText(u64),
+    /// The page is not the root page, and lists exactly the top-level buckets.
+    RepeatsRoot,
+}
+
+/// Returns signs on the pages of `state`, whose check gave `report`, each with the first page of
+/// its run.
+pub(super) fn signs(state: &Snapshot, report: &Report) -> Vec<(u64, PageSign)> {
+    let pages = Pages::of(state);
+    let root = state.page(state.meta().root).ok();
+    let plain_leaves = report.free.as_ref().map(|free| free.plain_leaves());
+    let mut signs = Vec::new();
+    let mut next = 2;
+    while let Some(pgid) = report
+        .reachable
+        .next_from(next)
+        .filter(|_| signs.len() < KEPT)
+    {
+        next = pgid + 1;
+        if plain_leaves.is_some_and(|leaves| leaves.contains(pgid)) {
+            continue;
+        }
+        let Ok(page) = state.page(pgid) else {
+            continue;
+        };
+        next += u64::from(page.overflow());
+        if let Some(lost) = pages.lost_overflow(&page) {
+            signs.push((pgid, PageSign::LostOverflow(lost)));
+            continue;
+        }
+        if !page.is_leaf() {
+            continue;
+        }
+        if root.is_some_and(|root| repeats(&root, &page)) {
+            signs.push((pgid, PageSign::RepeatsRoot));
+        }
+        if page.overflow() > 0 {
+            let elements = (0..page.count()).flat_map(|index| page.leaf(index));
+            let mut zeroed = elements.filter_map(|element| zeroed_text(state, &element));
+            let first = zeroed.find(|&zeroed| zeroed != pgid);
+            signs.extend(first.map(|zeroed| (pgid, PageSign::ZeroedText(zeroed))));
+        }
+    }
+    signs
+}
+
+/// Returns true if the leaf `page` is not `root`, and holds only buckets with the same names.
+fn repeats(root: &Page<'_>, page: &Page<'_>) -> bool {
+    let is_same = |index| match (root.key(index), page.leaf(index)) {
+        (Ok(name), Ok(element)) => element.is_bucket() && element.key == name,
+        _ => false,
+    };
+    page.pgid() != root.pgid()
+        && page.count() == root.count()
+        && page.count() > 0
+        && (0..page.count()).all(is_same)
+}
+
+/// Returns the first page on which the text value of `element` ends in zeros.
+fn zeroed_text(state: &Snapshot, element: &Element<'_>) -> Option<u64> {
+    let (value, size) = (element.value, state.page_size());
+    let on_first_page = size - (element.value_offset % size as u64) as usize;
+    if element.is_bucket()
+        || value.len() <= on_first_page
+        || value.get(..TEXT)?.iter().any(|&byte| byte < b'\t')
+    {
+        return None;
+    }
+    let mut ends = (on_first_page..value.len())
+        .step_by(size)
+        .chain([value.len()]);
+    let end = ends.find(|&end| value[..end].ends_with(&[0; ZEROS]))?;
+    Some(state.pgid_at(element.value_offset + end as u64 - 1))
+}

@@ -1,0 +1,221 @@
+//! A summary of the subtree below every intact page of a file, whichever transaction wrote it.
+//!
+//! States share most of their pages, so a walk from each possible root would take quadratic time.
+//! Here each page is read once, and its summary is computed from those of its children.
+
+use super::pages::Pages;
+use super::walk::Link;
+use crate::bolt::bucket::{BUCKET_HEADER, inline_page};
+use crate::bolt::page::{Element, Page, u64_at};
+use crate::bolt::pageset::PageSet;
+
+/// A set of pages, reduced to a few numbers. A page that is added twice counts twice.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    /// The sum of `scatter(p + 1) - scatter(p)` over all pages `p`.
+    pub sum: u64,
+    /// The page after the highest one.
+    pub end: u64,
+}
+
+impl Fingerprint {
+    /// Returns the fingerprint of the pages from `first` to before `end`. The sum telescopes, so
+    /// that this takes constant time.
+    pub fn of_run(first: u64, end: u64) -> Fingerprint {
+        Fingerprint {
+            sum: scatter(end).wrapping_sub(scatter(first)),
+            end,
+        }
+    }
+
+    pub fn add(&mut self, other: Fingerprint) {
+        self.sum = self.sum.wrapping_add(other.sum);
+        self.end = self.end.max(other.end);
+    }
+
+    /// Returns the sum of the data pages below `end` that are not in this set.
+    pub fn complement(&self) -> u64 {
+        Fingerprint::of_run(2, self.end).sum.wrapping_sub(self.sum)
+    }
+}
+
+/// The finalizer of SplitMix64.
+fn scatter(number: u64) -> u64 {
+    let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ number >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ number >> 31
+}
+
+/// The part of a bucket below one page, with the buckets that are nested in it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Subtree<'a> {
+    pub pages: Fingerprint,
+    /// Number of keys and buckets.
+    pub elements: u64,
+    /// True if every link leads to a page that fits it. Pages may still be used twice.
+    pub is_faultless: bool,
+    /// True if the bucket itself has no plain key here.
+    pub has_only_buckets: bool,
+    /// Levels of branch pages.
+    height: u8,
+    first: &'a [u8],
+    last: &'a [u8],
+}
+
+/// The subtrees of a file.
+pub(super) struct Catalog<'a> {
+    pub pages: Pages<'a>,
+    /// Indexed by page ID; `None` for a page that is no intact leaf or branch page.
+    subtrees: Vec<Option<Subtree<'a>>>,
+    /// The pages that some branch page refers to by their first key.
+    pub children: PageSet,
+}
+
+/// A page whose links are being added to its summary.
+struct Frame<'a> {
+    page: Page<'a>,
+    next: usize,
+    subtree: Subtree<'a>,
+}
+
+impl<'a> Catalog<'a> {
+    /// Reads all pages. `tick` is called for each.
+    pub fn of(pages: Pages<'a>, tick: &dyn Fn()) -> Catalog<'a> {
+        let mut catalog = Catalog {
+            pages,
+            subtrees: Vec::new(),
+            children: PageSet::new(),
+        };
+        let mut entered = PageSet::new();
+        let mut stack = Vec::new();
+        for pgid in 2..pages.end {
+            tick();
+            catalog.enter(pgid, &mut entered, &mut stack);
+            // A page is summarized after its children. A link that closes a cycle leads to a page
+            // that was entered and has no summary yet, and so counts as broken.
+            while let Some(frame) = stack.last() {
+                let child = target(&frame.page, frame.next);
+                if !child.is_some_and(|child| catalog.enter(child, &mut entered, &mut stack)) {
+                    catalog.advance(&mut stack);
+                }
+            }
+        }
+        catalog
+    }
+
+    /// Returns the subtree below page `pgid`, if that page is intact.
+    pub fn get(&self, pgid: u64) -> Option<&Subtree<'a>> {
+        self.subtrees.get(usize::try_from(pgid).ok()?)?.as_ref()
+    }
+
+    /// Iterates over all subtrees with their page IDs.
+    pub fn iter(&self) -> impl Iterator<Item = (u64, &Subtree<'a>)> {
+        let all = (0..).zip(&self.subtrees);
+        all.filter_map(|(pgid, subtree)| Some((pgid, subtree.as_ref()?)))
+    }
+
+    /// Pushes page `pgid`, and returns true, if the page is intact and was not entered before.
+    fn enter(&self, pgid: u64, entered: &mut PageSet, stack: &mut Vec<Frame<'a>>) -> bool {
+        if pgid >= self.pages.end || !entered.insert(pgid) {
+            return false;
+        }
+        let Some(page) = self.pages.as_written(pgid) else {
+            return false;
+        };
+        let subtree = Subtree {
+            pages: Fingerprint::of_run(pgid, pgid + 1 + u64::from(page.overflow())),
+            elements: 0,
+            is_faultless: true,
+            has_only_buckets: true,
+            height: 0,
+            first: page.key(0).unwrap_or_default(),
+            last: page.key(page.count() - 1).unwrap_or_default(),
+        };
+        stack.push(Frame {
+            page,
+            next: 0,
+            subtree,
+        });
+        true
+    }
+
+    /// Adds the next element of the top page to its summary, or completes the page.
+    fn advance(&mut self, stack: &mut Vec<Frame<'a>>) {
+        let Some(frame) = stack.last_mut() else {
+            return;
+        };
+        let (page, index) = (frame.page, frame.next);
+        frame.next += 1;
+        if index == page.count() {
+            let place = page.pgid() as usize;
+            if self.subtrees.len() <= place {
+                self.subtrees.resize(place + 1, None);
+            }
+            frame.subtree.has_only_buckets &= frame.subtree.elements > 0;
+            self.subtrees[place] = Some(frame.subtree);
+            stack.pop();
+            return;
+        }
+        let added = if page.is_leaf() {
+            let element = page.leaf(index).ok();
+            element.and_then(|element| self.add_element(&mut frame.subtree, &element))
+        } else {
+            let link = Link::of(page, index, (None, None));
+            link.and_then(|link| self.add_child(&mut frame.subtree, &link))
+        };
+        frame.subtree.is_faultless &= added.is_some();
+    }
+
+    /// Adds an element of a leaf. Returns `None` for a bucket whose content cannot be read.
+    fn add_element(&self, subtree: &mut Subtree<'a>, element: &Element<'a>) -> Option<()> {
+        subtree.elements = subtree.elements.saturating_add(1);
+        if !element.is_bucket() {
+            subtree.has_only_buckets = false;
+            return Some(());
+        }
+        match u64_at(element.value, 0)? {
+            0 => {
+                let page = inline_page(0, element.value, element.value_offset).ok()?;
+                subtree.elements = subtree.elements.saturating_add(page.count() as u64);
+            }
+            root if element.value.len() == BUCKET_HEADER => subtree.include(self.get(root)?),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Adds a child of a branch. Returns `None` if the page does not fit the link.
+    fn add_child(&mut self, subtree: &mut Subtree<'a>, link: &Link<'a>) -> Option<()> {
+        let child = *self.get(link.pgid)?;
+        let height = child.height.checked_add(1)?;
+        let fits = link.named() == Some(child.first)
+            && link.high.is_none_or(|high| child.last < high)
+            && (subtree.height == 0 || subtree.height == height);
+        if !fits {
+            return None;
+        }
+        self.children.insert(link.pgid);
+        subtree.include(&child);
+        subtree.height = height;
+        subtree.last = subtree.last.max(child.last);
+        subtree.has_only_buckets &= child.has_only_buckets;
+        Some(())
+    }
+}
+
+impl Subtree<'_> {
+    fn include(&mut self, below: &Subtree<'_>) {
+        self.pages.add(below.pages);
+        self.elements = self.elements.saturating_add(below.elements);
+        self.is_faultless &= below.is_faultless;
+    }
+}
+
+/// Returns the page that element `index` of `page` leads to, if any.
+pub(super) fn target(page: &Page<'_>, index: usize) -> Option<u64> {
+    if !page.is_leaf() {
+        return page.child(index).ok().map(|child| child.pgid);
+    }
+    let element = page.leaf(index).ok().filter(Element::is_bucket)?;
+    u64_at(element.value, 0).filter(|&root| root != 0)
+}

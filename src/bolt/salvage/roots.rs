@@ -1,0 +1,188 @@
+//! Finds the root pages of all states that have left one in the file.
+//!
+//! A root page holds only buckets, but so do the pages of many nested buckets. And a page that
+//! another one refers to may still be a root, because an old page keeps its links when their
+//! targets are reused. So the candidates are grouped by the names that they hold, and the group
+//! that stands above the others has the top-level names.
+//!
+//! A tree is *accounted for* if some freelist page in the file lists exactly the pages that the
+//! tree does not use. One stale link almost always breaks that balance.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::catalog::{Catalog, Fingerprint, Subtree, target};
+use crate::bolt::meta::Meta;
+
+/// Maximum number of unaccounted candidates that vote on the top-level names, and that are kept.
+const MOST_ROOTS: usize = 16;
+/// Maximum number of links of one page that vote.
+const MOST_VOTES: usize = 64;
+/// Weights of the evidence that a page is a root. The links of one page weigh `LINKS` together.
+const LINKS: i64 = 1000;
+const NAMED_BY_META: i64 = 700;
+const ACCOUNTED: i64 = 1500;
+
+/// The keys of a candidate's own page.
+type Names<'a> = BTreeSet<&'a [u8]>;
+
+/// The root page of a state.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::bolt) struct Root {
+    pub page: u64,
+    /// The transaction ID, if a meta page names this root.
+    pub txid: Option<u64>,
+    /// The freelist page that accounts for the tree.
+    pub freelist: Option<u64>,
+    /// The page after the highest one that the tree or its freelist has.
+    pub end: u64,
+    /// Number of keys and buckets.
+    pub elements: u64,
+    /// True if every link in the tree leads to a page that fits it.
+    pub is_faultless: bool,
+}
+
+/// Returns the root pages of the file, the most trustworthy and newest first: accounted trees,
+/// then those of the meta pages, then the largest others.
+pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
+    let freelists = Freelists::of(catalog);
+    let candidates = catalog.iter().filter(|(_, tree)| tree.has_only_buckets);
+    let candidates = candidates.map(|(page, tree)| {
+        let naming = metas.iter().filter(|meta| meta.root == page);
+        let freelist = freelists.accounting_for(tree);
+        Root {
+            page,
+            txid: naming.map(|meta| meta.txid).max(),
+            freelist: freelist.map(|list| list.page),
+            end: freelist.map_or(0, |list| list.end).max(tree.pages.end),
+            elements: tree.elements,
+            is_faultless: tree.is_faultless,
+        }
+    });
+    let mut roots: Vec<Root> = candidates.collect();
+    // Pages carry no transaction ID. But the high-water mark never falls, and most databases grow.
+    roots.sort_by_key(|root| {
+        let accounted_end = root.freelist.map(|_| root.end);
+        Reverse((accounted_end, root.txid, root.elements))
+    });
+    let mut unnamed = 0;
+    roots.retain(|root| {
+        unnamed += usize::from(root.txid.is_none());
+        root.txid.is_some() || unnamed <= 2 * MOST_ROOTS
+    });
+    let top_level = top_level_names(catalog, &roots);
+    roots.retain(|root| {
+        // The last transaction may have renamed every top-level bucket.
+        let is_proved = root.txid.is_some() && root.freelist.is_some();
+        is_proved || are_alike(&names(catalog, root.page), &top_level)
+    });
+    roots.truncate(MOST_ROOTS);
+    roots
+}
+
+/// Returns true if the pages `a` and `b` hold mostly the same names.
+pub(super) fn have_like_names(catalog: &Catalog<'_>, a: u64, b: u64) -> bool {
+    are_alike(&names(catalog, a), &names(catalog, b))
+}
+
+fn are_alike(a: &Names<'_>, b: &Names<'_>) -> bool {
+    a.intersection(b).count() * 2 > a.len().min(b.len())
+}
+
+fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
+    let page = catalog.pages.page(pgid).ok();
+    let keys = page.into_iter().flat_map(|page| {
+        let indexes = 0..page.count();
+        indexes.filter_map(move |index| page.key(index).ok())
+    });
+    keys.collect()
+}
+
+/// The evidence about one group of candidates.
+#[derive(Debug, Default)]
+struct Votes {
+    /// From meta pages and freelists.
+    vouched: i64,
+    /// From the links of its best page to other groups. Many copies of a page prove no more.
+    above: i64,
+    /// From the links of other groups to its pages.
+    below: i64,
+}
+
+/// Returns the names of the group of `candidates` with the most evidence of being the root.
+fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> {
+    let groups: Vec<_> = candidates
+        .iter()
+        .map(|root| names(catalog, root.page))
+        .collect();
+    let all = groups.iter().map(|names| (names, Votes::default()));
+    let mut votes: BTreeMap<&Names<'a>, Votes> = all.collect();
+    let largest = candidates.iter().map(|root| root.elements).max();
+    for (root, own) in candidates.iter().zip(&groups) {
+        // A small nested bucket also stands above others, so only large trees vote with links.
+        let is_large = largest.is_some_and(|largest| root.elements >= largest / 4);
+        let page = catalog.pages.page(root.page).ok().filter(|_| is_large);
+        let count = page.map_or(0, |page| page.count().min(MOST_VOTES));
+        let mut above = 0;
+        for below in (0..count).filter_map(|index| target(&page?, index)) {
+            let below = names(catalog, below);
+            if let Some(votes) = votes.get_mut(&below).filter(|_| below != *own) {
+                votes.below += LINKS / count as i64;
+                above += LINKS / count as i64;
+            }
+        }
+        let votes = votes.entry(own).or_default();
+        votes.above = votes.above.max(above);
+        votes.vouched += root.txid.map_or(0, |_| NAMED_BY_META);
+        votes.vouched += root.freelist.map_or(0, |_| ACCOUNTED);
+    }
+    let score = |names: &&Names<'a>| votes.get(names).map(|v| v.vouched + v.above - v.below);
+    // `max_by_key` takes the last of equal ones, and the candidates are sorted best first.
+    let best = groups.iter().rev().max_by_key(score);
+    best.cloned().unwrap_or_default()
+}
+
+/// A freelist page of any transaction.
+#[derive(Debug, Clone, Copy)]
+struct Freelist {
+    page: u64,
+    /// The page after the highest one that it lists or occupies.
+    end: u64,
+}
+
+/// All freelist pages of a file, indexed for the two ways in which one can complement a tree.
+#[derive(Default)]
+struct Freelists {
+    /// By the pages that the list lacks: for a tree that ends before the list does.
+    by_complement: HashMap<u64, Freelist>,
+    /// By the pages that the list has: for a tree that has the last page.
+    by_sum: HashMap<u64, Freelist>,
+}
+
+impl Freelists {
+    fn of(catalog: &Catalog<'_>) -> Freelists {
+        let mut lists = Freelists::default();
+        for page in (2..catalog.pages.end).filter(|&page| catalog.get(page).is_none()) {
+            let Some((run, ids)) = catalog.pages.freelist(page) else {
+                continue;
+            };
+            let mut listed = Fingerprint::of_run(run.start, run.end);
+            for id in ids {
+                listed.add(Fingerprint::of_run(id, id.saturating_add(1)));
+            }
+            let list = Freelist {
+                page,
+                end: listed.end,
+            };
+            lists.by_complement.insert(listed.complement(), list);
+            lists.by_sum.insert(listed.sum, list);
+        }
+        lists
+    }
+
+    fn accounting_for(&self, tree: &Subtree<'_>) -> Option<Freelist> {
+        let list = self.by_complement.get(&tree.pages.sum);
+        let list = list.or_else(|| self.by_sum.get(&tree.pages.complement()));
+        list.copied().filter(|_| tree.is_faultless)
+    }
+}

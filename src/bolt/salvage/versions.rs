@@ -1,0 +1,221 @@
+//! The versions of a bucket that other states of the file have. They show that the root page of a
+//! bucket is stale, and supply older content for holes.
+//!
+//! Nothing here is proof. Two pages count as versions of one bucket if the same path leads to both
+//! and they have a key in common.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use super::catalog::Catalog;
+use super::tree::{Item, Items, get, mentions, top_page};
+use super::walk::Link;
+use crate::bolt::page::{Element, Page};
+
+/// Maximum number of versions that are kept for a bucket, or tried for a first key.
+const MOST_VERSIONS: usize = 8;
+/// Number of keys of a page that are looked up in another version.
+const SAMPLE: usize = 8;
+
+/// The other states of a file.
+pub(super) struct Versions<'a> {
+    catalog: &'a Catalog<'a>,
+    /// Their root pages, best first.
+    pub roots: Vec<Page<'a>>,
+    /// The intact pages by their first key.
+    starting_with: HashMap<&'a [u8], Vec<u64>>,
+    /// True if the freelist agrees with the tree, so that no bucket is suspected of being stale.
+    pub is_accounted: bool,
+}
+
+/// Older content for a range of keys.
+#[derive(Default)]
+pub(super) struct Older<'a> {
+    pub elements: BTreeMap<&'a [u8], Element<'a>>,
+    /// True if one version had the whole range.
+    is_complete: bool,
+}
+
+impl<'a> Versions<'a> {
+    pub fn new(catalog: &'a Catalog<'a>, roots: &[u64], is_accounted: bool) -> Versions<'a> {
+        let pages = catalog.pages;
+        let mut starting_with: HashMap<_, Vec<u64>> = HashMap::new();
+        for (pgid, _) in catalog.iter() {
+            if let Ok(key) = pages.page(pgid).and_then(|page| page.key(0)) {
+                starting_with.entry(key).or_default().push(pgid);
+            }
+        }
+        let roots = roots.iter().filter_map(|&root| pages.page(root).ok());
+        Versions {
+            catalog,
+            roots: roots.collect(),
+            starting_with,
+            is_accounted,
+        }
+    }
+
+    /// Returns the top pages that a bucket has in the versions `parents` of its parent. `names` are
+    /// the bucket's name, and then those of its nearest ancestors.
+    pub fn of_bucket(&self, parents: &[Page<'a>], names: &[&[u8]]) -> Vec<Page<'a>> {
+        let (pages, name) = (
+            &self.catalog.pages,
+            names.first().copied().unwrap_or_default(),
+        );
+        let mut found: Vec<Page<'a>> = Vec::new();
+        for &parent in parents {
+            let top = get(pages, parent, name).and_then(|element| top_page(pages, &element));
+            let is_new = |top: &Page<'a>| found.iter().all(|page| page.offset() != top.offset());
+            found.extend(top.filter(is_new));
+        }
+        found.retain(|top| !self.is_child(top) && !self.is_ancestor(top, names));
+        found.truncate(MOST_VERSIONS);
+        found
+    }
+
+    /// Returns true if `own`, the top page of a bucket, is probably a page of another bucket or
+    /// level. `names` are as for [`of_bucket`](Self::of_bucket), which returned `others`.
+    pub fn is_stale(&self, own: Page<'a>, names: &[&[u8]], others: &[Page<'a>]) -> bool {
+        if self.is_accounted || self.is_inline(&own) {
+            return false;
+        }
+        let rivals = others.iter().filter(|top| top.offset() != own.offset());
+        let all: Vec<_> = std::iter::once(&own).chain(rivals).copied().collect();
+        let is_best = self
+            .best(&all)
+            .is_some_and(|best| best.offset() == own.offset());
+        !is_best || self.is_child(&own) || self.is_ancestor(&own, names)
+    }
+
+    /// Returns the largest unused branch page that shares no page with a bucket of the result, if
+    /// it leads to more than `least` elements.
+    pub fn largest_unused(&self, is_unused: &dyn Fn(u64) -> bool, least: u64) -> Option<u64> {
+        let is_apart = |pgid| {
+            let branch = self
+                .catalog
+                .pages
+                .page(pgid)
+                .ok()
+                .filter(|page| !page.is_leaf());
+            branch.is_some_and(|branch| {
+                let links = (0..branch.count()).flat_map(|at| Link::of(branch, at, (None, None)));
+                let is_own = |link: &Link<'a>| {
+                    let child = self.catalog.pages.page(link.pgid);
+                    child.is_ok_and(|child| link.names(&child))
+                };
+                links.filter(is_own).all(|link| is_unused(link.pgid))
+            })
+        };
+        let large = self
+            .catalog
+            .iter()
+            .filter(|(_, tree)| tree.elements > least);
+        let unused = large.filter(|&(pgid, _)| is_unused(pgid) && is_apart(pgid));
+        unused
+            .max_by_key(|(_, tree)| tree.elements)
+            .map(|(pgid, _)| pgid)
+    }
+
+    /// Returns the first of `versions` that another one confirms, or else the largest.
+    pub fn best(&self, versions: &[Page<'a>]) -> Option<Page<'a>> {
+        let is_confirmed = |top: &&Page<'a>| {
+            let mut others = versions
+                .iter()
+                .filter(|other| other.offset() != top.offset());
+            others.any(|other| self.share_a_key(**top, *other))
+        };
+        let largest = || versions.iter().rev().max_by_key(|top| self.size(top));
+        versions.iter().find(is_confirmed).or_else(largest).copied()
+    }
+
+    pub fn is_inline(&self, top: &Page<'a>) -> bool {
+        top.offset() != top.pgid() * self.catalog.pages.page_size as u64
+    }
+
+    fn size(&self, top: &Page<'a>) -> u64 {
+        let subtree = self.catalog.get(top.pgid());
+        let subtree = subtree.filter(|_| !self.is_inline(top));
+        subtree.map_or(top.count() as u64, |subtree| subtree.elements)
+    }
+
+    /// Returns true if some branch page has `top` as its child.
+    fn is_child(&self, top: &Page<'a>) -> bool {
+        !self.is_inline(top) && self.catalog.children.contains(top.pgid())
+    }
+
+    /// Returns true if `top` is a root page, or holds a bucket with one of `names`, as a page of an
+    /// ancestor does.
+    pub fn is_ancestor(&self, top: &Page<'a>, names: &[&[u8]]) -> bool {
+        let has_bucket = |name: &&[u8]| {
+            let index = top.search(name).ok().and_then(Result::ok);
+            index.is_some_and(|index| top.leaf(index).is_ok_and(|element| element.is_bucket()))
+        };
+        self.roots.iter().any(|root| root.offset() == top.offset())
+            || top.is_leaf() && names.iter().any(has_bucket)
+    }
+
+    fn share_a_key(&self, a: Page<'a>, b: Page<'a>) -> bool {
+        let is_in = |from: Page<'a>, other: Page<'a>| {
+            let step = from.count().div_ceil(SAMPLE).max(1);
+            let mut keys = (0..from.count()).step_by(step).flat_map(|at| from.key(at));
+            keys.any(|key| mentions(&self.catalog.pages, other, key))
+        };
+        is_in(a, b) || is_in(b, a)
+    }
+
+    /// Collects older content for `hole`, a link in the bucket with the top page `own`: from the
+    /// bucket's `others` versions, or else from pages that start with the key of the link.
+    /// `is_unused` rules out pages that have a place in the result.
+    pub fn older(
+        &self,
+        hole: &Link<'a>,
+        own: Page<'a>,
+        others: &[Page<'a>],
+        is_unused: &dyn Fn(u64) -> bool,
+    ) -> Older<'a> {
+        let mut older = Older::default();
+        for &top in others {
+            if !older.is_complete && self.share_a_key(own, top) {
+                self.collect(top, hole, is_unused, &mut older);
+            }
+        }
+        let pages = hole.named().and_then(|key| self.starting_with.get(key));
+        let pages = pages.filter(|_| !older.is_complete).into_iter().flatten();
+        let pages = pages.filter(|&&pgid| is_unused(pgid)).take(MOST_VERSIONS);
+        let mut pages: Vec<_> = pages
+            .flat_map(|&pgid| self.catalog.pages.page(pgid))
+            .collect();
+        pages.sort_by_key(|top| std::cmp::Reverse(self.size(top)));
+        for top in pages {
+            self.collect(top, hole, is_unused, &mut older);
+        }
+        older
+    }
+
+    /// Adds the elements below `top` that lie in the range of `hole`, unless `older` has their keys.
+    fn collect(
+        &self,
+        top: Page<'a>,
+        hole: &Link<'a>,
+        is_unused: &dyn Fn(u64) -> bool,
+        older: &mut Older<'a>,
+    ) {
+        if top.is_leaf() && !self.is_inline(&top) && !is_unused(top.pgid()) {
+            return;
+        }
+        let (mut items, mut opened) = (Items::of(Some(top)), HashSet::new());
+        let mut is_complete = true;
+        while let Some(item) = items.pop() {
+            match item {
+                Item::Element(element) if hole.contains(element.key) => {
+                    older.elements.entry(element.key).or_insert(element);
+                }
+                Item::Subtree(link) if link.overlaps(hole) => {
+                    is_complete &= is_unused(link.pgid)
+                        && opened.insert(link.pgid)
+                        && items.open(&self.catalog.pages, &link);
+                }
+                Item::Element(_) | Item::Subtree(_) => {}
+            }
+        }
+        older.is_complete |= is_complete && !older.elements.is_empty();
+    }
+}

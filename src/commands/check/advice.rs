@@ -1,0 +1,151 @@
+//! The next steps that `boltfs check` prints for a database file. The last line has the command.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::bolt::check::{Kind, Severity};
+use crate::bolt::recovery::{Cure, Examination, Rollback};
+use crate::bolt::repair::Plan;
+use crate::store::advice::{COPY_AGAIN, read_only_mount_command};
+use crate::store::commit::lost_commit::damaged_newer_meta;
+use crate::store::lost_writes::{self, COPY_DATA_DIRECTORY};
+use crate::view::plural::count;
+
+/// The facts that the advice rests on.
+pub(super) struct Situation<'a> {
+    /// The database, as the user gave it.
+    pub path: &'a Path,
+    pub state: &'a Snapshot,
+    pub found: &'a Examination,
+    /// The meta page that the user has chosen.
+    pub meta: Option<u8>,
+}
+
+impl Situation<'_> {
+    /// Returns the advice, one item per line; none for a sound database.
+    pub fn advice(&self, cure: &Cure) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.found.has(Kind::Truncated) {
+            lines.push(format!("If this file is a copy, it is torn. {COPY_AGAIN}"));
+        }
+        match cure {
+            Cure::Keep => self.keep(&mut lines),
+            Cure::RollBack(rollback) => self.roll_back(rollback, &mut lines),
+            Cure::Salvage(excessive) => self.salvage(excessive.as_deref(), &mut lines),
+        }
+        lines
+    }
+
+    fn keep(&self, lines: &mut Vec<String>) {
+        lines.extend(self.readability());
+        let plan = Plan::of(self.state, &self.found.report);
+        if plan.is_some_and(|plan| !plan.is_empty()) {
+            let lost = match self.state.newer() {
+                Some(newer) => format!(" (gives up transaction {}, which is newer)", newer.txid),
+                None => String::new(),
+            };
+            if let Some(slot) = damaged_newer_meta(self.state) {
+                lines.push(format!(
+                    "Meta page {slot} may belong to a newer commit, which any write destroys. Save \
+                     its pages first: boltfs salvage {} OUT",
+                    self.path.maybe_quote()
+                ));
+            }
+            let command = self.repair_command();
+            lines.push(format!(
+                "Repair it, with no change of content: {command}{lost}"
+            ));
+        } else if !self.found.is_verified() {
+            let command = read_only_mount_command(self.path, self.meta);
+            lines.push(format!(
+                "Compare it with what the application should have: {command}"
+            ));
+        }
+    }
+
+    /// Describes how far the content of an undamaged tree can be trusted; `None` if it is sound.
+    fn readability(&self) -> Option<String> {
+        let found = self.found;
+        // If the other meta page is damaged, it may have had a later transaction.
+        let of = if found.has(Kind::Meta) {
+            format!(" of transaction {}", self.state.meta().txid)
+        } else {
+            String::new()
+        };
+        let content = if !found.is_verified() {
+            let keys = count(found.report.counts.keys, "key");
+            format!("{keys}{of} can be read, but some may be stale or missing")
+        } else if found.has(Kind::Gaps) {
+            format!(
+                "All keys{of} can be read; only a comparison can show whether their values are \
+                 intact"
+            )
+        } else {
+            format!("All content{of} can be read")
+        };
+        if found.count(Severity::Error) > 0 {
+            let shown = self.path.maybe_quote();
+            Some(format!(
+                "{content}. Let no other program write to {shown} before it is repaired."
+            ))
+        } else if found.has(Kind::SnapshotHash) {
+            Some("The B+tree is intact; only a comparison can show whether the values are.".into())
+        } else {
+            (found.count(Severity::Warning) > 0).then(|| format!("{content}."))
+        }
+    }
+
+    fn roll_back(&self, rollback: &Rollback, lines: &mut Vec<String>) {
+        lines.push(format!(
+            "Writes were lost, but {} {}.",
+            lost_writes::name(rollback),
+            lost_writes::evidence(rollback)
+        ));
+        lines.push(format!("It has {}.", lost_writes::cost(rollback)));
+        if !self.found.is_tree_damaged() {
+            lines.push(format!(
+                "If the application has deleted the restored keys, keep the current state with \
+                 --meta {}.",
+                self.state.slot()
+            ));
+        }
+        lines.push(COPY_DATA_DIRECTORY.to_owned());
+        lines.push(format!(
+            "Roll back to it, and keep the original next to it: {}",
+            self.repair_command()
+        ));
+    }
+
+    fn salvage(&self, excessive: Option<&Rollback>, lines: &mut Vec<String>) {
+        let keys = count(self.found.report.counts.keys, "key");
+        lines.push(match excessive {
+            Some(rollback) => format!(
+                "{keys} can be read. A rollback to {} would leave only {}.",
+                lost_writes::name(rollback),
+                rollback.keys_after()
+            ),
+            None if self.meta.is_some() => format!("{keys} can be read."),
+            None => format!("{keys} can be read, and no complete state was found in the file."),
+        });
+        lines.push(COPY_DATA_DIRECTORY.to_owned());
+        lines.push(format!(
+            "Keep this file as it is, and save what is left in a new database: boltfs salvage {} \
+             OUT{}",
+            self.path.maybe_quote(),
+            self.meta_option()
+        ));
+    }
+
+    fn repair_command(&self) -> String {
+        let force = damaged_newer_meta(self.state).map_or("", |_| " --force");
+        let (shown, meta) = (self.path.maybe_quote(), self.meta_option());
+        format!("boltfs repair {shown}{meta}{force}")
+    }
+
+    fn meta_option(&self) -> String {
+        self.meta
+            .map_or(String::new(), |slot| format!(" --meta {slot}"))
+    }
+}

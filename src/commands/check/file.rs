@@ -1,0 +1,135 @@
+//! The check of one database file, and its text output.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use os_display::Quotable;
+
+use super::advice::Situation;
+use crate::bolt::Snapshot;
+use crate::bolt::check::Severity;
+use crate::bolt::recovery::{Cure, Examination};
+use crate::commands::etcd::check::EtcdReport;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+use crate::k8s::encryption::EncryptionKeys;
+use crate::open::{self, Options};
+use crate::store::lost_writes;
+use crate::store::recovery::warn_of_edits;
+use crate::view::plural::count;
+
+/// The result of checking one database file.
+pub(super) struct FileCheck {
+    pub state: Snapshot,
+    pub found: Examination,
+    pub cure: Cure,
+    pub etcd: EtcdReport,
+    /// The next steps, one per line.
+    pub advice: Vec<String>,
+}
+
+impl FileCheck {
+    /// Checks the database at `path`. The lock is held meanwhile.
+    ///
+    /// # Errors
+    /// The file cannot be opened or locked, or was truncated during the check.
+    pub fn of(path: &Path, options: &Options, keys: &Arc<EncryptionKeys>) -> Result<FileCheck> {
+        let opened = open::to_check(path, options)?;
+        let (file, state) = (opened.file, opened.snapshot);
+        warn_of_edits(file.path());
+        let progress = Progress::shown(path);
+        let found = lost_writes::examine(&state, &progress);
+        let cure = lost_writes::cure(&state, &found, options.state.meta, &progress);
+        if state.map().has_lost_since(0) && state.map().cut().is_some() {
+            let what = format!("{} was truncated by another program", path.maybe_quote());
+            return Err(Failure::new(
+                format!("{what} while it was checked"),
+                "Stop that program, and check again.",
+            ));
+        }
+        let situation = Situation {
+            path,
+            state: &state,
+            found: &found,
+            meta: options.state.meta,
+        };
+        Ok(FileCheck {
+            advice: situation.advice(&cure),
+            etcd: EtcdReport::of(&state, keys).unwrap_or_default(),
+            state,
+            found,
+            cure,
+        })
+    }
+
+    pub fn errors(&self) -> u64 {
+        self.found.count(Severity::Error) + self.etcd.errors
+    }
+
+    pub fn warnings(&self) -> u64 {
+        self.found.count(Severity::Warning) + self.etcd.warnings
+    }
+
+    /// Returns the findings, the verdict and the advice.
+    pub fn text(&self, path: &Path) -> String {
+        let (findings, etcd) = (&self.found.report.findings, &self.etcd);
+        let mut lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
+        match findings.dropped() {
+            0 => {}
+            n => lines.push(format!("… and {n} more")),
+        }
+        let hints = self.found.hints.iter();
+        lines.extend(hints.map(|hint| format!("warning: {}: {}", hint.place, hint.text)));
+        lines.extend(etcd.findings.iter().map(ToString::to_string));
+        match etcd.omitted() {
+            0 => {}
+            n => lines.push(format!("… and {n} more in etcd's records")),
+        }
+        let shown = path.maybe_quote();
+        lines.push(format!(
+            "{shown}: {}. {}",
+            self.verdict(),
+            self.statistics()
+        ));
+        lines.extend_from_slice(&self.advice);
+        lines.push(String::new());
+        lines.join("\n")
+    }
+
+    /// Returns "sound", or the numbers of errors and warnings.
+    pub fn verdict(&self) -> String {
+        let counts = [(self.errors(), "error"), (self.warnings(), "warning")];
+        let counts = counts.into_iter().filter(|&(n, _)| n > 0);
+        let counts: Vec<String> = counts.map(|(n, noun)| count(n, noun)).collect();
+        if counts.is_empty() {
+            "sound".into()
+        } else {
+            counts.join(", ")
+        }
+    }
+
+    fn statistics(&self) -> String {
+        let (counts, meta) = (&self.found.report.counts, self.state.meta());
+        let inline = match counts.inline_buckets {
+            0 => String::new(),
+            n => format!(" ({n} inline)"),
+        };
+        format!(
+            "Transaction {} (meta {}): {}{inline}, {}; {} pages of {} bytes: {} branch, {} leaf, \
+             {} overflow, {} freelist, {} free; at most {}, pages {} % full.",
+            meta.txid,
+            self.state.slot(),
+            count(counts.buckets + counts.inline_buckets, "bucket"),
+            count(counts.keys, "key"),
+            meta.hwm,
+            self.state.page_size(),
+            counts.branches,
+            counts.leaves,
+            counts.overflow,
+            counts.freelist,
+            counts.free,
+            count(u64::from(counts.height), "level"),
+            counts.fill(),
+        )
+    }
+}

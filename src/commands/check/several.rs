@@ -1,0 +1,160 @@
+//! `boltfs check a.db b.db` and `boltfs check DIRECTORY`: one line for each bbolt file.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use super::file::FileCheck;
+use super::json;
+use crate::commands::exit::{FAILURE, SUCCESS, TROUBLE};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::stdout::print;
+use crate::k8s::encryption::EncryptionKeys;
+use crate::open::Options;
+use crate::store::discover::Found;
+use crate::view::plural::{count, subject};
+
+/// The state of one path, from good to bad.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Sound,
+    Warnings,
+    Unchecked,
+    Damaged,
+}
+
+impl Health {
+    fn word(self) -> &'static str {
+        match self {
+            Health::Sound => "sound",
+            Health::Warnings => "with warnings",
+            Health::Unchecked => "not checked",
+            Health::Damaged => "damaged",
+        }
+    }
+}
+
+/// The result for one path.
+struct Row {
+    path: PathBuf,
+    health: Health,
+    /// The line after the path.
+    text: String,
+    json: Value,
+}
+
+/// Checks all that was `found`. Returns the exit status: 1 if a file is damaged, otherwise 2 if one
+/// could not be checked.
+///
+/// # Errors
+/// The output cannot be written.
+pub(super) fn run(
+    found: &[Found],
+    options: &Options,
+    keys: &Arc<EncryptionKeys>,
+    as_json: bool,
+) -> Result<u8> {
+    let mut rows = Vec::new();
+    for found in found {
+        let row = Row::of(found, options, keys);
+        if !as_json {
+            print(&format!("{}: {}\n", row.path.maybe_quote(), row.text))?;
+        }
+        rows.push(row);
+    }
+    // `max_by_key` takes the last of equal ones.
+    let worst = rows.iter().rev().max_by_key(|row| row.health);
+    let worst = worst.filter(|row| row.health != Health::Sound);
+    if as_json {
+        let files: Vec<_> = rows.iter().map(|row| &row.json).collect();
+        print(&format!("{:#}\n", json!({ "files": files })))?;
+    } else {
+        print(&summary(&rows, worst))?;
+    }
+    Ok(match worst.map(|row| row.health) {
+        Some(Health::Damaged) => FAILURE,
+        Some(Health::Unchecked) => TROUBLE,
+        _ => SUCCESS,
+    })
+}
+
+fn summary(rows: &[Row], worst: Option<&Row>) -> String {
+    let kinds = [
+        Health::Damaged,
+        Health::Unchecked,
+        Health::Warnings,
+        Health::Sound,
+    ];
+    let counts = kinds.into_iter().filter_map(|health| {
+        let number = rows.iter().filter(|row| row.health == health).count();
+        (number > 0).then(|| format!("{number} {}", health.word()))
+    });
+    let counts = Vec::from_iter(counts).join(", ");
+    let next = worst.map_or(String::new(), |row| {
+        format!("See what to do: boltfs check {}\n", row.path.maybe_quote())
+    });
+    format!("{}: {counts}.\n{next}", count(rows.len() as u64, "path"))
+}
+
+impl Row {
+    fn of(found: &Found, options: &Options, keys: &Arc<EncryptionKeys>) -> Row {
+        match found {
+            Found::Database(path) => match FileCheck::of(path, options, keys) {
+                Ok(check) => Row::checked(path, &check),
+                Err(failure) => Row::failed(path, Health::Unchecked, &failure),
+            },
+            Found::WithoutMetaPages(path) => {
+                let failure = Failure::new("both meta pages are lost", "");
+                Row::failed(path, Health::Damaged, &failure)
+            }
+            Found::DataDirectory(path) => {
+                let failure = Failure::new("an etcd data directory has a check of its own", "");
+                Row::failed(path, Health::Unchecked, &failure)
+            }
+            Found::Unreadable(path, why) => {
+                Row::failed(path, Health::Unchecked, &Failure::new(why.to_string(), ""))
+            }
+        }
+    }
+
+    fn checked(path: &Path, check: &FileCheck) -> Row {
+        let keys = check.found.report.counts.keys;
+        let (health, text) = if check.errors() > 0 {
+            let keys = subject(keys, "key");
+            let text = format!("damaged: {}; {keys} readable", check.verdict());
+            (Health::Damaged, text)
+        } else {
+            let health = match check.warnings() {
+                0 => Health::Sound,
+                _ => Health::Warnings,
+            };
+            (
+                health,
+                format!("{}; {}", check.verdict(), count(keys, "key")),
+            )
+        };
+        let mut json = json::file(path, check);
+        json["status"] = health.word().into();
+        Row {
+            path: path.to_owned(),
+            health,
+            text,
+            json,
+        }
+    }
+
+    fn failed(path: &Path, health: Health, failure: &Failure) -> Row {
+        Row {
+            path: path.to_owned(),
+            health,
+            text: format!("{}: {}", health.word(), failure.what()),
+            json: json!({
+                "database": path.to_string_lossy(),
+                "status": health.word(),
+                "message": failure.what(),
+            }),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Finds the bbolt files below a directory by their content.
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use crate::bolt::meta::{META_LEN, MIN_PAGE_SIZE, Meta};
+use crate::bolt::page::{BRANCH, FREELIST, HEADER, Header, LEAF};
+use crate::programs;
+
+/// The page sizes at which a file without a first meta page is recognized.
+const PAGE_SIZES: [u64; 3] = [4096, 16384, 65536];
+/// Number of pages after the meta pages whose headers are read.
+const PROBED: u64 = 4;
+
+/// Something that a search has found.
+#[derive(Debug)]
+pub enum Found {
+    /// A file with a valid meta page, or a file that the user has named.
+    Database(PathBuf),
+    /// A file with bbolt's pages, and no valid meta page.
+    WithoutMetaPages(PathBuf),
+    /// An etcd data directory.
+    DataDirectory(PathBuf),
+    /// A file or directory that may hide a database.
+    Unreadable(PathBuf, io::Error),
+}
+
+/// Returns the files among `paths`, and the databases below the directories, in the order of their
+/// names. Symbolic links in directories are not followed. The copies that a repair has kept
+/// (`NAME.old-DATE`) are left out.
+pub fn databases(paths: &[PathBuf]) -> Vec<Found> {
+    let (mut found, mut seen) = (Vec::new(), HashSet::new());
+    for path in paths {
+        if !path.is_dir() {
+            let lost = classify(path).ok().flatten();
+            found.push(lost.unwrap_or_else(|| Found::Database(path.clone())));
+            continue;
+        }
+        let mut left = vec![path.join("")];
+        while let Some(path) = left.pop() {
+            match visit(&path, &mut seen, &mut left) {
+                Ok(one) => found.extend(one),
+                // A running application removes files at any time.
+                Err(e) if e.kind() == io::ErrorKind::NotFound => {}
+                Err(e) => found.push(Found::Unreadable(path, e)),
+            }
+        }
+    }
+    found
+}
+
+/// Classifies the file at `path`, or adds the entries of the directory to `left`.
+fn visit(
+    path: &Path,
+    seen: &mut HashSet<(u64, u64)>,
+    left: &mut Vec<PathBuf>,
+) -> io::Result<Option<Found>> {
+    let metadata = path.symlink_metadata()?;
+    if metadata.is_file() && metadata.len() >= u64::from(MIN_PAGE_SIZE) {
+        return classify(path);
+    }
+    // A bind mount can lead to a directory a second time.
+    if !metadata.is_dir() || !seen.insert((metadata.dev(), metadata.ino())) {
+        return Ok(None);
+    }
+    if programs::database_in(path).is_some() {
+        return Ok(Some(Found::DataDirectory(path.to_owned())));
+    }
+    let entries = fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path()));
+    let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
+    entries.retain(|entry| !is_kept_original(entry));
+    entries.sort_unstable_by(|a, b| b.cmp(a));
+    left.extend(entries);
+    Ok(None)
+}
+
+fn is_kept_original(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let date = name.rsplit_once(".old-").map(|(_, date)| date);
+    date.is_some_and(|date| date.starts_with(|c: char| c.is_ascii_digit()) && date.contains('T'))
+}
+
+/// Returns `None` if the file at `path` is not a bbolt database.
+fn classify(path: &Path) -> io::Result<Option<Found>> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+    let file = File::open(path)?;
+    let len = file.metadata()?.len();
+    let head = |offset: u64| {
+        let mut head = [0; HEADER + META_LEN];
+        if offset + head.len() as u64 <= len {
+            file.read_exact_at(&mut head, offset)?;
+        }
+        io::Result::Ok(head)
+    };
+    if Meta::read(&head(0)?).is_ok() {
+        return Ok(Some(Found::Database(path.to_owned())));
+    }
+    for size in PAGE_SIZES
+        .into_iter()
+        .filter(|&size| len.is_multiple_of(size))
+    {
+        if Meta::read(&head(size)?).is_ok_and(|meta| u64::from(meta.page_size) == size) {
+            return Ok(Some(Found::Database(path.to_owned())));
+        }
+        let mut own_headers = 0;
+        for pgid in 2..2 + PROBED {
+            let is_own = Header::read(&head(pgid * size)?).is_some_and(|header| {
+                header.id == pgid && [BRANCH, LEAF, FREELIST].contains(&header.flags)
+            });
+            own_headers += u32::from(is_own);
+        }
+        if own_headers >= 2 {
+            return Ok(Some(Found::WithoutMetaPages(path.to_owned())));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,150 @@
+//! The verdict on a database that may have lost writes, and the sentences that several commands
+//! say about it.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::bolt::check::{Report, Severity, show_path};
+use crate::bolt::recovery::{self, Cure, Evidence, Examination, Rollback};
+use crate::bolt::salvage;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::programs;
+use crate::store::copy::snapshot_hash;
+use crate::view::plural::count;
+
+/// The warning before an application starts on a database that lacks some of its records.
+pub const COPY_DATA_DIRECTORY: &str = "Before the application starts again, copy its whole data \
+    directory: containerd and Docker delete the data that their database does not mention.";
+
+/// Maximum number of buckets that a sentence names.
+const NAMED: usize = 5;
+
+/// Runs all tests on `state`.
+pub fn examine(state: &Snapshot, progress: &Progress) -> Examination {
+    examine_checked(state, snapshot_hash::check(state, progress), progress)
+}
+
+/// Like [`examine`], for a state whose check gave `report`.
+pub fn examine_checked(state: &Snapshot, report: Report, progress: &Progress) -> Examination {
+    let mut found = recovery::examine(state, report);
+    // etcd deletes most of its records at every compaction.
+    if programs::of(state).is_none() {
+        let tick = progress.each(Phase::Searching, state.meta().hwm);
+        found.compare_with_other_roots(state, &tick);
+    }
+    found
+}
+
+/// Returns `report`, the check of `state`, with an error for each stale page that its warnings
+/// prove. A commit then reuses no page. Reads nothing if there are no warnings.
+pub fn before_commit(state: &Snapshot, report: Report) -> Report {
+    if report.findings.count(Severity::Warning) == 0 || report.free.is_none() {
+        return report;
+    }
+    recovery::examine(state, report).report
+}
+
+/// Finds the cure for `state`, whose tests gave `found`. A state that the user has chosen with
+/// `meta` is not exchanged for another one.
+pub fn cure(state: &Snapshot, found: &Examination, meta: Option<u8>, progress: &Progress) -> Cure {
+    if meta.is_none() {
+        let tick = progress.each(Phase::Searching, state.meta().hwm);
+        recovery::cure(state, found, &tick)
+    } else if found.is_tree_damaged() {
+        Cure::Salvage(None)
+    } else {
+        Cure::Keep
+    }
+}
+
+/// Refuses to drop the unused pages of a database with a stale page: they hold the true content.
+///
+/// # Errors
+/// A page of `state` is proved to be stale.
+pub fn refuse_stale(path: &Path, state: &Snapshot, report: &Report) -> Result<()> {
+    let found = recovery::examine(state, report.duplicate());
+    let first = found.report.findings.iter().next();
+    let Some(first) = first.filter(|_| found.is_tree_damaged()) else {
+        return Ok(());
+    };
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!("{shown} has lost a write: {}: {}", first.place, first.text),
+        format!(
+            "Nothing was written; --force goes on with the stale content. See what to do: boltfs \
+             check {shown}"
+        ),
+    ))
+}
+
+/// Names the state of `rollback`: "transaction 7".
+pub fn name(rollback: &Rollback) -> String {
+    match rollback.txid {
+        Some(txid) => format!("transaction {txid}"),
+        None => format!("the state of root page {}", rollback.state.meta().root),
+    }
+}
+
+/// Says why the state of `rollback` is trusted, as a predicate.
+pub fn evidence(rollback: &Rollback) -> &'static str {
+    match rollback.evidence {
+        Evidence::Freelist => "passes all tests, and a freelist accounts for each of its pages",
+        Evidence::Structure => "passes all tests, but no freelist confirms it",
+    }
+}
+
+/// Says what `rollback` costs, in keys and buckets.
+pub fn cost(rollback: &Rollback) -> String {
+    let cost = &rollback.cost;
+    let mut text = format!(
+        "{} instead of the {} that were readable: {} restored, {} lost, {} with another value",
+        count(rollback.keys_after(), "key"),
+        rollback.keys_now,
+        cost.added,
+        cost.removed,
+        cost.changed
+    );
+    if cost.bucket_count > 0 {
+        let buckets = buckets(&cost.buckets, cost.bucket_count);
+        text.push_str(&format!(". Buckets that differ: {buckets}"));
+    }
+    text
+}
+
+/// Names the first of `total` buckets, and counts the others.
+pub fn buckets(paths: &[salvage::Path], total: u64) -> String {
+    let name = |path: &salvage::Path| {
+        if path.is_empty() {
+            "the root bucket".to_owned()
+        } else {
+            show_path(path)
+        }
+    };
+    let names: Vec<_> = paths.iter().take(NAMED).map(name).collect();
+    match total.saturating_sub(names.len() as u64) {
+        0 => names.join(", "),
+        more => format!("{}, and {more} more", names.join(", ")),
+    }
+}
+
+/// Returns a sentence for each bucket of `state` with holes in its consecutive IDs. The top-level
+/// bucket `skipped` is left out.
+pub fn id_gaps(state: &Snapshot, skipped: &[u8]) -> Vec<String> {
+    let gaps = recovery::id_gaps(state, skipped);
+    let sentences = gaps.iter().map(|gap| {
+        format!(
+            "bucket {}: its consecutive IDs have {}, the first from {} to {} ({} in all). A raft \
+             log does not work with a hole: if the cluster has other servers, remove this one and \
+             join it again with an empty data directory",
+            show_path(&gap.bucket),
+            count(gap.holes, "hole"),
+            gap.first.start(),
+            gap.first.end(),
+            count(gap.missing, "missing ID"),
+        )
+    });
+    sentences.collect()
+}
