@@ -8,6 +8,7 @@ mod compact;
 mod db;
 mod fixtures;
 mod full_disk;
+mod lost_writes;
 mod oracle;
 mod repair;
 mod salvage;

@@ -1,0 +1,54 @@
+//! The search of all states and the mixture on files that no failure leaves: pages in each other's
+//! places, and altered links and sizes.
+
+use std::fs;
+
+use super::boltfs;
+use super::workloads::{PAGE, Workload, record};
+use crate::common::rng::seeded;
+use crate::common::{Options, Oracle, Rng, TempDir};
+
+fn scramble(file: &mut [u8], rng: &mut Rng) {
+    let pages = file.len() / PAGE;
+    for _ in 0..rng.range(1, 12) {
+        let to = rng.range(2, pages - 1) * PAGE;
+        if rng.one_in(3) {
+            file[to + rng.range(8, 80)] = rng.below(pages) as u8;
+        } else {
+            let from = rng.range(2, pages - 1) * PAGE;
+            file.copy_within(from + 8..from + PAGE, to + 8);
+        }
+    }
+    if rng.one_in(6) {
+        file[..2 * PAGE].fill(0);
+    }
+}
+
+// Proves R3.
+#[test]
+fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
+    seeded(3, |seed, rng| {
+        let all = [Workload::Objects, Workload::RaftLog, Workload::Documents];
+        let options = Options {
+            no_freelist_sync: rng.one_in(2),
+            ..Options::default()
+        };
+        let history = record(all[(seed % 3) as usize], options, 50, rng);
+        for _ in 0..50 {
+            let directory = TempDir::new("scrambled");
+            let mut file = history[rng.range(30, 49)].file.clone();
+            scramble(&mut file, rng);
+            fs::write(directory.join("db"), file).unwrap();
+            let repaired = boltfs(&directory, &["repair", "db", "--output", "repaired"]);
+            assert!(matches!(repaired.code(), Some(0 | 1)), "{repaired}");
+            if directory.join("repaired").exists() && !repaired.stderr.contains("nothing to") {
+                Oracle::shared().assert_sound(&directory.join("repaired"));
+            }
+            let salvaged = boltfs(&directory, &["salvage", "db", "salvaged"]);
+            if !salvaged.stderr.contains("no page in it can be the root") {
+                assert!(matches!(salvaged.code(), Some(0 | 1)), "{salvaged}");
+                Oracle::shared().assert_sound(&directory.join("salvaged"));
+            }
+        }
+    });
+}

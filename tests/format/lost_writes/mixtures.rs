@@ -1,0 +1,87 @@
+//! `boltfs salvage` of a file that has lost writes.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{Database, assert_said, bucket, names, put, users};
+use crate::common::Edit;
+
+// Proves R12.
+#[test]
+fn a_hole_is_filled_from_the_previous_state_and_reported() {
+    let db = Database::new();
+    db.commit(users());
+    let mut expected = db.content("db");
+    let kept = put("users", "399", "newer");
+    expected.apply(&kept).unwrap();
+    db.commit(vec![put("users", "100", "newer"), kept]);
+    db.change_page(db.leaf_of("users", b"100"), |page| page.fill(0));
+    let salvaged = db.boltfs("salvage db out --report report");
+    assert_said(
+        &salvaged,
+        1,
+        "a mixture of states: 1 part has older content",
+    );
+    assert_said(&salvaged, 1, "stale or incomplete: users.");
+    assert_said(&salvaged, 1, "copy its whole data directory");
+    expected.assert_same(&db.content("out"), "the mixture");
+    let report = fs::read(db.directory.join("report")).unwrap();
+    let report: Value = serde_json::from_slice(&report).unwrap();
+    assert_eq!(report["whole"], false);
+    assert_eq!(report["damaged_buckets"], json!([["users"]]));
+}
+
+// Proves R12.
+#[test]
+fn a_stale_top_page_of_a_bucket_is_replaced() {
+    let db = Database::new();
+    let before = db.fill_like_containerd();
+    db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
+    assert_said(&db.boltfs("salvage db out"), 1, "a mixture of states");
+    before.assert_same(&db.content("out"), "the mixture");
+}
+
+// Proves R5.
+#[test]
+fn a_nested_bucket_is_not_taken_for_the_root() {
+    for db in [Database::new(), Database::without_freelist()] {
+        let mut edits = vec![bucket("v1"), bucket("v1/default")];
+        for kind in ["containers", "content", "images", "leases"] {
+            edits.push(bucket(&format!("v1/default/{kind}")));
+            for id in 10..20 {
+                let object = format!("v1/default/{kind}/{id}");
+                let labels = format!("{object}/labels");
+                edits.extend([bucket(&object), bucket(&labels), put(&labels, "a", "b")]);
+            }
+        }
+        db.commit(edits);
+        let whole = db.content("db");
+        db.change_page(0, |page| page.fill(0));
+        db.change_page(1, |page| page.fill(0));
+        assert_said(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
+        whole.assert_same(&db.content("out"), "without meta pages");
+    }
+}
+
+// Proves R12.
+#[test]
+fn a_hole_in_consecutive_ids_is_reported() {
+    let db = Database::new();
+    let entries = (1..=200u64).map(|id| Edit::Put {
+        path: names("logs"),
+        key: id.to_be_bytes().into(),
+        value: vec![b'e'; 60],
+    });
+    db.commit(std::iter::once(bucket("logs")).chain(entries).collect());
+    let leaf = db.leaf_of("logs", &100u64.to_be_bytes());
+    let is_lost = |id: &u64| db.leaf_of("logs", &id.to_be_bytes()) == leaf;
+    let lost: Vec<_> = (1..=200).filter(is_lost).collect();
+    db.change_page(leaf, |page| page.fill(0));
+    let hole = format!(
+        "1 hole, the first from {} to {}",
+        lost[0],
+        lost[lost.len() - 1]
+    );
+    assert_said(&db.boltfs("salvage db out"), 1, &hole);
+}

@@ -1,0 +1,160 @@
+//! `boltfs repair` of a file that has lost writes.
+
+use std::fs;
+
+use boltfs::bolt::Meta;
+
+use super::{Database, PAGE, advised_command, assert_said, boltfs, bucket, put, users};
+use crate::common::Tree;
+use crate::common::mount::BOLTFS;
+use crate::common::process::sh;
+
+/// Returns a database with a stale page, and its content one transaction earlier.
+fn with_stale_page() -> (Database, Tree) {
+    let db = Database::new();
+    let before = db.fill_like_containerd();
+    db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
+    (db, before)
+}
+
+// Proves D22.
+#[test]
+fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
+    let (db, before) = with_stale_page();
+    let damaged = db.bytes();
+    let checked = db.boltfs("check db");
+    let cost = "21 keys instead of the 2 that were readable: 20 restored, 1 lost, 0 with another \
+                value. Buckets that differ: v1/containers";
+    assert_said(&checked, 1, cost);
+    assert_said(&checked, 1, "copy its whole data directory");
+    assert_said(&db.boltfs("repair db --dry-run"), 1, cost);
+    assert!(db.bytes() == damaged && db.kept_originals().is_empty());
+
+    let repaired = boltfs(&db.directory, &advised_command(&checked).unwrap());
+    assert_said(&repaired, 1, cost);
+    before.assert_same(&db.content("db"), "after the rollback");
+    assert!(db.kept_originals() == [damaged]);
+    assert_said(&db.boltfs("check db"), 0, ": sound.");
+}
+
+// Proves D22.
+#[test]
+fn a_state_that_no_meta_page_names_is_found() {
+    let db = Database::new();
+    db.commit(users());
+    let (before, meta) = (db.content("db"), *db.state().meta());
+    // Two later transactions have grown the file, and only their meta pages have reached the disk.
+    for txid in [meta.txid + 1, meta.txid + 2] {
+        let (root, slot) = (meta.hwm + 2 * (txid - meta.txid), txid % 2);
+        let later = Meta {
+            root,
+            freelist: root + 1,
+            hwm: root + 2,
+            txid,
+            ..meta
+        };
+        db.change_page(slot, |page| {
+            page.copy_from_slice(&later.to_page(slot as u8))
+        });
+    }
+    let found = format!("rolled back to the state of root page {}", meta.root);
+    assert_said(&db.boltfs("repair db"), 1, &found);
+    before.assert_same(&db.content("db"), "after the rollback");
+}
+
+// Proves D15.
+#[test]
+fn an_old_tree_under_a_new_meta_page_is_not_called_complete() {
+    let db = Database::new();
+    db.commit(users());
+    let before = db.content("db");
+    // The pages of the two later transactions never reach the disk; their meta pages do.
+    let mut file = db.bytes();
+    db.commit(vec![put("users", "100", "second")]);
+    db.commit(vec![put("users", "399", "third")]);
+    let later = db.bytes();
+    file.resize(later.len(), 0);
+    file[..2 * PAGE].copy_from_slice(&later[..2 * PAGE]);
+    fs::write(db.directory.join("db"), file).unwrap();
+    assert_said(&db.boltfs("repair db"), 1, "the content is not verified");
+    before.assert_same(&db.content("db"), "after the repair");
+}
+
+// Proves D22.
+#[test]
+fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
+    let db = Database::new();
+    db.commit(users());
+    let (before, len) = (db.content("db"), db.bytes().len());
+    db.commit(vec![put("users", "100", &"x".repeat(20 * PAGE))]);
+    fs::write(db.directory.join("db"), &db.bytes()[..len]).unwrap();
+    assert_said(&db.boltfs("repair db"), 1, "rolled back to ");
+    before.assert_same(&db.content("db"), "after the rollback");
+}
+
+// Proves D22.
+#[test]
+fn a_rollback_that_loses_more_than_the_damage_needs_force() {
+    let db = Database::new();
+    db.commit(vec![bucket("config"), put("config", "version", "1")]);
+    let (before, older) = (db.content("db"), db.state().slot());
+    db.commit(users());
+    db.change_page(db.leaf_of("users", b"250"), |page| page.fill(0));
+    let damaged = db.bytes();
+    let checked = db.boltfs("check db");
+    assert_said(&checked, 1, "would leave only 1.");
+    assert_eq!(advised_command(&checked).unwrap()[0], "salvage");
+    for command in ["repair db".to_owned(), format!("repair db --meta {older}")] {
+        assert_said(&db.boltfs(&command), 1, "loses more than the damage did");
+        assert!(db.bytes() == damaged);
+    }
+    assert_said(&db.boltfs("repair db --force"), 1, "rolled back to ");
+    before.assert_same(&db.content("db"), "after the forced rollback");
+    assert!(db.kept_originals() == [damaged]);
+}
+
+// Proves D15.
+#[test]
+fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
+    let db = Database::new();
+    db.commit(users());
+    db.commit(vec![
+        put("users", "100", "changed"),
+        put("users", "500", "new"),
+    ]);
+    let last = db.content("db");
+    db.change_page(db.state().meta().freelist, |page| page.fill(0));
+    assert_said(&db.boltfs("check db"), 1, "some may be stale or missing");
+    assert_said(&db.boltfs("salvage db out"), 1, "not verified");
+    assert_said(&db.boltfs("repair db"), 1, "the content is not verified");
+    last.assert_same(&db.content("db"), "after the repair");
+}
+
+// Proves D22.
+#[test]
+fn without_room_for_the_original_a_repair_needs_force_as_root() {
+    let (db, before) = with_stale_page();
+    let damaged = db.bytes();
+    let room = damaged.len() + 16 * PAGE;
+    let lines = format!(
+        "mkdir small; mount -t tmpfs -o size={room} none small; cp db small
+         {BOLTFS} repair small/db 2>refusal || cmp db small/db
+         {BOLTFS} repair small/db --force || cp small/db forced"
+    );
+    fs::write(db.directory.join("script"), lines).unwrap();
+    let sudo = if crate::common::process::is_root() {
+        ""
+    } else {
+        "sudo -n"
+    };
+    let line = format!("{sudo} unshare --mount bash -e -c '. ./script; chmod a+rw forced'");
+    assert_said(
+        &sh(db.directory.path(), &line),
+        0,
+        "the original is not kept",
+    );
+    let refusal = fs::read_to_string(db.directory.join("refusal")).unwrap();
+    let needed = format!("needs {} KiB", damaged.len() / 1024);
+    assert!(refusal.contains(&needed), "{refusal}");
+    before.assert_same(&db.content("forced"), "after the forced repair");
+}
