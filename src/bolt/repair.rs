@@ -96,8 +96,8 @@ impl Plan {
             moved: HashSet::new(),
         };
         let done = commit(disk, base, None, changes, &options)?;
-        // The previous state's meta page is no longer needed. It gets the new tree and the preceding
-        // transaction ID, because a gap between the two IDs is a sign of a lost write.
+        // The previous state's meta page is no longer needed. It gets the new tree and the
+        // preceding transaction ID, because a gap between the two IDs is a sign of a lost write.
         let previous = Meta {
             txid: done.meta.txid - 1,
             ..done.meta

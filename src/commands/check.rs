@@ -31,8 +31,9 @@ const ERRORS: u8 = 1;
 
 /// Check a database for corruption
 ///
-/// Finds damaged and stale pages, and prints the command that repairs or salvages the database, with
-/// its cost in keys. With several files, or any other directory, prints one line for each bbolt file.
+/// Finds damaged and stale pages, and prints the command that repairs or salvages the database,
+/// with its cost in keys. With several files, or any other directory, prints one line for each
+/// bbolt file.
 ///
 /// For an etcd data directory, also checks the WAL and the raft snapshots, and predicts whether
 /// etcd starts with the right keys. With several etcd data directories, compares the members of one
@@ -96,7 +97,8 @@ impl CheckArgs {
                 deleted::refuse(path)?;
             }
             let found = discover::databases(&paths);
-            // A single directory without a bbolt file of its own gets the refusal that names etcd's.
+            // A single directory without a bbolt file of its own gets the refusal that names
+            // etcd's.
             if paths.len() > 1 || !found.iter().all(|f| matches!(f, Found::DataDirectory(_))) {
                 return several::run(&found, &options, &keys, self.json);
             }

@@ -39,10 +39,10 @@ const SHOWN: usize = 10;
 
 /// Recover the readable data of a damaged database
 ///
-/// Copies everything readable into OUT, a valid database, fills holes from earlier states, and lists
-/// what is missing or older. Orphaned keys go into the bucket lost+found, which may also contain
-/// recently deleted keys. DB is not changed. Exit status: 0 DB passes all tests and nothing is
-/// missing, 1 something is missing, older or unverified, 2 no file was created.
+/// Copies everything readable into OUT, a valid database, fills holes from earlier states, and
+/// lists what is missing or older. Orphaned keys go into the bucket lost+found, which may also
+/// contain recently deleted keys. DB is not changed. Exit status: 0 DB passes all tests and nothing
+/// is missing, 1 something is missing, older or unverified, 2 no file was created.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs salvage db saved.db --report missing.json")]
 pub struct SalvageArgs {

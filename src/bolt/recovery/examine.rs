@@ -65,8 +65,8 @@ impl Examination {
         self.report.findings.count(severity) + hints
     }
 
-    /// Searches the other root pages of the file for a far larger tree than that of `state`. Not for
-    /// an application that deletes most of its keys regularly. `tick` is called for each page.
+    /// Searches the other root pages of the file for a far larger tree than that of `state`. Not
+    /// for an application that deletes most of its keys regularly. `tick` is called for each page.
     pub fn compare_with_other_roots(&mut self, state: &Snapshot, tick: &dyn Fn()) {
         let is_suspect = self.has_hint(HintKind::RepeatsRoot);
         if !self.is_tree_damaged()

@@ -1,7 +1,7 @@
 //! Lost writes: how to tell that a file has some, and which true state survives them.
 //!
-//! A write that never reaches the disk leaves a zeroed page, or a *stale* one: well-formed, but from
-//! an earlier transaction. [`check`](super::check) finds pages that are malformed. This module
+//! A write that never reaches the disk leaves a zeroed page, or a *stale* one: well-formed, but
+//! from an earlier transaction. [`check`](super::check) finds pages that are malformed. This module
 //! compares well-formed pages with what bbolt writes:
 //!
 //! - `examine` adds the signs of stale pages to the report of a check. A proof becomes an error; a

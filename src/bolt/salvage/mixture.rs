@@ -68,8 +68,8 @@ impl<'a> Salvage<'a> {
         guesses
     }
 
-    /// Fills the holes from index `first` on. The loop ends: a new hole comes only from a page or an
-    /// element that is used for the first time.
+    /// Fills the holes from index `first` on. The loop ends: a new hole comes only from a page or
+    /// an element that is used for the first time.
     fn fill_from(
         &mut self,
         first: usize,

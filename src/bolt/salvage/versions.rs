@@ -190,7 +190,8 @@ impl<'a> Versions<'a> {
         older
     }
 
-    /// Adds the elements below `top` that lie in the range of `hole`, unless `older` has their keys.
+    /// Adds the elements below `top` that lie in the range of `hole`, unless `older` has their
+    /// keys.
     fn collect(
         &self,
         top: Page<'a>,

@@ -56,8 +56,8 @@ impl<'a> Link<'a> {
         Some(parent.child(index as usize).ok()?.key)
     }
 
-    /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root page
-    /// of a bucket has no key, and names any page.
+    /// Returns true if `page` starts with the link's key, as bbolt keeps it. A link to the root
+    /// page of a bucket has no key, and names any page.
     pub fn names(&self, page: &Page<'_>) -> bool {
         let first = page.key(0).ok();
         self.named().is_none_or(|named| Some(named) == first)

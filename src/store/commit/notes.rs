@@ -218,7 +218,7 @@ pub fn unlisted_pages(count: u64) -> Option<String> {
     let pages = plural::subject(count, "page");
     Some(format!(
         "{pages} neither in use nor in the freelist, because they may belong to the damaged part: \
-         `bbolt check` counts them as \"unreachable unfreed\". bbolt can work with that; once the damage \
+         `bbolt check` counts them as \"unreachable unfreed\". bbolt ignores them; once the damage \
          is gone, `boltfs repair` adds them to the freelist"
     ))
 }
