@@ -16,6 +16,7 @@ use crate::etcd::startup::Fault;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
+use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
 
@@ -70,13 +71,21 @@ impl Verdict {
                 ..Verdict::default()
             });
         }
-        let recovery = RecoveryOptions {
-            include_uncommitted: options.wal.include_uncommitted,
-            ..RecoveryOptions::default()
+        let plan_with = |wal: &WalOptions| {
+            let recovery = RecoveryOptions {
+                include_uncommitted: wal.include_uncommitted,
+                ..RecoveryOptions::default()
+            };
+            recover(files, &diagnosis, recovery, &progress).map(|recovered| recovered.plan)
         };
-        let plan = recover(files, &diagnosis, recovery, &progress)?.plan;
+        let mut plan = plan_with(&options.wal)?;
+        // The description must be that of the state which the printed command writes.
+        let needed = plan.keeping_last_requests(&options.wal);
+        if needed != options.wal {
+            plan = plan_with(&needed)?;
+        }
         let mut advice = plan.describe(SHOWN_KEYS);
-        advice.push(plan.next_step(path, &options.wal));
+        advice.push(plan.next_step(path, &needed));
         Ok(Verdict {
             plan: Some(plan),
             database,

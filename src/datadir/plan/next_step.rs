@@ -75,7 +75,7 @@ impl Plan {
 
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
     /// may have had an answer.
-    fn keeping_last_requests(&self, wal: &WalOptions) -> WalOptions {
+    pub fn keeping_last_requests(&self, wal: &WalOptions) -> WalOptions {
         let mut doubts = self.report.unproved.iter();
         let has_skipped = doubts.any(|doubt| matches!(doubt, Unproved::Uncommitted { .. }));
         WalOptions {
@@ -85,7 +85,7 @@ impl Plan {
     }
 
     /// Returns the `boltfs repair` command with the flags that override the refusals.
-    pub fn command(&self, given: &Path, wal: &WalOptions) -> String {
+    fn command(&self, given: &Path, wal: &WalOptions) -> String {
         self.keeping_last_requests(wal).command("repair", given) + &self.flags()
     }
 

@@ -104,6 +104,8 @@ fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     let (truth, _) = read(&Gateway::new(&members[0]));
     drop(members);
     sh(&cluster, "rm m0/member/snap/db");
-    let (_, served) = follow(&cluster, &exits(&cluster.case, 1, "check m0"));
+    let report = exits(&cluster.case, 1, "check m0");
+    assert_contains(&report, "has 5 keys");
+    let (_, served) = follow(&cluster, &report);
     assert_exact(&truth, &served);
 }
