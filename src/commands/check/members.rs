@@ -96,11 +96,12 @@ fn compare<'a>(
     for (number, (member, plan)) in members.iter_mut().zip(plans).enumerate() {
         if let (Health::Lossy, Some(plan)) = (member.health, plan) {
             member.recoverable = planner.recoverable(number, plan);
+            member.index_on_pages = Some(plan.index).filter(|&index| index > 0);
         }
     }
     let comparison = Comparison::of(&members);
     let choice = comparison.choice.as_ref();
-    let repair = choice.map(|c| planner.repair(&comparison, c, plans[c.member].as_ref()));
+    let repair = choice.map(|c| planner.repair(&comparison, c, plans));
     let directories = planner.paths.iter().zip(verdicts).enumerate();
     let directories =
         directories.map(|(n, (path, verdict))| Directory::new(path, &members, n, verdict));

@@ -45,8 +45,7 @@ impl Planner<'_> {
         helped.max(worth(alone))
     }
 
-    /// Returns the repair for `choice`. `alone` is the plan of that member without inputs, if it is
-    /// damaged.
+    /// Returns the repair for `choice`. `plans` are those of the damaged members, without inputs.
     ///
     /// # Errors
     /// A directory cannot be read any more.
@@ -54,17 +53,21 @@ impl Planner<'_> {
         &self,
         comparison: &Comparison,
         choice: &Choice,
-        alone: Option<&Plan>,
+        plans: &[Option<Plan>],
     ) -> Result<Repair> {
         let mut options = self.options.clone();
         options.wal.include_uncommitted = choice.tail.is_needed();
         let mut agreeing = self.others(choice.member);
         agreeing.retain(|&other| !comparison.have_conflict(choice.member, other));
-        let Some(alone) = alone else {
+        let is_damaged = |&member: &usize| plans[member].is_some();
+        let planned = if is_damaged(&choice.member) || agreeing.iter().any(is_damaged) {
+            self.plan(choice.member, &agreeing, &options)?
+        } else {
+            None
+        };
+        let Some(plan) = &planned else {
             return self.repair_of_sound(choice.member, &agreeing, &options);
         };
-        let plan = self.plan(choice.member, &agreeing, &options)?;
-        let plan = plan.as_ref().unwrap_or(alone);
         if !plan.lacks_member_name() {
             return Ok(self.planned(choice.member, &agreeing, plan, &options));
         }
@@ -82,7 +85,10 @@ impl Planner<'_> {
         let path = &self.paths[choice.member];
         Ok(Repair {
             directory: choice.member,
-            command: alone.naming_command(path, &options.wal),
+            command: plans[choice.member]
+                .as_ref()
+                .unwrap_or(plan)
+                .naming_command(path, &options.wal),
             caveat: Some(format!(
                 "Replace NAME by the --name of the etcd that ran on {}.",
                 path.maybe_quote()
@@ -90,7 +96,7 @@ impl Planner<'_> {
         })
     }
 
-    /// A sound member needs no plan, which would read all directories again.
+    /// Sound members need no plan, which would read all directories again.
     fn repair_of_sound(&self, member: usize, from: &[usize], options: &Options) -> Result<Repair> {
         let mut refusals = Vec::new();
         if let Some(files) = self.files[member]

@@ -39,6 +39,8 @@ pub struct MemberState<'a> {
     /// For a [`Health::Lossy`] member, the raft index that its repair reaches, less the number of
     /// earlier writes that the repair may lose.
     pub recoverable: u64,
+    /// The raft index of the state on the pages, for a database whose B+tree is unreadable.
+    pub index_on_pages: Option<u64>,
     /// The entries after the first index, up to the second, which a snapshot from the leader has
     /// replaced. They may never have been committed.
     superseded: Option<(u64, u64)>,
@@ -59,6 +61,7 @@ impl<'a> MemberState<'a> {
             cluster: database.map(Cluster::read).unwrap_or_default(),
             health,
             recoverable: 0,
+            index_on_pages: None,
             superseded,
         }
     }
@@ -82,7 +85,7 @@ impl<'a> MemberState<'a> {
     /// Returns the last entry of the WAL, of a raft snapshot or of the database.
     pub(super) fn position(&self) -> Option<Position> {
         let in_wal = self.last_in_wal();
-        let applied = self.cluster.consistent_index;
+        let applied = self.cluster.consistent_index.or(self.index_on_pages);
         match applied.filter(|&applied| in_wal.is_none_or(|last| last.index < applied)) {
             Some(index) => Some(Position {
                 term: self.cluster.term.filter(|&term| term > 0),

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::printed;
 use crate::datadir::cluster::Cluster;
+use crate::no_start::damage::Victim;
 use crate::no_start::{assert_contains, assert_exact, exits, fill, read};
 use crate::store::Keys;
 use crate::wal::gateway::Gateway;
@@ -77,6 +78,14 @@ fn the_member_with_the_latest_recoverable_state_wins() {
         assert_exact(&truth, &served);
         assert_eq!(exited, status, "{report}");
     }
+
+    // The B+tree of the best member is unreadable, and only its pages show how far it is.
+    sh(
+        &cluster,
+        "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m0/member/wal/*",
+    );
+    Victim(cluster.case.join("m0")).zero_meta_pages();
+    assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
 
     // No directory says whose it is, so the operator has to.
     sh(
