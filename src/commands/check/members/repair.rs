@@ -198,7 +198,12 @@ fn worth(plan: &Plan) -> u64 {
         Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
         _ => 0,
     });
-    let keys = report.doubtful.len() as u64 + plan.audit.contradictions();
-    let lost = missing.chain(unread).fold(keys, u64::saturating_add);
+    // One lost write shows in several of these counts. Doubtful keys are mostly right.
+    let counts = [
+        missing.fold(0, u64::saturating_add),
+        unread.fold(0, u64::saturating_add),
+        plan.dropped_keys().max(plan.audit.contradictions()),
+    ];
+    let lost = counts.into_iter().max().unwrap_or(0);
     plan.index.saturating_sub(lost.max(1))
 }
