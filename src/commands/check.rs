@@ -22,6 +22,7 @@ use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
 use crate::keyspace::path_kind::PathKind;
 use crate::programs;
+use crate::store::directory::refusal;
 use crate::store::discover::{self, Found};
 
 /// No errors were found; warnings do not count.
@@ -97,6 +98,12 @@ impl CheckArgs {
                 deleted::refuse(path)?;
             }
             let found = discover::databases(&paths);
+            if found.is_empty() {
+                return Err(refusal(
+                    path,
+                    "No bbolt file was found in it. Give a database file.",
+                ));
+            }
             // A single directory without a bbolt file of its own gets the refusal that names
             // etcd's.
             if paths.len() > 1 || !found.iter().all(|f| matches!(f, Found::DataDirectory(_))) {

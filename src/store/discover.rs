@@ -18,7 +18,8 @@ const PROBED: u64 = 4;
 /// Something that a search has found.
 #[derive(Debug)]
 pub enum Found {
-    /// A file with a valid meta page, or a file that the user has named.
+    /// A file with a valid meta page, a `*.db` or `*.bolt` that starts with zeros, or a file that the
+    /// user has named.
     Database(PathBuf),
     /// A file with bbolt's pages, and no valid meta page.
     WithoutMetaPages(PathBuf),
@@ -118,5 +119,10 @@ fn classify(path: &Path) -> io::Result<Option<Found>> {
             return Ok(Some(Found::WithoutMetaPages(path.to_owned())));
         }
     }
-    Ok(None)
+    // A power failure can leave nothing but the name and the length.
+    let is_named = path
+        .extension()
+        .is_some_and(|end| end == "db" || end == "bolt");
+    let is_zeroed = is_named && head(0)?.iter().all(|&byte| byte == 0);
+    Ok(is_zeroed.then(|| Found::Database(path.to_owned())))
 }

@@ -3,7 +3,7 @@
 //! A stale page cuts off the pages that its true version leads to, and these then look leaked. But
 //! old releases of boltdb leaked pages, too. The previous state tells the two apart.
 
-use super::compare::{Comparison, Pair};
+use super::compare::{Comparison, Difference, Pair};
 use crate::bolt::check::{self, Report, Severity};
 use crate::bolt::pageset::PageSet;
 use crate::bolt::salvage::Path;
@@ -18,7 +18,7 @@ pub(super) enum Leak {
     CutOff { bucket: Path, keys: u64 },
     /// The last transaction allocated leaked pages, and its tree does not lead to them.
     Unlinked { pages: u64 },
-    /// The last transaction replaced all leaked pages, and still has each of their keys.
+    /// The last transaction replaced all leaked pages, and has every key of the one before.
     Replaced,
     /// The file does not show the cause.
     Unexplained,
@@ -37,12 +37,9 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     if let Some(cut_off) = cut_off(previous.meta().root, state, &leaked) {
         return cut_off;
     }
-    let list = previous.meta().freelist;
-    let list = list..list.saturating_add(before.counts.freelist);
     if before.findings.count(Severity::Error) == 0
-        && leaked
-            .iter()
-            .all(|pgid| before.reachable.contains(pgid) || list.contains(&pgid))
+        && are_whole_runs(previous, &before, &leaked)
+        && Difference::between(previous, state).removed == 0
     {
         return Leak::Replaced;
     }
@@ -55,6 +52,22 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
         0 => cut_off_earlier(state, &leaked).unwrap_or(Leak::Unexplained),
         pages => Leak::Unlinked { pages },
     }
+}
+
+/// Returns true if `leaked` consists of whole runs that `previous`, whose check gave `report`, uses.
+fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> bool {
+    let mut next = 0;
+    while let Some(first) = leaked.next_from(next) {
+        let is_used = report.reachable.contains(first) || first == previous.meta().freelist;
+        let Some((header, _)) = previous.run(first).ok().filter(|_| is_used) else {
+            return false;
+        };
+        next = first + 1 + u64::from(header.overflow);
+        if !(first..next).all(|pgid| leaked.contains(pgid)) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Returns the leaked pages of `state`; `None` if it has no readable freelist.

@@ -16,12 +16,12 @@ use crate::bolt::meta::Meta;
 
 /// Maximum number of unaccounted candidates that vote on the top-level names, and that are kept.
 const MOST_ROOTS: usize = 16;
-/// Maximum number of links of one page that vote.
-const MOST_VOTES: usize = 64;
-/// Weights of the evidence that a page is a root. The links of one page weigh `LINKS` together.
-const LINKS: i64 = 1000;
-const NAMED_BY_META: i64 = 700;
-const ACCOUNTED: i64 = 1500;
+/// Maximum number of pages below a candidate that are compared with the other candidates.
+const MOST_BELOW: usize = 256;
+/// Weights of the evidence that a group of pages has the top-level names.
+const STANDS_ABOVE: i64 = 10;
+const NAMED_BY_META: i64 = 7;
+const ACCOUNTED: i64 = 15;
 
 /// The keys of a candidate's own page.
 type Names<'a> = BTreeSet<&'a [u8]>;
@@ -63,7 +63,11 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
     // Pages carry no transaction ID. But the high-water mark never falls, and most databases grow.
     roots.sort_by_key(|root| {
         let accounted_end = root.freelist.map(|_| root.end);
-        Reverse((accounted_end, root.txid, root.elements))
+        let naming_list = metas
+            .iter()
+            .filter(|meta| Some(meta.freelist) == root.freelist);
+        let list_txid = naming_list.map(|meta| meta.txid).max();
+        Reverse((accounted_end, root.txid, list_txid, root.elements))
     });
     let mut unnamed = 0;
     roots.retain(|root| {
@@ -75,6 +79,10 @@ pub(super) fn find(catalog: &Catalog<'_>, metas: &[Meta]) -> Vec<Root> {
         // The last transaction may have renamed every top-level bucket.
         let is_proved = root.txid.is_some() && root.freelist.is_some();
         is_proved || are_alike(&names(catalog, root.page), &top_level)
+    });
+    // An old root page whose link now leads to a later root page looks like a larger tree.
+    roots.sort_by_cached_key(|root| {
+        root.txid.is_none() && names_below(catalog, root.page).contains(&names(catalog, root.page))
     });
     roots.truncate(MOST_ROOTS);
     roots
@@ -98,15 +106,25 @@ fn names<'a>(catalog: &Catalog<'a>, pgid: u64) -> Names<'a> {
     keys.collect()
 }
 
-/// The evidence about one group of candidates.
-#[derive(Debug, Default)]
-struct Votes {
-    /// From meta pages and freelists.
-    vouched: i64,
-    /// From the links of its best page to other groups. Many copies of a page prove no more.
-    above: i64,
-    /// From the links of other groups to its pages.
-    below: i64,
+/// Returns the names of the pages of buckets that are nested below page `top`.
+fn names_below<'a>(catalog: &Catalog<'a>, top: u64) -> BTreeSet<Names<'a>> {
+    let (mut pages, mut found) = (vec![top], BTreeSet::new());
+    for index in 0..MOST_BELOW {
+        let Some(page) = pages
+            .get(index)
+            .and_then(|&pgid| catalog.pages.page(pgid).ok())
+        else {
+            continue;
+        };
+        let links = (0..page.count()).filter_map(|index| target(&page, index));
+        for below in links.take(MOST_BELOW.saturating_sub(pages.len())) {
+            pages.push(below);
+            if page.is_leaf() && catalog.get(below).is_some_and(|tree| tree.has_only_buckets) {
+                found.insert(names(catalog, below));
+            }
+        }
+    }
+    found
 }
 
 /// Returns the names of the group of `candidates` with the most evidence of being the root.
@@ -115,30 +133,28 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
         .iter()
         .map(|root| names(catalog, root.page))
         .collect();
-    let all = groups.iter().map(|names| (names, Votes::default()));
-    let mut votes: BTreeMap<&Names<'a>, Votes> = all.collect();
+    let mut votes: BTreeMap<&Names<'a>, i64> = groups.iter().map(|names| (names, 0)).collect();
     let largest = candidates.iter().map(|root| root.elements).max();
     for (root, own) in candidates.iter().zip(&groups) {
-        // A small nested bucket also stands above others, so only large trees vote with links.
-        let is_large = largest.is_some_and(|largest| root.elements >= largest / 4);
-        let page = catalog.pages.page(root.page).ok().filter(|_| is_large);
-        let count = page.map_or(0, |page| page.count().min(MOST_VOTES));
-        let mut above = 0;
-        for below in (0..count).filter_map(|index| target(&page?, index)) {
-            let below = names(catalog, below);
-            if let Some(votes) = votes.get_mut(&below).filter(|_| below != *own) {
-                votes.below += LINKS / count as i64;
-                above += LINKS / count as i64;
+        let mut gained = root.txid.map_or(0, |_| NAMED_BY_META);
+        gained += root.freelist.map_or(0, |_| ACCOUNTED);
+        // A page above its own names has a stale link. A small nested bucket also stands above
+        // others, so only a large tree gains from that.
+        let below = names_below(catalog, root.page);
+        if !below.contains(own) {
+            for names in &below {
+                if let Some(votes) = votes.get_mut(names) {
+                    *votes -= STANDS_ABOVE;
+                }
+            }
+            if largest.is_some_and(|largest| root.elements >= largest / 2) {
+                gained += if below.is_empty() { 1 } else { STANDS_ABOVE };
             }
         }
-        let votes = votes.entry(own).or_default();
-        votes.above = votes.above.max(above);
-        votes.vouched += root.txid.map_or(0, |_| NAMED_BY_META);
-        votes.vouched += root.freelist.map_or(0, |_| ACCOUNTED);
+        *votes.entry(own).or_default() += gained;
     }
-    let score = |names: &&Names<'a>| votes.get(names).map(|v| v.vouched + v.above - v.below);
     // `max_by_key` takes the last of equal ones, and the candidates are sorted best first.
-    let best = groups.iter().rev().max_by_key(score);
+    let best = groups.iter().rev().max_by_key(|names| votes.get(names));
     best.cloned().unwrap_or_default()
 }
 

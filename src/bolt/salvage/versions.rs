@@ -144,12 +144,11 @@ impl<'a> Versions<'a> {
     /// Returns true if `top` is a root page, or holds a bucket with one of `names`, as a page of an
     /// ancestor does.
     pub fn is_ancestor(&self, top: &Page<'a>, names: &[&[u8]]) -> bool {
-        let has_bucket = |name: &&[u8]| {
-            let index = top.search(name).ok().and_then(Result::ok);
-            index.is_some_and(|index| top.leaf(index).is_ok_and(|element| element.is_bucket()))
-        };
+        let is_bucket = |index| top.leaf(index).is_ok_and(|element| element.is_bucket());
+        let has_only_buckets = || (0..top.count()).all(is_bucket);
+        let has_bucket = |name: &&[u8]| matches!(top.search(name), Ok(Ok(_)));
         self.roots.iter().any(|root| root.offset() == top.offset())
-            || top.is_leaf() && names.iter().any(has_bucket)
+            || top.is_leaf() && has_only_buckets() && names.iter().any(has_bucket)
     }
 
     fn share_a_key(&self, a: Page<'a>, b: Page<'a>) -> bool {

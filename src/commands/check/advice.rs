@@ -41,11 +41,15 @@ impl Situation<'_> {
     fn keep(&self, lines: &mut Vec<String>) {
         lines.extend(self.readability());
         let plan = Plan::of(self.state, &self.found.report);
-        if plan.is_some_and(|plan| !plan.is_empty()) {
-            let lost = match self.state.newer() {
-                Some(newer) => format!(" (gives up transaction {}, which is newer)", newer.txid),
-                None => String::new(),
-            };
+        // bbolt works with leaked pages, and a repair would free them for reuse.
+        if self.found.has_unexplained_leak && self.found.count(Severity::Error) == 0 {
+            lines.push(format!(
+                "If the application lacks data, look for it in the bucket lost+found of: boltfs \
+                 salvage {} OUT{}",
+                self.path.maybe_quote(),
+                self.meta_option()
+            ));
+        } else if plan.is_some_and(|plan| !plan.is_empty()) {
             if let Some(slot) = damaged_newer_meta(self.state) {
                 lines.push(format!(
                     "Meta page {slot} may belong to a newer commit, which any write destroys. Save \
@@ -54,9 +58,13 @@ impl Situation<'_> {
                 ));
             }
             let command = self.repair_command();
-            lines.push(format!(
-                "Repair it, with no change of content: {command}{lost}"
-            ));
+            lines.push(match self.state.newer() {
+                Some(newer) => format!(
+                    "To give up the newer transaction {} for this state: {command}",
+                    newer.txid
+                ),
+                None => format!("Repair it, with no change of content: {command}"),
+            });
         } else if !self.found.is_verified() {
             let command = read_only_mount_command(self.path, self.meta);
             lines.push(format!(

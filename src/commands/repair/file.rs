@@ -103,7 +103,7 @@ fn no_copy(transaction: &Transaction, why: &Failure) -> Failure {
             size(transaction.base.file_len()),
             why.what()
         ),
-        "Nothing was written. Make room, or add --backup FILE for a copy on another disk; --force \
+        "Nothing was written. Add --backup FILE for a copy elsewhere, or make room; --force \
          repairs without a copy.",
     )
 }

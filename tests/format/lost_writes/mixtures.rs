@@ -64,6 +64,40 @@ fn a_nested_bucket_is_not_taken_for_the_root() {
     }
 }
 
+/// containerd keeps a plain key next to its namespaces, so that no root page refers directly to
+/// another page with only buckets.
+// Proves R5.
+#[test]
+fn the_root_is_found_above_a_bucket_with_plain_keys() {
+    let db = Database::without_freelist();
+    let parent = "v1/default/snapshots/overlayfs";
+    let mut edits =
+        Vec::from_iter(["v1", "v1/default", "v1/default/snapshots", parent].map(bucket));
+    edits.push(put("v1", "version", "3"));
+    db.commit(edits);
+    for id in 10..30 {
+        let object = format!("{parent}/{id}");
+        db.commit(vec![bucket(&object), put(&object, "name", "n")]);
+    }
+    let whole = db.content("db");
+    // An old page of `snapshots` still links to a page that now holds a higher level.
+    let (spare, higher) = (db.state().meta().hwm, db.root_of("v1/default"));
+    fs::write(
+        db.directory.join("db"),
+        [db.bytes(), vec![0; 1024]].concat(),
+    )
+    .unwrap();
+    db.make_stale(spare, db.root_of("v1/default/snapshots"));
+    db.change_page(spare, |page| {
+        let link = 32 + "overlayfs".len();
+        page[link..link + 8].copy_from_slice(&higher.to_le_bytes());
+    });
+    db.change_page(0, |page| page.fill(0));
+    db.change_page(1, |page| page.fill(0));
+    assert_said(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
+    whole.assert_same(&db.content("out"), "without meta pages");
+}
+
 // Proves R12.
 #[test]
 fn a_hole_in_consecutive_ids_is_reported() {

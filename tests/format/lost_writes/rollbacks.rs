@@ -82,6 +82,33 @@ fn an_old_tree_under_a_new_meta_page_is_not_called_complete() {
 
 // Proves D22.
 #[test]
+fn the_freelist_of_the_last_meta_page_identifies_the_last_tree() {
+    let db = Database::new();
+    db.commit(users());
+    for version in ["a", "b", "c", "d"] {
+        db.commit(vec![put("users", "100", version)]);
+        let (whole, state) = (db.bytes(), db.state());
+        for (slot, meta) in (0..).zip(state.metas().slots.into_iter().flatten()) {
+            let wrong = Meta {
+                root: state.meta().freelist,
+                ..meta
+            };
+            db.change_page(slot, |page| {
+                page.copy_from_slice(&wrong.to_page(slot as u8))
+            });
+        }
+        assert_said(
+            &db.boltfs(&format!("repair db --output {version}")),
+            1,
+            "rolled back",
+        );
+        fs::write(db.directory.join("db"), whole).unwrap();
+        db.content("db").assert_same(&db.content(version), version);
+    }
+}
+
+// Proves D22.
+#[test]
 fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
     let db = Database::new();
     db.commit(users());

@@ -45,6 +45,8 @@ fn a_file_without_meta_pages_is_found() {
     bytes[..2 * 4096].fill(0);
     fs::write(db.directory.join("lib/headless"), bytes).unwrap();
     assert_said(&db.boltfs("check lib"), 1, "lib/headless: damaged");
+    fs::write(db.directory.join("lib/zeros.db"), [0; 8192]).unwrap();
+    assert_said(&db.boltfs("check lib"), 1, "lib/zeros.db: not checked");
 }
 
 // Proves D23.
