@@ -38,7 +38,7 @@ pub struct Diagnosis {
     pub faults: Vec<Fault>,
     /// The database that etcd starts with, if it is undamaged.
     pub database: Option<(DbFile, Snapshot)>,
-    /// That database, if its only defect is that it does not reflect an applied entry.
+    /// The same database, if its only defect is that it does not reflect an applied entry.
     pub contradicted: Option<(DbFile, Snapshot)>,
     /// The database is provably not the one to which the WAL was applied.
     pub is_foreign: bool,

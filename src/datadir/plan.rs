@@ -58,7 +58,7 @@ pub enum NotReplayed {
 /// A revision that clients may have seen in another `member` of the same data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServedRevision {
-    /// That `member`, which a repair or a restore has written or replaced.
+    /// The `member` directory, which a repair or a restore has written or replaced.
     pub member: PathBuf,
     /// The revision of its database.
     pub revision: i64,

@@ -10,7 +10,7 @@ const TEXT: usize = 128;
 /// Number of zeros at the end of a page that text does not have.
 const ZEROS: usize = 16;
 
-/// What is wrong with a page.
+/// A sign of a lost write on one page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PageSign {
     /// This overflow page of the run has the content of another run.
