@@ -65,13 +65,15 @@ impl RaftLog {
             metadata: wal.metadata,
             // The commit index of a member that has received a snapshot covers no earlier entry.
             committed: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
-            has_end: !doubts.iter().any(|doubt| {
-                use Unproved::{DiscardedEntries, LaterRecords, LaterRoot, LostWalEnd};
-                matches!(
-                    doubt,
-                    LostWalEnd { .. } | LaterRecords | LaterRoot { .. } | DiscardedEntries
-                )
-            }),
+            // A torn end may be an interrupted write, or acknowledged entries that the disk has lost.
+            has_end: !wal.has_torn_end()
+                && !doubts.iter().any(|doubt| {
+                    use Unproved::{DiscardedEntries, LaterRecords, LaterRoot, LostWalEnd};
+                    matches!(
+                        doubt,
+                        LostWalEnd { .. } | LaterRecords | LaterRoot { .. } | DiscardedEntries
+                    )
+                }),
             ..RaftLog::default()
         };
         for entry in wal.continuing(u64::MAX).after(0) {
@@ -135,6 +137,20 @@ impl RaftLog {
     }
 }
 
+/// Returns true if a quorum of `voters` can have the entry `committed`. Otherwise one of the `logs`
+/// is an older copy, and proves nothing about later writes.
+pub fn are_current(logs: &[&RaftLog], committed: u64, voters: &[u64]) -> bool {
+    let committed = logs
+        .iter()
+        .map(|log| log.committed)
+        .fold(committed, u64::max);
+    let lacks_entry = |voter: &&u64| {
+        let mut own = logs.iter().filter(|log| log.metadata.member == **voter);
+        own.any(|log| log.has_end && log.last.max(log.committed) < committed)
+    };
+    voters.len() - voters.iter().filter(lacks_entry).count() > voters.len() / 2
+}
+
 /// Returns true if the `logs` prove that no member of `voters` has an acknowledged write beyond the
 /// state that has applied `source` up to `index`.
 pub fn has_every_write(logs: &[&RaftLog], source: &RaftLog, index: u64, voters: &[u64]) -> bool {
@@ -153,4 +169,27 @@ pub fn voters(state: &Snapshot) -> Vec<u64> {
     let members = Cluster::read(state).members.into_iter();
     let voters = members.filter(|member| !member.is_learner);
     voters.map(|member| member.id).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn log(member: u64, last: u64) -> RaftLog {
+        RaftLog {
+            metadata: Metadata { member, cluster: 1 },
+            last,
+            committed: last,
+            has_end: true,
+            ..RaftLog::default()
+        }
+    }
+
+    #[test]
+    fn a_committed_entry_that_no_quorum_has_shows_an_older_copy() {
+        let (ahead, behind, voters) = (log(1, 149), log(3, 74), [1, 2, 3]);
+        assert!(are_current(&[&ahead, &behind], 149, &voters));
+        assert!(!are_current(&[&ahead, &behind], 163, &voters));
+        assert!(!are_current(&[&ahead, &log(2, 100), &behind], 0, &voters));
+    }
 }

@@ -22,6 +22,8 @@ pub struct Outlook {
     pub peers: Peers,
     /// The cluster has removed this member.
     pub is_removed: bool,
+    /// The last record of the WAL is torn.
+    pub has_torn_end: bool,
 }
 
 impl Outlook {
@@ -36,6 +38,7 @@ impl Outlook {
             alarms: alarms_after_replay(cluster.alarms, wal, applied),
             peers: Peers::of(members.iter(), own),
             is_removed: members.has_removed(own),
+            has_torn_end: wal.has_torn_end(),
         }
     }
 }

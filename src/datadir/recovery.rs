@@ -9,8 +9,8 @@ mod sources;
 
 pub use self::options::RecoveryOptions;
 use self::sources::{Candidate, Sources};
-use super::diagnosis::{Diagnosis, DirectoryFiles};
-use super::input::{Input, RaftLog, has_every_write, voters};
+use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
+use super::input::{Input, RaftLog, are_current, has_every_write, voters};
 use super::plan::{Plan, Refusal, Source};
 use super::recovered::Recovered;
 use crate::etcd::audit::{Evidence, OtherState};
@@ -59,7 +59,8 @@ pub fn recover(
     let member_id = member_id(&wal, &voters, &peers);
     let other_members = Peers::of(&cluster.members, member_id).possibly_ahead();
     let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
-    if has_every_write(&logs, source_log, index, &voters) {
+    let applied = files.peek().as_ref().map_or(0, applied_of);
+    if are_current(&logs, applied, &voters) && has_every_write(&logs, source_log, index, &voters) {
         let doubts = &mut best.report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {

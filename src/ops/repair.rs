@@ -45,6 +45,8 @@ pub struct DirectoryRepair {
 pub enum Repaired {
     /// The directory needs no new `member`.
     Sound,
+    /// The same, but owners or modes were corrected, or would be without `--dry-run`.
+    Access,
     /// The plan was not run, or its result was not put in place.
     Stopped {
         /// The plan.
@@ -76,7 +78,10 @@ impl DirectoryRepair {
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             if self.output.is_none() {
                 let note = files.directory.repair_access(self.dry_run)?;
-                note.inspect(say);
+                if let Some(note) = note {
+                    say(&note);
+                    return Ok(Repaired::Access);
+                }
             }
             return Ok(Repaired::Sound);
         }

@@ -44,6 +44,17 @@ impl Start {
             text,
         });
         report.findings.extend(findings);
+        if self.outlook.has_torn_end {
+            report.warnings += 1;
+            report.findings.push(EtcdFinding {
+                severity: Severity::Warning,
+                place: None,
+                text: "the last WAL record is torn, and etcd drops it. An interrupted write was never \
+                       acknowledged; but if the disk has lost writes, acknowledged ones may be \
+                       missing"
+                    .to_owned(),
+            });
+        }
         if let Some(failure) = self.failure() {
             return Vec::from_iter(
                 on_records

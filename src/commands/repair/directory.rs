@@ -62,6 +62,10 @@ impl DirectoryArgs {
         let ended = match self.repair_directory(request, options) {
             Err(failure) => without_plan(Err(failure)),
             Ok(Repaired::Sound) => without_plan(repair_file()),
+            Ok(Repaired::Access) => without_plan(repair_file().map(|outcome| match outcome {
+                Outcome::NothingToDo => Outcome::Exact,
+                outcome => outcome,
+            })),
             Ok(Repaired::Stopped { plan, failure }) => Ended {
                 outcome: Err(failure),
                 plan: Some(plan),

@@ -362,12 +362,11 @@ impl<'a> Sources<'a> {
         let end = wal.last_entry().map_or(0, |entry| entry.index);
         let end = end.max(wal.snapshot);
         let last_damage = wal.damage.last().filter(|damage| damage.is_last);
-        let is_torn = last_damage.is_some_and(|damage| damage.is_torn && damage.at > 0);
         // etcd preallocates a segment, so an interrupted write does not end the file.
         let is_cut = last_damage.is_some_and(|damage| damage.flaw == FrameError::Truncated);
         let has_lost_end = is_cut
             || last.max(end) < self.files.directory.last_own_snapshot()
-            || match wal.unread_up_to().filter(|_| !is_torn) {
+            || match wal.unread_up_to().filter(|_| !wal.has_torn_end()) {
                 Some(unread) => unread > last || end.max(wal.hard_state.commit) < last,
                 None => end < last.max(1) || end < wal.hard_state.commit,
             };

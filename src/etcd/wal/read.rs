@@ -343,6 +343,12 @@ impl<'a> Wal<'a> {
         self.runs().nth(self.selected)
     }
 
+    /// Returns true if the last record is torn, so that etcd drops it at its start.
+    pub fn has_torn_end(&self) -> bool {
+        let last = self.damage.last();
+        last.is_some_and(|damage| damage.is_last && damage.is_torn && damage.at > 0)
+    }
+
     /// Iterates over the first and last index of each run of consecutive entries.
     pub fn runs(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.runs.iter().map(|run| (run.first, run.last()))

@@ -231,6 +231,11 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
         1,
         &format!("repair m0 {flags} --from no-wal --dry-run"),
     );
+    // Nor does one whose WAL may have lost its end.
+    case.sh("cp -a --sparse=always m2 torn").expect_success();
+    Victim(case.join("torn")).append_torn_record();
+    assert!(exits(case, 0, "check torn").contains("is torn"));
+    exits(case, 1, &format!("repair m0 {flags} --from torn --dry-run"));
     exits(case, 0, &format!("repair m0 {flags} --from m2 --dry-run"));
     exits(case, 0, "repair m0 --force-new-cluster --from m1 --dry-run");
     exits(case, 0, &format!("repair m2 {flags} --from m0 --from m1"));
