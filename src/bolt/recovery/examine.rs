@@ -129,7 +129,7 @@ impl Examination {
                 self.has_unexplained_leak = true;
                 return;
             }
-            Leak::Replaced => return,
+            Leak::Replaced | Leak::Abandoned => return,
         };
         self.add_proof(place, None, text);
     }

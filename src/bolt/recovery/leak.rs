@@ -20,6 +20,8 @@ pub(super) enum Leak {
     Unlinked { pages: u64 },
     /// The last transaction replaced all leaked pages, and has every key of the one before.
     Replaced,
+    /// The last transaction removed a damaged part of the tree.
+    Abandoned,
     /// The file does not show the cause.
     Unexplained,
 }
@@ -30,9 +32,14 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
         return Leak::Unexplained;
     };
     let before = check::check(previous, check::Options::default(), &mut |_| ());
-    // A commit of boltfs to a damaged database appends, and frees no page that may be shared.
-    if before.free.is_none() && state.meta().root >= previous.meta().hwm {
-        return Leak::Unexplained;
+    // A commit of boltfs to a damaged database only appends, so none of its pages can be stale. It
+    // frees no page that is damaged or may be shared.
+    let is_kept_or_appended = |pgid| pgid >= previous.meta().hwm || before.reachable.contains(pgid);
+    if before.free.is_none()
+        && state.meta().root >= previous.meta().hwm
+        && report.reachable.iter().all(is_kept_or_appended)
+    {
+        return Leak::Abandoned;
     }
     if let Some(cut_off) = cut_off(previous.meta().root, state, &leaked) {
         return cut_off;
