@@ -124,7 +124,7 @@ pub struct Cli {
     #[arg(long, conflicts_with_all = ["read_only", "create", "recover", "discard"])]
     pub dry_run: bool,
 
-    /// Edit a damaged etcd data directory as it is, without `boltfs repair`
+    /// Edit a damaged etcd data directory as it is, without boltfs repair
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub force: bool,
 

@@ -129,13 +129,10 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     ),
     (
         "docs/damage.md",
-        "boltfs SAVED mnt",
-        // Its buckets are lost, and their records are what is left.
-        After(
-            "boltfs db mnt; (cd mnt; mv key lost+found; rm -r meta); boltfs umount --force mnt
-             mv db SAVED",
-        ),
-        "boltfs etcd get SAVED /registry/configmaps/shop/app | grep 10.0.0.99",
+        "boltfs salvage --likely DB SAVED",
+        // The root page is near the end of the file.
+        After("head -c 81920 db >DB; set +e"),
+        "[ $? = 1 ] && boltfs etcd get SAVED /registry/configmaps/shop/app | grep 10.0.0.99",
     ),
     (
         "docs/etcd.md",
