@@ -65,7 +65,8 @@ impl RaftLog {
             metadata: wal.metadata,
             // The commit index of a member that has received a snapshot covers no earlier entry.
             committed: wal.superseded_after(0).unwrap_or(wal.hard_state.commit),
-            // A torn end may be an interrupted write, or acknowledged entries that the disk has lost.
+            // A torn end may be an interrupted write, or acknowledged entries that the disk has
+            // lost.
             has_end: !wal.has_torn_end()
                 && !doubts.iter().any(|doubt| {
                     use Unproved::{DiscardedEntries, LaterRecords, LaterRoot, LostWalEnd};

@@ -64,10 +64,8 @@ pub fn recover(
         let doubts = &mut best.report.unproved;
         doubts.retain(|doubt| !matches!(doubt, Unproved::LostWalEnd { .. }));
     } else if other_members > 0 {
-        let members = other_members as u64;
-        best.report
-            .unproved
-            .push(Unproved::OtherMembers { members });
+        let (doubts, members) = (&mut best.report.unproved, other_members as u64);
+        doubts.push(Unproved::OtherMembers { members });
     }
     let served = files.directory.served_revision();
     let served = served.filter(|served| served.revision > best.revision);

@@ -18,8 +18,8 @@ const PROBED: u64 = 4;
 /// Something that a search has found.
 #[derive(Debug)]
 pub enum Found {
-    /// A file with a valid meta page, a `*.db` or `*.bolt` that starts with zeros, or a file that the
-    /// user has named.
+    /// A file with a valid meta page, a `*.db` or `*.bolt` that starts with zeros, or a file that
+    /// the user has named.
     Database(PathBuf),
     /// A file with bbolt's pages, and no valid meta page.
     WithoutMetaPages(PathBuf),

@@ -61,7 +61,8 @@ pub(super) fn explain(state: &Snapshot, report: &Report, previous: Option<&Snaps
     }
 }
 
-/// Returns true if `leaked` consists of whole runs that `previous`, whose check gave `report`, uses.
+/// Returns true if `leaked` consists of whole runs that `previous`, whose check gave `report`,
+/// uses.
 fn are_whole_runs(previous: &Snapshot, report: &Report, leaked: &PageSet) -> bool {
     let mut next = 0;
     while let Some(first) = leaked.next_from(next) {

@@ -49,9 +49,9 @@ impl Start {
             report.findings.push(EtcdFinding {
                 severity: Severity::Warning,
                 place: None,
-                text: "the last WAL record is torn, and etcd drops it. An interrupted write was never \
-                       acknowledged; but if the disk has lost writes, acknowledged ones may be \
-                       missing"
+                text: "the last WAL record is torn, and etcd drops it. An interrupted write was \
+                       never acknowledged; but if the disk has lost writes, acknowledged ones may \
+                       be missing"
                     .to_owned(),
             });
         }
