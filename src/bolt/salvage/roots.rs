@@ -20,6 +20,8 @@ const MOST_ROOTS: usize = 16;
 const MOST_BELOW: usize = 256;
 /// Weights of the evidence that a group of pages has the top-level names.
 const STANDS_ABOVE: i64 = 10;
+/// Nested buckets leave old copies of their pages, too, so a copy counts for little.
+const ANOTHER_COPY: i64 = 1;
 const NAMED_BY_META: i64 = 7;
 const ACCOUNTED: i64 = 15;
 
@@ -135,6 +137,7 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
         .collect();
     let mut votes: BTreeMap<&Names<'a>, i64> = groups.iter().map(|names| (names, 0)).collect();
     let largest = candidates.iter().map(|root| root.elements).max();
+    let mut standing_above = BTreeSet::new();
     for (root, own) in candidates.iter().zip(&groups) {
         let mut gained = root.txid.map_or(0, |_| NAMED_BY_META);
         gained += root.freelist.map_or(0, |_| ACCOUNTED);
@@ -148,7 +151,8 @@ fn top_level_names<'a>(catalog: &Catalog<'a>, candidates: &[Root]) -> Names<'a> 
                 }
             }
             if largest.is_some_and(|largest| root.elements >= largest / 2) {
-                gained += if below.is_empty() { 1 } else { STANDS_ABOVE };
+                let is_first = !below.is_empty() && standing_above.insert(own);
+                gained += if is_first { STANDS_ABOVE } else { ANOTHER_COPY };
             }
         }
         *votes.entry(own).or_default() += gained;

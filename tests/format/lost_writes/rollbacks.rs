@@ -107,6 +107,21 @@ fn the_freelist_of_the_last_meta_page_identifies_the_last_tree() {
     }
 }
 
+// Proves R12.
+#[test]
+fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
+    let db = Database::without_freelist();
+    let before = db.fill_like_containerd();
+    // The root page has an old copy of `v1`, and another page is lost, so that a salvage mixes.
+    let (root, changed) = (db.state().meta().root, db.root_of("v1/containers/c15"));
+    db.make_stale(root, db.root_of("v1"));
+    db.change_page(changed, |page| page.fill(0));
+    assert_said(&db.boltfs("salvage db out"), 1, "root page is lost");
+    before.assert_same(&db.content("out"), "the salvage");
+    assert_said(&db.boltfs("repair db"), 1, "rolled back to transaction");
+    before.assert_same(&db.content("db"), "after the rollback");
+}
+
 // Proves D22.
 #[test]
 fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
