@@ -22,6 +22,7 @@ mod workers;
 
 pub use busypoll::BusyPoll;
 pub use handler::{Control, Fuse, forget, forget_content, write_out};
+pub use notify::end_notifications;
 pub use panic_guard::Guarded;
 pub use prefetch::Prefetch;
 pub use ready_barrier::ReadyBarrier;

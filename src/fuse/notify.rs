@@ -8,18 +8,42 @@
 
 use crate::overlay::Ino;
 use nix::errno::Errno;
+use parking_lot::RwLock;
 use std::io::IoSlice;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 const INVAL_INODE: u32 = 2;
 const STORE: u32 = 4;
 const LEN: usize = 40;
 
+/// True once the process is about to exit. Held for reading during each notification that can wait
+/// for a folio. An event loop never takes this lock.
+///
+/// Such a notification cannot be interrupted, and waits for the request that has locked the folio.
+/// If the process exits meanwhile, no event loop answers that request, and the waiting thread keeps
+/// the connection open: the process and the caller of the request then hang forever.
+static IS_EXITING: RwLock<bool> = RwLock::new(false);
+
+/// Waits for the notifications that are under way, and drops all later ones. To be called before
+/// the process exits, while the event loops still run.
+pub fn end_notifications() {
+    // After a failed session, no event loop may be left to answer.
+    const PATIENCE: Duration = Duration::from_secs(10);
+    if let Some(mut is_exiting) = IS_EXITING.try_write_for(PATIENCE) {
+        *is_exiting = true;
+    }
+}
+
 /// Stores `content` in the kernel's page cache of the file `ino`.
 ///
 /// # Errors
-/// `ENOENT`: the kernel does not have the inode.
+/// `ENOENT`: the kernel does not have the inode. `ENODEV`: the process is about to exit.
 pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> nix::Result<()> {
+    let is_exiting = IS_EXITING.read();
+    if *is_exiting {
+        return Err(Errno::ENODEV);
+    }
     let mut header = [0u8; LEN];
     let len = (LEN + content.len()) as u32; // a header, and one file at most
     header[..4].copy_from_slice(&len.to_ne_bytes());
@@ -46,7 +70,10 @@ pub(super) fn forget_attributes(device: &OwnedFd, ino: Ino) {
 /// Invalidates the cached content of `ino` too. The kernel waits for requests on the file, so an
 /// event loop must not call this.
 pub(super) fn forget_content(device: &OwnedFd, ino: Ino) {
-    forget(device, ino, 0);
+    let is_exiting = IS_EXITING.read();
+    if !*is_exiting {
+        forget(device, ino, 0);
+    }
 }
 
 fn forget(device: &OwnedFd, ino: Ino, offset: i64) {

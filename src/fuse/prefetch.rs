@@ -415,6 +415,7 @@ impl Prefetch {
             match stored {
                 Ok(()) => unknown = 0,
                 Err(Errno::ENOENT) => unknown += 1,
+                Err(Errno::ENODEV) => return Ok(false),
                 Err(Errno::EFAULT | Errno::EINTR | Errno::EAGAIN | Errno::ENOMEM) => {}
                 Err(e) => return Err(e.into()),
             }

@@ -11,6 +11,7 @@ use os_display::Quotable;
 use crate::control::protocol::MountPhase;
 use crate::control::report::Report;
 use crate::control::server::{Server, Socket, Waiters};
+use crate::fuse;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountpoint;
 use crate::host::mount::own_mount::OwnMount;
@@ -293,5 +294,6 @@ fn conclude(
         say(&report.message);
     }
     logging::record_end(report.failed, &report.message);
+    fuse::end_notifications();
     report
 }

@@ -288,3 +288,24 @@ fn two_mounts_at_once_on_one_directory_do_not_end_each_other() {
         assert_eq!(output.expect_success().text(), "1 1\nsome text");
     }
 }
+
+/// A refused write makes the mount daemon invalidate the page that the write has locked. If the
+/// daemon exits before it has replied, each waits for the other forever. strace delays the replies,
+/// so that the exit nearly always meets such a write.
+#[test]
+fn a_mount_that_ends_during_a_refused_write_releases_the_writer_as_root() {
+    let case = one_file();
+    let lines = r#"boltfs db mnt
+        pid=$(jq .pid mnt/.boltfs/info)
+        exec 3>mnt/b/new; printf first >&3
+        $as_root strace -qq -f -o /dev/null -p $pid -e trace=writev,fsync,fdatasync \
+            -e inject=fsync,fdatasync:delay_enter=400000 -e inject=writev:delay_enter=200000 3>&- &
+        until grep -q 'TracerPid:.[1-9]' /proc/$pid/status; do sleep 0.05; done
+        kill $pid
+        while [ -e /proc/$pid/fd/0 ]; do printf ' late' >&3 2>/dev/null || true; done
+        wait"#;
+    case.sh(lines).expect_success();
+    case.await_end();
+    let stored = case.value("b", "new").expect("the key is committed");
+    assert!(stored.starts_with("first"), "{stored}");
+}
