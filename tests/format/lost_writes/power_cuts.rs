@@ -124,8 +124,8 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
         tally.mixtures.sort_unstable();
         println!("{tally:?}");
         assert!(tally.damaged > 100 && tally.recoverable > 40, "{tally:?}");
-        assert!(tally.missed * 100 <= tally.damaged * 11, "{tally:?}");
-        assert!(tally.recovered * 100 >= tally.recoverable * 80, "{tally:?}");
+        assert!(tally.missed * 100 <= tally.damaged * 10, "{tally:?}");
+        assert!(tally.recovered * 100 >= tally.recoverable * 85, "{tally:?}");
         assert!(tally.mixtures[tally.mixtures.len() / 2] <= 20, "{tally:?}");
     });
 }
