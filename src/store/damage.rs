@@ -171,12 +171,13 @@ pub fn warn(vfs: &Vfs, path: &Path, report: &Report) {
     };
     let (shown, base) = (path.maybe_quote(), vfs.snapshot());
     let can_repair = Plan::of(base, report).is_some_and(|plan| !plan.is_empty());
-    let next = match can_repair && base.newer().is_none() {
-        true => format!("To repair the file: boltfs repair {shown}"),
-        false => format!(
+    let next = if can_repair && base.newer().is_none() {
+        format!("To repair the file: boltfs repair {shown}")
+    } else {
+        format!(
             "To save the remaining data: boltfs salvage {shown} OUT, or mount it with -o salvage \
              and copy the data out with cp -a or tar"
-        ),
+        )
     };
     log::warn!(
         "{shown} is damaged: {}: {}{more}. {rest}. If this is a copy that was made while a program \

@@ -34,10 +34,7 @@ struct Side<'a> {
 
 impl<'a> Side<'a> {
     fn start(&mut self, pages: &Pages<'a>, top: Option<Page<'a>>) {
-        let is_new = |top: &Page<'a>| {
-            let is_inline = top.offset() != top.pgid() * pages.page_size as u64;
-            is_inline || self.opened.insert(top.pgid())
-        };
+        let is_new = |top: &Page<'a>| pages.is_inline(top) || self.opened.insert(top.pgid());
         self.items = Items::of(top.filter(is_new));
     }
 

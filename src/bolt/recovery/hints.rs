@@ -93,10 +93,9 @@ pub(super) fn replaced_buckets(
             }
         }
         // Only a page that was used before can be stale, and an inline bucket has no page.
-        let reused = bucket.new.filter(|top| {
-            let has_own_page = top.offset() == top.pgid() * state.page_size() as u64;
-            has_own_page && top.pgid() < previous.meta().hwm
-        });
+        let reused = bucket
+            .new
+            .filter(|top| !Pages::of(state).is_inline(top) && top.pgid() < previous.meta().hwm);
         let is_replaced = |top: &Page<'_>| {
             common == 0 && 0 < now && now < before && !is_nested_in(state, bucket.old, *top)
         };

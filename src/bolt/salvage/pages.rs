@@ -173,6 +173,11 @@ impl<'a> Pages<'a> {
         (is_right && self.lost_overflow(&page).is_none()).then_some(page)
     }
 
+    /// Returns true if `page` lies in the value of an inline bucket, and has no page of its own.
+    pub fn is_inline(&self, page: &Page<'_>) -> bool {
+        page.offset() != page.pgid() * self.page_size as u64
+    }
+
     /// Returns the pages and the IDs of the freelist at `pgid`, if there is one.
     pub fn freelist(&self, pgid: u64) -> Option<(Range<u64>, impl Iterator<Item = u64> + 'a)> {
         let (header, run) = self.run(pgid)?;

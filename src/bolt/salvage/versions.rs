@@ -127,7 +127,7 @@ impl<'a> Versions<'a> {
     }
 
     pub fn is_inline(&self, top: &Page<'a>) -> bool {
-        top.offset() != top.pgid() * self.catalog.pages.page_size as u64
+        self.catalog.pages.is_inline(top)
     }
 
     fn size(&self, top: &Page<'a>) -> u64 {
