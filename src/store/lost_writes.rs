@@ -90,6 +90,9 @@ pub fn name(rollback: &Rollback) -> String {
 
 /// Says why the state of `rollback` is trusted, as a predicate.
 pub fn evidence(rollback: &Rollback) -> &'static str {
+    if !rollback.examination.is_verified() {
+        return "has a readable tree, but shows signs of a lost write itself";
+    }
     match rollback.evidence {
         Evidence::Freelist => "passes all tests, and a freelist accounts for each of its pages",
         Evidence::Structure => "passes all tests, but no freelist confirms it",

@@ -122,6 +122,19 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
+// Proves D15.
+#[test]
+fn a_chosen_state_with_a_lost_freelist_is_not_said_to_pass_all_tests() {
+    let db = Database::new();
+    db.commit(users());
+    let (before, older) = (db.content("db"), db.state());
+    db.commit(vec![put("users", "100", "changed")]);
+    db.change_page(older.meta().freelist, |page| page.fill(0));
+    let repaired = db.boltfs(&format!("repair db --meta {}", older.slot()));
+    assert_said(&repaired, 1, "shows signs of a lost write itself");
+    before.assert_same(&db.content("db"), "after the rollback");
+}
+
 // Proves D22.
 #[test]
 fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
