@@ -7,6 +7,7 @@ mod json;
 mod members;
 mod several;
 mod start;
+mod upgrade;
 
 use std::path::PathBuf;
 

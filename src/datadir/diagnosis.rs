@@ -9,7 +9,7 @@ use crate::etcd::membership::members::{Membership, raft};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::rebuild::inspect::{Defect, inspect};
-use crate::etcd::startup::{Fault, Symptom, wal_faults};
+use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
@@ -71,7 +71,7 @@ impl DirectoryFiles {
     /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few
     /// pages find nothing.
     pub fn is_large_and_plausible(&self, wal: &Wal<'_>) -> bool {
-        let Ok((_, state)) = self.starting_database(wal) else {
+        let Ok((_, state)) = self.starting_database(self.starting_snapshot(wal), wal) else {
             return false;
         };
         let in_use = state.meta().bytes_in_use().unwrap_or(u64::MAX);
@@ -88,9 +88,17 @@ impl DirectoryFiles {
             && ends_like_wal(&state, applied, &wal)
     }
 
+    /// Returns the raft snapshot that etcd starts from.
+    fn starting_snapshot(&self, wal: &Wal<'_>) -> StartingSnapshot {
+        self.directory.starting_snapshot(self.peek().as_ref(), wal)
+    }
+
     /// Returns the database that etcd starts with.
-    fn starting_database(&self, wal: &Wal<'_>) -> Result<(DbFile, Snapshot), Fault> {
-        let snapshot = self.directory.starting_snapshot(wal);
+    fn starting_database(
+        &self,
+        snapshot: StartingSnapshot,
+        wal: &Wal<'_>,
+    ) -> Result<(DbFile, Snapshot), Fault> {
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
         let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
         let own = opened.as_ref().map_or(0, applied_of);
@@ -99,7 +107,7 @@ impl DirectoryFiles {
         let received = self
             .received
             .iter()
-            .find(|(index, ..)| can_open && *index == snapshot && own < snapshot);
+            .find(|(index, ..)| can_open && *index == snapshot.index && own < snapshot.index);
         match (received, &self.database, opened) {
             (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
             // A failed start leaves a new, empty database in place of a missing one.
@@ -114,12 +122,12 @@ impl DirectoryFiles {
 
     /// Predicts etcd's start. `wal` is the result of [`read_wal`](Self::read_wal).
     pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
-        let snapshot = self.directory.starting_snapshot(wal);
-        let database = self.starting_database(wal);
+        let snapshot = self.starting_snapshot(wal);
+        let database = self.starting_database(snapshot, wal);
         let applied = database.as_ref().map_or(0, |(_, state)| applied_of(state));
         let wal = &wal.continuing(applied);
         let mut diagnosis = Diagnosis {
-            faults: wal_faults(wal, (snapshot, self.directory.last_own_snapshot()), applied),
+            faults: wal_faults(wal, snapshot, self.directory.last_own_snapshot(), applied),
             discarded: self.directory.discarded_entries(wal, applied),
             ..Diagnosis::default()
         };
@@ -136,7 +144,7 @@ impl DirectoryFiles {
         diagnosis.has_damaged_data |= fault.is_some();
         diagnosis.faults.splice(..0, fault);
         let is_readable = diagnosis.database.is_some() || diagnosis.is_foreign;
-        if is_readable && applied < snapshot {
+        if is_readable && applied < snapshot.index {
             diagnosis.has_damaged_data = true;
             let behind = Fault::behind_snapshot(applied, snapshot, wal);
             diagnosis.faults.push(behind);

@@ -7,6 +7,8 @@ use crate::etcd::directory::DataDir;
 use crate::etcd::membership::members::raft;
 use crate::etcd::membership::peers::Peers;
 use crate::etcd::meta::{Alarm, AlarmKind, Cluster};
+use crate::etcd::release::Version;
+use crate::etcd::upgrade::{self, Blocker};
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::Request;
@@ -24,6 +26,10 @@ pub struct Outlook {
     pub is_removed: bool,
     /// The last record of the WAL is torn.
     pub has_torn_end: bool,
+    /// The oldest release of etcd that starts from the directory, if the files record it.
+    pub oldest_release: Option<Version>,
+    /// The obstacles to an upgrade.
+    pub blockers: Vec<Blocker>,
 }
 
 impl Outlook {
@@ -33,7 +39,11 @@ impl Outlook {
         let applied = cluster.consistent_index.unwrap_or(0);
         let members = raft::membership(&cluster, wal, wal.hard_state.commit.max(applied));
         let own = wal.metadata.member;
+        let version = Version::of_directory(Some(database), wal);
+        let start = directory.starting_snapshot(Some(database), wal);
         Outlook {
+            oldest_release: version,
+            blockers: upgrade::blockers(&cluster, wal, start.index, version),
             inaccessible: Inaccessible::find(directory),
             alarms: alarms_after_replay(cluster.alarms, wal, applied),
             peers: Peers::of(members.iter(), own),

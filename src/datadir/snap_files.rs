@@ -4,8 +4,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use crate::bolt::Snapshot;
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::v2keys;
+use crate::etcd::meta::applied_index;
+use crate::etcd::release::Version;
+use crate::etcd::startup::{SnapshotSource, StartingSnapshot};
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::snap::RaftSnapshot;
 
@@ -53,13 +57,36 @@ impl DataDir {
         })
     }
 
-    /// Returns the index of the raft snapshot that etcd starts from, or 0: the newest intact one
-    /// that `wal` records as committed.
-    pub fn starting_snapshot(&self, wal: &Wal<'_>) -> u64 {
-        let mut all = self.raft_snapshots();
-        let found = all
+    /// Returns the raft snapshot that etcd starts from. `database` is `None` if it is unreadable.
+    pub fn starting_snapshot(
+        &self,
+        database: Option<&Snapshot>,
+        wal: &Wal<'_>,
+    ) -> StartingSnapshot {
+        let (version, recorded) = (
+            Version::of_directory(database, wal),
+            wal.committed_snapshot(),
+        );
+        if version >= Some(Version::V3_7) {
+            return StartingSnapshot {
+                index: recorded,
+                source: SnapshotSource::WalRecord,
+            };
+        }
+        let mut files = self.raft_snapshots();
+        let file = files
             .find(|&(index, term)| wal.has_snapshot(index, term) && index <= wal.hard_state.commit);
-        found.map_or(0, |(index, _)| index)
+        let is_lost = database.and_then(applied_index).unwrap_or(0) == 0;
+        if version.is_none() && is_lost && file.is_none() {
+            return StartingSnapshot {
+                index: recorded,
+                source: SnapshotSource::Unknown,
+            };
+        }
+        StartingSnapshot {
+            index: file.map_or(0, |(index, _)| index),
+            source: SnapshotSource::SnapFile,
+        }
     }
 
     /// Returns the index of the newest intact raft snapshot that the member has taken itself, or 0.

@@ -25,6 +25,8 @@ pub const FINISHED: &[u8] = b"finishedCompactRev";
 pub const CONF_STATE: &[u8] = b"confState";
 /// In bucket `meta`: the storage schema version (since etcd 3.6).
 pub const STORAGE_VERSION: &[u8] = b"storageVersion";
+/// In bucket `cluster`: the version that all members support.
+pub const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 /// The compaction state of the MVCC store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -175,7 +177,7 @@ impl Cluster {
             term: number(TERM),
             compaction: Compaction::of(|name| get(META_BUCKET, name)),
             storage_version: text(META_BUCKET, STORAGE_VERSION),
-            cluster_version: text(CLUSTER_BUCKET, b"clusterVersion"),
+            cluster_version: text(CLUSTER_BUCKET, CLUSTER_VERSION),
             members: entries(MEMBERS_BUCKET).filter_map(member).collect(),
             removed: entries(REMOVED_BUCKET)
                 .filter_map(|(id, _)| hex_id(id))

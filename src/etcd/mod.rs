@@ -14,6 +14,7 @@
 //! | [`tree`] | the keys as the directory tree `.etcd/` |
 //! | [`check`] | consistency checks of etcd's data |
 //! | [`startup`] | the faults that keep etcd from starting |
+//! | [`release`], [`upgrade`] | the release that the files belong to; what a later one rejects |
 //! | [`rebuild`] | etcd's state from all pages and the WAL |
 //! | [`audit`] | whether an input contradicts a recovered state |
 //! | [`salvage`] | which records of a damaged database can be recovered |
@@ -44,9 +45,11 @@ pub mod meta;
 pub mod mvcc;
 pub mod program;
 pub mod rebuild;
+pub mod release;
 pub mod salvage;
 pub mod startup;
 pub mod tree;
+pub mod upgrade;
 pub mod wal;
 
 use buckets::{KEY_BUCKET, META_BUCKET, bucket};

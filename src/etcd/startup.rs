@@ -1,7 +1,7 @@
 //! Predicts etcd's start from the files of a data directory.
 //!
 //! One of etcd's messages can have several causes, so the diagnosis comes from the files. The
-//! message is quoted because users search for it. The texts are those of etcd 3.4 and 3.5.
+//! message is quoted because users search for it. The texts are those of etcd 3.4 to 3.8.
 
 use super::membership::members::Membership;
 use super::rebuild::inspect::Defect;
@@ -16,6 +16,39 @@ const BAD_PAGE: &[&str] = &[
     "Page expected to be",
     "fatal error: fault",
 ];
+
+/// The raft snapshot from which etcd replays the WAL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StartingSnapshot {
+    /// The raft index; 0 if there is no snapshot.
+    pub index: u64,
+    /// The place where etcd looks for it.
+    pub source: SnapshotSource,
+}
+
+/// The place where etcd looks for its raft snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotSource {
+    /// Up to 3.6: the newest intact `.snap` file that the WAL records as committed.
+    SnapFile,
+    /// Since 3.7: the last committed snapshot record of the WAL.
+    WalRecord,
+    /// The release is lost with the database, and the snapshot record has no `.snap` file.
+    Unknown,
+}
+
+impl StartingSnapshot {
+    /// Returns the behavior of etcd if its database ends before the snapshot.
+    fn without_database(self) -> Symptom {
+        match self.source {
+            SnapshotSource::SnapFile | SnapshotSource::WalRecord => Symptom::Exits(NO_SNAPSHOT_DB),
+            SnapshotSource::Unknown => Symptom::MayExit(&[
+                "failed to find database snapshot file",
+                "wal: file not found",
+            ]),
+        }
+    }
+}
 
 /// The behavior of etcd that a fault causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,13 +126,12 @@ impl Fault {
         }
     }
 
-    /// Describes a database that is missing or empty. `snapshot` is the index of the raft snapshot
-    /// that etcd starts from, or 0.
-    pub fn no_database(exists: bool, snapshot: u64, wal: &Wal<'_>) -> Fault {
-        let symptom = match snapshot {
+    /// Describes a database that is missing or empty.
+    pub fn no_database(exists: bool, snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
+        let symptom = match snapshot.index {
             0 if wal.range().is_some() && !wal.is_restored() => Symptom::Rebuilds,
             0 => Symptom::WrongKeys,
-            _ => Symptom::Exits(NO_SNAPSHOT_DB),
+            _ => snapshot.without_database(),
         };
         let state = if exists { "empty" } else { "missing" };
         Fault::new(
@@ -183,14 +215,16 @@ impl Fault {
 
     /// Describes a database whose `consistent_index` is below the raft snapshot that etcd starts
     /// from.
-    pub fn behind_snapshot(applied: u64, snapshot: u64, wal: &Wal<'_>) -> Fault {
+    pub fn behind_snapshot(applied: u64, snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
         let cause = format!(
-            "The database ends at raft index {applied}, but the newest snapshot is at {snapshot}."
+            "The database ends at raft index {applied}, but the newest snapshot is at {}.",
+            snapshot.index
         );
         // etcd does not see a snapshot record that lies behind damage.
-        match wal.damage.iter().all(|damage| damage.is_torn) {
-            true => Fault::new(Symptom::Exits(NO_SNAPSHOT_DB), cause),
-            false => Fault::new(Symptom::MayExit(NO_SNAPSHOT_DB), cause),
+        if wal.damage.iter().all(|damage| damage.is_torn) {
+            Fault::new(snapshot.without_database(), cause)
+        } else {
+            Fault::new(Symptom::MayExit(NO_SNAPSHOT_DB), cause)
         }
     }
 
@@ -210,9 +244,9 @@ impl Fault {
     }
 }
 
-/// Returns the faults of `wal`. etcd starts from the raft snapshot at the index `snapshot`, and the
-/// database has the `consistent_index` `applied`. The member took its last snapshot at `taken`.
-pub fn wal_faults(wal: &Wal<'_>, (snapshot, taken): (u64, u64), applied: u64) -> Vec<Fault> {
+/// Returns the faults of `wal`. The member's newest own `.snap` file is at the index `taken`, and
+/// the database has the `consistent_index` `applied`.
+pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u64) -> Vec<Fault> {
     let Some(first_file) = wal.files().next() else {
         let cause = "The WAL is missing. If etcd runs with --wal-dir, give boltfs the same option.";
         return vec![Fault::new(Symptom::NoWrites, cause)];
@@ -233,16 +267,20 @@ pub fn wal_faults(wal: &Wal<'_>, (snapshot, taken): (u64, u64), applied: u64) ->
         .strip_suffix(".wal")
         .and_then(|name| name.split_once('-'));
     let begins = name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok());
-    if let Some(begins) = begins.filter(|&begins| begins > snapshot) {
+    let source = match start.source {
+        SnapshotSource::SnapFile => ".snap file",
+        SnapshotSource::WalRecord | SnapshotSource::Unknown => "snapshot record",
+    };
+    if let Some(begins) = begins.filter(|&begins| begins > start.index) {
         let cause =
-            format!("The WAL begins at raft index {begins}, and no .snap file reaches that far.");
+            format!("The WAL begins at raft index {begins}, and no {source} reaches that far.");
         faults.push(Fault::new(Symptom::Exits(&["wal: file not found"]), cause));
     } else if let Some((first, _)) = wal
         .range()
-        .filter(|&(first, _)| first > snapshot.saturating_add(1))
+        .filter(|&(first, _)| first > start.index.saturating_add(1))
     {
         let cause =
-            format!("The WAL continues at raft index {first}, and no .snap file reaches that far.");
+            format!("The WAL continues at raft index {first}, and no {source} reaches that far.");
         faults.push(Fault::new(
             Symptom::MayExit(&["slice bounds out of range"]),
             cause,

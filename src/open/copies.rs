@@ -9,6 +9,7 @@ use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files};
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::rebuilt_file;
+use super::untested::warn_if_untested;
 use crate::bolt::salvage::Options as SalvageOptions;
 use crate::bolt::{DbFile, Meta};
 use crate::datadir::layer::{commit_to, state_of};
@@ -134,6 +135,7 @@ enum FromWal {
 fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Result<FromWal> {
     let failed = |e| copy::failed(copy.path(), &e);
     let base = state_of(copy).map_err(failed)?;
+    warn_if_untested(&base);
     let Some(directory) = data_dir((path, &base), (Access::Copy, WalMode::Replay), options)? else {
         return Ok(FromWal::Nothing);
     };

@@ -12,6 +12,7 @@ use os_display::Quotable;
 use super::data_dir::wal_files;
 use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
+use super::untested::warn_if_untested;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::{Plan, Source};
@@ -94,13 +95,17 @@ fn without_wal(directory: DataDir, exclusive: bool, options: &Options) -> Result
         let state = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
         Some((index, file, state))
     });
-    Ok(DirectoryFiles {
+    let files = DirectoryFiles {
         received: received.collect(),
         directory,
         database: file,
         map: map.unwrap_or_else(|| Map::from(Vec::new())),
         wal: None,
-    })
+    };
+    if let Some(database) = files.peek() {
+        warn_if_untested(&database);
+    }
+    Ok(files)
 }
 
 fn wal_of(files: &DirectoryFiles, options: &Options) -> Result<Option<WalFiles>> {

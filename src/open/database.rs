@@ -5,6 +5,7 @@ use std::path::Path;
 use super::damaged::Diagnosed;
 use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
+use super::untested::{refuse_untested, warn_if_untested};
 use crate::datadir::plan::Source;
 use crate::host::failure::Result;
 use crate::store::commit::lost_commit;
@@ -14,9 +15,21 @@ use crate::store::database;
 /// data directory.
 ///
 /// # Errors
-/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; or the
-/// data directory is damaged, and `access` would lose data.
+/// The database cannot be opened, locked or read; a WAL that is needed cannot be replayed; the
+/// data directory is damaged, and `access` would lose data; or `access` writes, and the database is
+/// from an untested release of etcd.
 pub fn open(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
+    let mut opened = open_state(path, access, wal, options)?;
+    warn_if_untested(&opened.snapshot);
+    if access.writes() && !options.force {
+        refuse_untested(path, &opened.snapshot)?;
+    } else if access == Access::EditCopy && !options.force {
+        opened.refusal = refuse_untested(path, &opened.snapshot).err();
+    }
+    Ok(opened)
+}
+
+fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let (mut locked, mut parsed, mut plan) = (None, None, None);
     if let Some(mut diagnosed) = Diagnosed::around(path, access, wal, options)? {
         if let Some(recovered) = diagnosed.decide(access, wal, options)? {

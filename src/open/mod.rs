@@ -17,6 +17,7 @@ mod opened;
 mod options;
 mod rebuilt_file;
 mod store;
+mod untested;
 
 #[cfg(mounts)]
 pub use copies::{in_use, salvaged};
@@ -34,3 +35,4 @@ pub use opened::{Opened, to_check, to_replace};
 pub use options::{Access, Depth, Options, WalMode};
 pub use rebuilt_file::directory_with_wal;
 pub use store::transaction;
+pub use untested::refuse_untested;

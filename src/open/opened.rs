@@ -24,6 +24,7 @@ use crate::view::plural;
 
 use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
 use super::options::{Access, Options, WalMode};
+use super::untested::warn_if_untested;
 
 /// An open, locked database.
 pub struct Opened {
@@ -43,6 +44,8 @@ pub struct Opened {
     pub plan: Option<Plan>,
     /// The state is that of the files, although the plan has another source.
     pub lacks_recovered_keys: bool,
+    /// The reason not to commit to a copy of this state. A dry run only warns of it.
+    pub refusal: Option<Failure>,
 }
 
 /// Opens the file alone for `boltfs check`, which reports damaged meta pages itself. Messages use
@@ -79,6 +82,7 @@ impl Opened {
             history: None,
             plan: None,
             lacks_recovered_keys: false,
+            refusal: None,
         }
     }
 
@@ -101,6 +105,7 @@ impl Opened {
         wal: WalMode,
         options: &Options,
     ) -> Result<Opened> {
+        warn_if_untested(&self.snapshot);
         self.with_wal(None, access, wal, options)
     }
 

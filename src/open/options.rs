@@ -71,6 +71,7 @@ pub struct Options {
     pub overwrite_lost_commit: bool,
     /// The depth of the diagnosis of a data directory.
     pub depth: Depth,
-    /// Lets a command write to a damaged data directory, or edit an inexact copy of its state.
+    /// Lets a command write to a damaged data directory, edit an inexact copy of its state, or
+    /// write the database of an untested release of etcd.
     pub force: bool,
 }

@@ -39,6 +39,13 @@ impl Opened {
         destination: Destination,
         point: &Path,
     ) -> Result<Store> {
+        match self.refusal {
+            Some(failure) if destination == Destination::DryRun => {
+                log::warn!("without --dry-run this is refused: {}", failure.what());
+            }
+            Some(failure) => return Err(failure),
+            None => {}
+        }
         view.keyring = Some(read_keys(&view.key_files)?);
         let is_edited =
             !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 use serde_json::{Value, json};
 
+use super::upgrade::UpgradeWarning;
 use crate::bolt::check::Severity;
 use crate::commands::etcd::check::{EtcdFinding, EtcdReport};
 use crate::datadir::access::Inaccessible;
@@ -44,15 +45,12 @@ impl Start {
             text,
         });
         report.findings.extend(findings);
-        if self.outlook.has_torn_end {
+        for text in self.warnings() {
             report.warnings += 1;
             report.findings.push(EtcdFinding {
                 severity: Severity::Warning,
                 place: None,
-                text: "the last WAL record is torn, and etcd drops it. An interrupted write was \
-                       never acknowledged; but if the disk has lost writes, acknowledged ones may \
-                       be missing"
-                    .to_owned(),
+                text,
             });
         }
         if let Some(failure) = self.failure() {
@@ -64,7 +62,10 @@ impl Start {
             );
         }
         let shown = self.path.maybe_quote();
-        let starts = on_records.unwrap_or(format!("etcd will start from {shown}."));
+        let mut starts = on_records.unwrap_or(format!("etcd will start from {shown}."));
+        if let Some(version) = self.outlook.oldest_release {
+            starts.push_str(&format!(" It needs release {version} or newer."));
+        }
         let conditions = self.quorum().into_iter().chain(self.alarms());
         Vec::from_iter([starts].into_iter().chain(conditions))
     }
@@ -84,10 +85,30 @@ impl Start {
         directory["alarms"] = alarms.collect();
         directory["voting_peers"] = voters.collect();
         directory["peers_needed"] = json!(peers.needed_for_quorum());
+        let oldest = self.outlook.oldest_release;
+        directory["oldest_release"] = json!(oldest.map(|version| version.to_string()));
+        directory["upgrade_blockers"] = self.upgrade().iter().map(UpgradeWarning::json).collect();
         if let Some([prediction, _]) = self.failure() {
             directory["is_sound"] = json!(false);
             directory["prediction"] = json!(prediction);
         }
+    }
+
+    fn upgrade(&self) -> Vec<UpgradeWarning<'_>> {
+        UpgradeWarning::all(&self.outlook, &self.path, &self.wal)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.outlook.has_torn_end {
+            warnings.push(
+                "the last WAL record is torn, and etcd drops it. An interrupted write was never \
+                 acknowledged; but if the disk has lost writes, acknowledged ones may be missing"
+                    .to_owned(),
+            );
+        }
+        warnings.extend(self.upgrade().iter().map(UpgradeWarning::text));
+        warnings
     }
 
     fn errors(&self) -> Vec<String> {

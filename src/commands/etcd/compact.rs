@@ -155,6 +155,9 @@ fn open_to_compact(
         Destination::DryRun => warn_of_edits(path),
         Destination::Database { .. } => refuse_if_journal_exists(path)?,
         Destination::Output { file, .. } => {
+            if !force {
+                open::refuse_untested(path, &opened.snapshot)?;
+            }
             refuse_if_journal_exists(file)?;
             warn_of_edits(path);
         }

@@ -93,8 +93,11 @@ pub(in crate::etcd) enum ConfChangeResult {
 pub struct Membership {
     members: BTreeMap<u64, Member>,
     removed: BTreeSet<u64>,
-    /// Learners that exist only if `--max-learners` allowed them.
+    /// Learners that exist only if `--max-learners` or the patch release allowed them.
     extra_learners: BTreeMap<u64, Member>,
+    /// Learners whose peer URLs were updated. Releases before 3.5.31 and 3.6.12 then list them as
+    /// voters, and accept another learner. Raft keeps them as learners in every release.
+    updated_learners: BTreeSet<u64>,
 }
 
 impl Membership {
@@ -188,17 +191,19 @@ impl Membership {
         let has_conflict = self
             .iter()
             .any(|other| other.id != id && other.peer_urls.iter().any(is_taken));
-        let has_learner = self.iter().any(|member| member.is_learner);
+        let learners = Vec::from_iter(self.iter().filter(|m| m.is_learner).map(|m| m.id));
         match (kind, self.members.get_mut(&id)) {
             (UPDATE, Some(member)) if !has_conflict => {
                 member.peer_urls = given.peer_urls;
-                member.is_learner = given.is_learner;
+                self.updated_learners
+                    .extend(member.is_learner.then_some(id));
             }
             (UPDATE, _) => return ConfChangeResult::Refused,
             (_, Some(member)) if is_promotion && member.is_learner => member.is_learner = false,
             (_, None) if !is_promotion && !has_conflict => {
-                if given.is_learner && has_learner {
-                    if minor.is_some_and(|minor| minor < 6) {
+                if given.is_learner && !learners.is_empty() {
+                    let is_counted = |id| !self.updated_learners.contains(id);
+                    if minor.is_some_and(|minor| minor < 6) && learners.iter().any(is_counted) {
                         return ConfChangeResult::Refused;
                     }
                     self.extra_learners.insert(id, given);

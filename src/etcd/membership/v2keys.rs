@@ -58,6 +58,18 @@ pub fn count(snapshot: Option<RaftSnapshot<'_>>, wal: &Wal<'_>) -> u64 {
     store.0.values().filter(|key| key.is_live(now)).count() as u64
 }
 
+/// Returns true if the v2 store in `snapshot` has anything of clients, even an empty directory.
+pub fn has_client_data(snapshot: RaftSnapshot<'_>) -> bool {
+    let Ok(store) = serde_json::from_slice::<Value>(snapshot.v2_store) else {
+        return false;
+    };
+    let is_filled = |node: &Value| node["Children"].as_object().is_some_and(|c| !c.is_empty());
+    let top = &store["Root"]["Children"];
+    // The directories of users and roles stay when they are empty.
+    let mut auth = top["2"]["Children"].as_object().into_iter().flatten();
+    is_filled(&top["1"]) || auth.any(|(_, directory)| is_filled(directory))
+}
+
 /// Returns the v2 request in an entry: the entry itself, or field 2 of an `InternalRaftRequest`.
 fn v2_request(entry: &[u8]) -> Option<&[u8]> {
     let is_v2 = |message: &&[u8]| METHODS.contains(&bytes(message, METHOD));

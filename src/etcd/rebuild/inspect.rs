@@ -4,13 +4,13 @@
 use std::collections::HashSet;
 
 use super::leaf::{Found, Trust};
+use super::recreated::is_recreated;
 use super::root::Root;
 use super::scan::Survey;
 use super::steps::Steps;
 use super::tree;
 use crate::bolt::Map;
 use crate::bolt::raw::RawFile;
-use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::verify::{Applied, Verifier};
 
@@ -82,23 +82,6 @@ pub(super) fn inspect_root<'a>(
     changed
         .or_else(|| verifier.first_unreflected(wal, &applied))
         .map(Defect::Write)
-}
-
-/// Returns true if etcd has created the database anew from the `wal` of a restored cluster, after
-/// the database and the raft snapshots were removed. The first record then comes from the WAL.
-pub(super) fn is_recreated<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'_>) -> bool {
-    if !wal.is_restored() || wal.snap_file.is_some() || root.compacted > 0 {
-        return false;
-    }
-    let mut first = None;
-    file.walk_bucket(&root.records, &mut |part| {
-        first = part
-            .leaf
-            .and_then(|leaf| Record::read(&leaf.leaf(0).ok()?).ok());
-        false
-    });
-    let steps = Steps::read(wal, u64::MAX);
-    first.is_some_and(|Record { kv, .. }| steps.values(kv.key).any(|value| value == kv.value))
 }
 
 /// The values that may have a zeroed overflow page.

@@ -21,6 +21,7 @@ mod join;
 mod joined_key;
 mod leaf;
 mod leases;
+mod recreated;
 pub mod report;
 mod root;
 pub mod salvage;

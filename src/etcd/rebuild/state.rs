@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use super::account::Account;
 use super::anchors::Anchors;
-use super::inspect::{inspect_root, is_recreated};
+use super::inspect::inspect_root;
 use super::join::{Inputs, join};
 use super::leaf::Trust;
 use super::leases::Leases;
+use super::recreated::is_recreated;
 use super::report::{Report, Unproved};
 use super::root::{Root, SmallBuckets};
 use super::scan::{PageRecords, Survey};

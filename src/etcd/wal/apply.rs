@@ -31,7 +31,7 @@ use super::touched_keys::TouchedKeys;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{CLUSTER_BUCKET, LEASE_BUCKET, META_BUCKET};
 use crate::etcd::membership::members::Membership;
-use crate::etcd::meta::{Cluster, SCHEDULED};
+use crate::etcd::meta::{CLUSTER_VERSION, Cluster, SCHEDULED};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
@@ -120,7 +120,7 @@ impl<'a> Applier<'a> {
             } => {
                 self.minor = minor_version(version);
                 let version = Some(version.to_vec());
-                self.buckets.set(CLUSTER_BUCKET, b"clusterVersion", version);
+                self.buckets.set(CLUSTER_BUCKET, CLUSTER_VERSION, version);
                 true
             }
             Request::V2 { path, value } => {

@@ -1,5 +1,7 @@
 //! Reads the segment files of a WAL as raft entries, and reads on after damage.
 
+mod snapshots;
+
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -74,12 +76,12 @@ struct Unread {
 #[derive(Debug, Clone, Copy)]
 struct SnapshotRecord {
     index: u64,
-    term: u64,
+    location: Location,
     /// The highest committed index below `index` that the WAL has recorded before.
     commit_before: u64,
 }
 
-/// The location of an entry: the segment number, and the offset in units of [`UNIT`] bytes.
+/// The location of a record: the segment number, and the offset in units of [`UNIT`] bytes.
 #[derive(Debug, Clone, Copy)]
 struct Location {
     segment: u32,
@@ -226,6 +228,11 @@ impl<'a> Wal<'a> {
         number: usize,
         at: usize,
     ) -> Result<(), WireError> {
+        let location = |term| Location {
+            term,
+            segment: u32::try_from(number).unwrap_or(u32::MAX),
+            unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
+        };
         match record.kind {
             RecordType::Metadata => self.metadata = Metadata::read(record.data)?,
             RecordType::HardState => {
@@ -240,18 +247,13 @@ impl<'a> Wal<'a> {
                 let commit_before = commits.into_iter().find(|&commit| commit < index);
                 self.snapshots.push(SnapshotRecord {
                     index,
-                    term,
+                    location: location(term),
                     commit_before: commit_before.unwrap_or(index),
                 });
             }
             RecordType::Entry => {
                 let entry = RaftEntry::read(record.data)?;
-                let location = Location {
-                    term: entry.term,
-                    segment: u32::try_from(number).unwrap_or(u32::MAX),
-                    unit: u32::try_from(at / UNIT).unwrap_or(u32::MAX),
-                };
-                self.add_entry(&entry, location);
+                self.add_entry(&entry, location(entry.term));
             }
             RecordType::Checksum => {}
         }
@@ -401,52 +403,19 @@ impl<'a> Wal<'a> {
     }
 
     fn entry_at(&self, location: &Location) -> Option<RaftEntry<'a>> {
+        RaftEntry::read(self.data_at(location)?).ok()
+    }
+
+    fn data_at(&self, location: &Location) -> Option<&'a [u8]> {
         let file = self.segments.get(location.segment as usize)?.bytes;
         let record = frame::read(file, location.unit as usize * UNIT)?.ok()?;
-        RaftEntry::read(record.data).ok()
-    }
-
-    /// Returns true if the WAL has a snapshot record with this index and term.
-    pub fn has_snapshot(&self, index: u64, term: u64) -> bool {
-        let mut records = self.snapshots.iter();
-        records.any(|record| (record.index, record.term) == (index, term))
-    }
-
-    /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new
-    /// cluster elects its first leader, and takes snapshots, in later terms.
-    pub fn is_restored(&self) -> bool {
-        self.snapshots.iter().any(|record| record.term == 1)
+        Some(record.data)
     }
 
     /// Returns true if the first entry was provably applied to an empty database.
     pub fn begins_with_cluster(&self) -> bool {
         let first = self.runs.first().map(|run| run.first);
         first == Some(1) && !self.is_restored() && !self.has_unknown_start
-    }
-
-    /// Returns the term of the entry with this index, from a snapshot record or from the entry.
-    pub fn term(&self, index: u64) -> Option<u64> {
-        let recorded = self.snapshots.iter().rfind(|record| record.index == index);
-        let term = recorded.map(|record| record.term);
-        term.or_else(|| self.entry(index).map(|entry| entry.term))
-    }
-
-    /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
-    /// the later ones. The committed index then covers entries that were never committed.
-    pub fn superseded_after(&self, applied: u64) -> Option<u64> {
-        let first = self.range().map_or(0, |(first, _)| first);
-        // An entry that is missing between two runs was damaged, not superseded.
-        let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
-        let mut records = self
-            .snapshots
-            .iter()
-            .filter(|record| !is_lost(record.index));
-        let received = records.find(|record| {
-            let term = self.entry(record.index).map(|entry| entry.term);
-            let is_relevant = record.index > applied && record.index >= first;
-            is_relevant && record.index <= self.hard_state.commit && term != Some(record.term)
-        });
-        received.map(|record| record.commit_before)
     }
 
     /// Iterates over the entries of the selected run after `index`, in order.

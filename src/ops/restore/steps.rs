@@ -130,6 +130,7 @@ impl Restore {
         };
         let cluster = self.members.new_cluster(path, &restored, source.own)?;
         if !self.force {
+            open::refuse_untested(path, state)?;
             let ids = old.members.iter().map(|member| &member.id);
             refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
         }
@@ -199,6 +200,7 @@ impl Restore {
             // The old `member` is kept.
             overwrite_lost_commit: true,
             depth: Depth::Skip,
+            force: self.force,
             ..open::Options::default()
         };
         let access = if is_own {

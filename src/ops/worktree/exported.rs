@@ -73,6 +73,8 @@ impl Worktree {
         let origin = read_origin(&metadata_dir, directory)?;
         let source = Source {
             database: metadata_dir.path().join(BASE),
+            // Refusals concern the database, not this copy of it.
+            force: true,
             ..origin.source(wait)
         };
         let destination = match to_commit {

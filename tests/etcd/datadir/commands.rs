@@ -2,6 +2,7 @@
 //! has, or says how many it leaves out. A new command fails this test until it has a row.
 
 mod damaged;
+mod untested;
 
 use std::collections::BTreeSet;
 

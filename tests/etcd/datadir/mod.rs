@@ -6,6 +6,7 @@ mod full;
 mod generations;
 mod layout;
 mod refusals;
+mod releases;
 mod restarted;
 
 use std::fs;

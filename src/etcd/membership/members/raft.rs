@@ -2,10 +2,13 @@
 //!
 //! etcd 3.4 and 3.5 build the membership from the newest `.snap` file and the ConfChange entries
 //! after it. They write bucket `members` but never read it, and the bucket can be wrong: a restore
-//! by etcd 3.4 leaves the former members in it. Since 3.6 the bucket is authoritative.
+//! by etcd 3.4 leaves the former members in it. etcd 3.6 lists the members of the bucket, but raft
+//! still starts from the ConfState of its snapshot. Since 3.7 the bucket is authoritative.
 
-use super::Membership;
-use crate::etcd::meta::Cluster;
+use std::collections::BTreeSet;
+
+use super::{Membership, added_member};
+use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
@@ -30,11 +33,45 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
 /// must not be below the database's `consistent_index`.
 pub fn membership(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
     let minor = minor_version_of(database);
-    let mut members = Membership::of_database(database);
-    let applied = database.consistent_index.unwrap_or(0);
-    apply_changes(&mut members, wal, (applied, index), minor);
+    let mut members = in_bucket(database, wal, index);
     correct(&mut members, wal, index, minor);
     members
+}
+
+/// Returns the members that bucket `members` has after the entry `index`, and raft does not.
+pub fn former_members(database: &Cluster, wal: &Wal<'_>, index: u64) -> Vec<Member> {
+    let current = membership(database, wal, index);
+    // The database of etcd 3.4 can hold changes from after its `consistent_index`.
+    let later: BTreeSet<u64> = added_after(wal, index).collect();
+    let mut stored = in_bucket(database, wal, index).members;
+    stored.retain(|id, _| !current.members.contains_key(id) && !later.contains(id));
+    stored.into_values().collect()
+}
+
+/// Returns the content of bucket `members` after the entry `index`.
+fn in_bucket(database: &Cluster, wal: &Wal<'_>, index: u64) -> Membership {
+    let mut members = Membership::of_database(database);
+    let range = (database.consistent_index.unwrap_or(0), index);
+    apply_changes(&mut members, wal, range, minor_version_of(database));
+    members
+}
+
+/// Iterates over the IDs of the members that the entries after `index` add.
+fn added_after(wal: &Wal<'_>, index: u64) -> impl Iterator<Item = u64> {
+    wal.after(index).filter_map(|entry| match entry.content {
+        EntryData::ConfChange(data) => added_member(data),
+        EntryData::Request(_) => None,
+    })
+}
+
+/// Returns the IDs that raft can have after the entry `index`: those of the last snapshot record,
+/// and those that were added since. Returns `None` if entries in between are missing.
+fn possible_ids(wal: &Wal<'_>, index: u64) -> Option<BTreeSet<u64>> {
+    let (first, last) = wal.range()?;
+    let bootstrap = || wal.begins_with_cluster().then(|| (0, Vec::new()));
+    let (start, ids) = wal.members_at_snapshot(index).or_else(bootstrap)?;
+    let is_continuous = first <= start.saturating_add(1) && index <= last;
+    is_continuous.then(|| ids.into_iter().chain(added_after(wal, start)).collect())
 }
 
 /// Replaces `members`, as a database has them after the entry `index`, by raft's membership. Names
@@ -51,13 +88,22 @@ pub(in crate::etcd) fn correct(
         known.copy_attributes(members);
         *members = known;
     }
+    // etcd 3.6 copies the bucket into its `.snap` files, so their v2 store can be wrong, too.
+    if minor.is_none_or(|minor| minor < 7)
+        && members.members.len() > 1
+        && let Some(ids) = possible_ids(wal, index)
+        && members.iter().any(|member| ids.contains(&member.id))
+    {
+        members.members.retain(|id, _| ids.contains(id));
+    }
     if members.iter().any(|member| member.name.is_empty()) {
         add_published_names(members, wal);
     }
 }
 
 /// Names the members that have started but have no name in the database. Some releases of etcd 3.5
-/// store the attributes of a member that joins in the v2 store only.
+/// store the attributes of a member that joins in the v2 store only, and a killed etcd may have
+/// them only in the WAL.
 fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let mut published = members.clone();
@@ -65,10 +111,12 @@ fn add_published_names(members: &mut Membership, wal: &Wal<'_>) {
         published.copy_attributes(&stored);
     }
     for entry in wal.after(snapshot.map_or(0, |snapshot| snapshot.index)) {
-        if let EntryData::Request(data) = entry.content
-            && let Ok(Request::V2 { path, value }) = Request::read(data)
-        {
-            published.publish_v2(path, value);
+        if let EntryData::Request(data) = entry.content {
+            match Request::read(data) {
+                Ok(Request::V2 { path, value }) => published.publish_v2(path, value),
+                Ok(Request::Member(attributes)) => published.publish(attributes),
+                _ => {}
+            }
         }
     }
     published.copy_attributes(members);

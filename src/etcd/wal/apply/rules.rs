@@ -100,7 +100,7 @@ pub enum Cause {
     Permission,
     /// See [`Assumptions::drops_reads`].
     RefusedRead,
-    /// Since 3.6, `--max-learners` decides.
+    /// Since 3.6, `--max-learners` decides; after an update of the first learner, the release.
     SecondLearner,
 }
 
@@ -133,7 +133,7 @@ impl fmt::Display for Ambiguity {
                  members and a restarted member apply its writes all the same"
             }
             Cause::SecondLearner => {
-                "adds a second learner, which etcd refuses unless --max-learners allows it"
+                "adds a second learner, which etcd usually refuses unless --max-learners allows it"
             }
         })
     }

@@ -43,6 +43,11 @@ impl<'a> Request<'a> {
         }
         Ok(Request::Nothing)
     }
+
+    /// Returns true if the data of a raft entry is a request to the v2 store, with any method.
+    pub fn is_v2(data: &[u8]) -> bool {
+        v2store(data).is_some() || v2store(Message(data).bytes(2)).is_some()
+    }
 }
 
 /// Parses a v2 `etcdserverpb.Request` {2 method, 3 path, 4 value}. etcd 3.4 and 3.5 write it

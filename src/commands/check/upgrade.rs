@@ -1,0 +1,134 @@
+//! The warnings of `boltfs check` about an upgrade of etcd, each with its cure.
+
+use std::path::Path;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use crate::datadir::outlook::Outlook;
+use crate::etcd::meta::Member;
+use crate::etcd::upgrade::Blocker;
+use crate::keyspace::wal::WalOptions;
+use crate::view::plural::count;
+use crate::view::visible::line;
+
+/// The number of former members that a warning names.
+const SHOWN_MEMBERS: usize = 3;
+/// A raft snapshot ends the replay of all earlier requests.
+const TAKE_SNAPSHOT: &str = "restart each member once with --snapshot-count=1";
+
+/// The warning about one obstacle to an upgrade.
+pub struct UpgradeWarning<'a> {
+    blocker: &'a Blocker,
+    /// The command that cures it, unless that would end a cluster of several members.
+    command: Option<String>,
+}
+
+impl<'a> UpgradeWarning<'a> {
+    /// Returns the warnings for `outlook`. `path` and `wal` are the arguments of `check`.
+    pub fn all(outlook: &'a Outlook, path: &Path, wal: &WalOptions) -> Vec<UpgradeWarning<'a>> {
+        let has_keys = |one: &Blocker| matches!(one, Blocker::V2Content { keys: 1.. });
+        let mut restore = format!(
+            "boltfs etcd restore {0} {0} {1}--keep-revisions",
+            path.maybe_quote(),
+            wal.typed()
+        );
+        if outlook.blockers.iter().any(has_keys) {
+            restore.push_str(" --force");
+        }
+        let warning = |blocker| {
+            let keeps_cluster = match blocker {
+                &Blocker::Learners(_) => outlook.peers.needed_for_quorum() == 0,
+                _ => outlook.peers.others.is_empty(),
+            };
+            UpgradeWarning {
+                blocker,
+                command: keeps_cluster.then(|| restore.clone()),
+            }
+        };
+        outlook.blockers.iter().map(warning).collect()
+    }
+
+    /// Returns the warning as one line, which ends in the cure.
+    pub fn text(&self) -> String {
+        format!("{}. {}", self.problem(), self.cure())
+    }
+
+    /// Returns the warning for `--json`.
+    pub fn json(&self) -> Value {
+        let kind = match self.blocker {
+            Blocker::V2Content { .. } => "v2_store",
+            Blocker::V2ClientRequests(_) | Blocker::V2MemberRequests(_) => "v2_requests",
+            Blocker::Learners(_) => "learners",
+            Blocker::FormerMembers(_) => "former_members",
+        };
+        json!({
+            "kind": kind,
+            "release": self.blocker.release().to_string(),
+            "message": self.problem(),
+            "cure": self.cure(),
+            "command": self.command,
+        })
+    }
+
+    fn problem(&self) -> String {
+        let effect = match self.blocker {
+            Blocker::V2Content { keys: 0 } => {
+                "will not start: the v2 store has directories, users or deleted keys".to_owned()
+            }
+            Blocker::V2Content { keys } => {
+                format!("will not start: the v2 store has {}", count(*keys, "key"))
+            }
+            Blocker::V2ClientRequests(number) | Blocker::V2MemberRequests(number) => {
+                format!("will panic: the WAL has {}", count(*number, "v2 request"))
+            }
+            Blocker::Learners(number) => {
+                format!("needs --max-learners={number}: the cluster has {number} learners")
+            }
+            Blocker::FormerMembers(members) => format!(
+                "can lose quorum: bucket `members` has {} ({})",
+                count(members.len() as u64, "former member"),
+                listed(members)
+            ),
+        };
+        format!("etcd {} {effect}", self.blocker.release())
+    }
+
+    fn cure(&self) -> String {
+        let how = match (&self.command, self.blocker) {
+            (Some(command), Blocker::V2Content { keys: 1.. }) => {
+                return format!("To drop the v2 keys: {command}");
+            }
+            (Some(command), Blocker::Learners(_)) => {
+                return format!("To drop the learners instead: {command}");
+            }
+            (Some(command), _) => return format!("Before the upgrade: {command}"),
+            (None, Blocker::Learners(_)) => {
+                return "To do without that flag, remove learners: etcdctl member remove ID".into();
+            }
+            (None, Blocker::V2Content { .. }) => format!(
+                "delete its content (ETCDCTL_API=2 etcdctl rm --recursive PATH), and \
+                 {TAKE_SNAPSHOT}"
+            ),
+            (None, Blocker::V2ClientRequests(_)) => {
+                format!("stop the v2 clients, and {TAKE_SNAPSHOT}")
+            }
+            (None, Blocker::V2MemberRequests(_)) => TAKE_SNAPSHOT.to_owned(),
+            (None, Blocker::FormerMembers(_)) => "restart each member with 3.5.26 or a later 3.5; \
+                on 3.6, run etcdctl member remove ID"
+                .to_owned(),
+        };
+        format!("Before the upgrade, {how}")
+    }
+}
+
+/// Lists the IDs and names of the first members.
+fn listed(members: &[Member]) -> String {
+    let shown = members.iter().take(SHOWN_MEMBERS);
+    let shown = shown.map(|member| format!("{:x} {}", member.id, line(&member.name)));
+    let mut shown = Vec::from_iter(shown.map(|text| text.trim_end().to_owned()));
+    if members.len() > SHOWN_MEMBERS {
+        shown.push("…".to_owned());
+    }
+    shown.join(", ")
+}

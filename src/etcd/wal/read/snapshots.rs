@@ -1,0 +1,76 @@
+//! The snapshot records of a WAL: `walpb.Snapshot {1 index, 2 term, 3 conf_state}`.
+
+use super::{SnapshotRecord, Wal};
+use crate::codec::protobuf::Fields;
+use crate::etcd::wal::snap::field;
+
+impl SnapshotRecord {
+    fn term(&self) -> u64 {
+        self.location.term
+    }
+}
+
+impl Wal<'_> {
+    /// Returns true if the WAL has a snapshot record with this index and term.
+    pub fn has_snapshot(&self, index: u64, term: u64) -> bool {
+        let mut records = self.snapshots.iter();
+        records.any(|record| (record.index, record.term()) == (index, term))
+    }
+
+    /// Returns the index of the last snapshot record that is not beyond the committed index, or 0.
+    pub fn committed_snapshot(&self) -> u64 {
+        let last = self.snapshot_up_to(self.hard_state.commit);
+        last.map_or(0, |record| record.index)
+    }
+
+    fn snapshot_up_to(&self, index: u64) -> Option<&SnapshotRecord> {
+        self.snapshots.iter().rfind(|record| record.index <= index)
+    }
+
+    /// Returns the index of the last snapshot record up to `index`, and the IDs of the voters and
+    /// learners in it. Returns `None` if the record has none, as with etcd 3.4.
+    pub fn members_at_snapshot(&self, index: u64) -> Option<(u64, Vec<u64>)> {
+        let record = self.snapshot_up_to(index)?;
+        let conf_state = field(self.data_at(&record.location)?, 3)?.bytes().ok()?;
+        let mut ids = Vec::new();
+        // `raftpb.ConfState {1 voters, 2 learners, 3 outgoing voters, 4 next learners}`
+        for field in Fields::new(conf_state) {
+            let field = field.ok()?;
+            if field.number <= 4 {
+                ids.push(field.number().ok()?);
+            }
+        }
+        (!ids.is_empty()).then_some((record.index, ids))
+    }
+
+    /// Returns true if the WAL was written by a restore, which records a snapshot in term 1. A new
+    /// cluster elects its first leader, and takes snapshots, in later terms.
+    pub fn is_restored(&self) -> bool {
+        self.snapshots.iter().any(|record| record.term() == 1)
+    }
+
+    /// Returns the term of the entry with this index, from a snapshot record or from the entry.
+    pub fn term(&self, index: u64) -> Option<u64> {
+        let recorded = self.snapshots.iter().rfind(|record| record.index == index);
+        let term = recorded.map(SnapshotRecord::term);
+        term.or_else(|| self.entry(index).map(|entry| entry.term))
+    }
+
+    /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
+    /// the later ones. The committed index then covers entries that were never committed.
+    pub fn superseded_after(&self, applied: u64) -> Option<u64> {
+        let first = self.range().map_or(0, |(first, _)| first);
+        // An entry that is missing between two runs was damaged, not superseded.
+        let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
+        let mut records = self
+            .snapshots
+            .iter()
+            .filter(|record| !is_lost(record.index));
+        let received = records.find(|record| {
+            let term = self.entry(record.index).map(|entry| entry.term);
+            let is_relevant = record.index > applied && record.index >= first;
+            is_relevant && record.index <= self.hard_state.commit && term != Some(record.term())
+        });
+        received.map(|record| record.commit_before)
+    }
+}

@@ -1,0 +1,237 @@
+//! The data directories of etcd 3.6 to 3.8, compared with the keys that those releases served.
+//!
+//! The installed etcd is older. It ignores the versions in a database, so it can still judge the
+//! keys of a new `member`.
+
+mod upgrades;
+
+use std::fs;
+
+use boltfs::etcd::meta::Cluster;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::wal::read::{Segment, Wal};
+use serde_json::Value;
+
+use super::{Dead, advised, assert_says, keys, put};
+use crate::common::case::Case;
+use crate::common::process::free_port;
+use crate::store::{Keys, Seen, open, served, shown};
+use crate::wal::replayed::RARELY;
+
+const RELEASES: [&str; 3] = ["3.6", "3.7", "3.8"];
+const BEHIND: &str = "failed to find database snapshot file";
+
+/// Unpacks the fixture `name`.
+fn unpack(name: &str) -> Dead {
+    println!("{name}");
+    let flags = ["--heartbeat-interval=10", "--election-timeout=100"];
+    let dead = Dead {
+        case: Case::with(|_| {}),
+        peer: format!("http://127.0.0.1:{}", free_port()),
+        flags: flags.map(str::to_owned).to_vec(),
+    };
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases");
+    dead.sh(&format!(
+        "tar --no-same-owner -xSf '{fixtures}/{name}.tar.xz'"
+    ));
+    dead
+}
+
+/// Makes `d` a copy of the directory `name`, and runs `lines`.
+fn copy(dead: &Dead, name: &str, lines: &str) {
+    dead.sh(&format!(
+        "rm -rf d; cp -a --sparse=always {name} d; {lines}"
+    ));
+}
+
+fn json(dead: &Dead, arguments: &str) -> Value {
+    let text = dead.sh(&format!("boltfs {arguments} --json 2>/dev/null"));
+    serde_json::from_str(&text).expect("JSON")
+}
+
+/// Returns the state that the release served from `name`, and its keys.
+fn expected(dead: &Dead, name: &str) -> (Value, Keys) {
+    let file = fs::read(dead.case.join(&format!("{name}.expected.json"))).unwrap();
+    let state: Value = serde_json::from_slice(&file).unwrap();
+    let keys = state["keys"].as_array().unwrap().iter().map(|kv| {
+        let bytes = |name: &str| kv[name].as_str().unwrap().as_bytes().to_vec();
+        let number = |name: &str| kv[name].as_i64().unwrap();
+        let seen = Seen {
+            value: bytes("value"),
+            create_revision: number("create_revision"),
+            mod_revision: number("mod_revision"),
+            version: number("version"),
+            lease: number("lease"),
+        };
+        (bytes("key"), seen)
+    });
+    let keys = keys.collect();
+    (state, keys)
+}
+
+/// Returns the keys that boltfs reads from `path`.
+fn read(dead: &Dead, path: &str) -> Keys {
+    dead.sh(&format!("rm -f read.db; boltfs snapshot {path} read.db"));
+    let state = open(&dead.case.join("read.db"));
+    shown(&state, &Index::latest(&state).unwrap())
+}
+
+/// Checks that the new `member` of `d` has `keys`, and all that `release` needs for its start.
+/// Since 3.7 that is a committed snapshot record with the members, at the database's index.
+#[track_caller]
+fn assert_new_member(dead: &Dead, release: &str, keys: &Keys) {
+    let name = "0000000000000000-0000000000000000.wal";
+    let bytes = dead
+        .case
+        .sh(&format!("head -c 64K d/member/wal/{name} >start.wal"));
+    bytes.expect_success();
+    let bytes = &fs::read(dead.case.join("start.wal")).unwrap();
+    let wal = Wal::read(vec![Segment { name, bytes }]);
+    let cluster = Cluster::read(&open(&dead.case.join("d/member/snap/db")));
+    let ids = Vec::from_iter(cluster.members.iter().map(|member| member.id));
+    assert_eq!(ids, [wal.metadata.member]);
+    let recorded = wal.members_at_snapshot(wal.hard_state.commit);
+    assert_eq!(recorded, Some((cluster.consistent_index.unwrap(), ids)));
+    assert_eq!(cluster.term, Some(1));
+    assert_eq!(cluster.cluster_version, Some(format!("{release}.0")));
+    assert_eq!(json(dead, "check d")["warnings"], 0);
+    assert_eq!(&served(&dead.start("d"), None).0, keys);
+}
+
+// Proves K69, K70.
+#[test]
+fn readers_show_what_each_release_served() {
+    for release in RELEASES {
+        let dead = unpack(release);
+        for name in ["single", "restored", "purged", "auth", "learner-updated"] {
+            println!("{name}");
+            let (state, keys) = expected(&dead, name);
+            assert_eq!(read(&dead, name), keys);
+            let listed = dead.sh(&format!("boltfs etcd get {name} -o keys"));
+            assert!(
+                listed.lines().map(str::as_bytes).eq(keys.keys()),
+                "{listed}"
+            );
+            let status = json(&dead, &format!("etcd status {name}"));
+            assert_eq!(status["revision"], state["revision"]);
+            assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
+            let members = |list: &Value, learner: &str| {
+                let all = list["members"].as_array().unwrap().iter();
+                let all = all.map(|one| format!("{} {} {}", one["id"], one["name"], one[learner]));
+                std::collections::BTreeSet::from_iter(all)
+            };
+            assert_eq!(members(&status, "isLearner"), members(&state, "learner"));
+            let check = json(&dead, &format!("check {name}"));
+            assert_eq!(check["warnings"], 0, "{check}");
+            assert_eq!(check["data_directory"]["oldest_release"], release);
+        }
+        let said = dead.sh("boltfs check single");
+        assert_says(&said, &format!("It needs release {release} or newer"));
+    }
+}
+
+// Proves K69.
+#[test]
+fn edits_and_restores_make_a_member_for_each_release() {
+    for release in RELEASES {
+        let dead = unpack(release);
+        let (_, mut keys) = expected(&dead, "single");
+        dead.sh("boltfs etcd restore single.snapshot.db d --log single");
+        assert_new_member(&dead, release, &keys);
+
+        let (removed, _) = keys.pop_first().unwrap();
+        let removed = String::from_utf8(removed).unwrap();
+        copy(&dead, "single", &format!("boltfs rm d .etcd{removed}"));
+        assert_new_member(&dead, release, &keys);
+    }
+}
+
+// Proves K69, K70.
+#[test]
+fn a_lost_or_outdated_database_is_repaired_exactly() {
+    for release in RELEASES {
+        let dead = unpack(release);
+        let (_, keys) = expected(&dead, "single");
+        let snap_files = if release == "3.6" { "" } else { "*.snap" };
+        for damage in ["cp single.early-db d/member/snap/db", "rm d/member/snap/db"] {
+            let lines = format!("{damage}; find d -name '{snap_files}' -delete");
+            copy(&dead, "single", &lines);
+            assert_says(&dead.refused("boltfs check d"), BEHIND);
+            dead.sh("boltfs repair d");
+            assert_new_member(&dead, release, &keys);
+        }
+    }
+}
+
+// Proves K70.
+#[test]
+fn only_releases_before_3_7_need_snap_files() {
+    for release in RELEASES {
+        let dead = unpack(release);
+        let without_snap_files = |name| copy(&dead, name, "find d -name '*.snap' -delete");
+        without_snap_files("restored");
+        dead.sh("boltfs check d");
+        without_snap_files("purged");
+        if release == "3.6" {
+            assert_says(&dead.refused("boltfs check d"), "wal: file not found");
+        } else {
+            dead.sh("boltfs check d");
+            assert_says(&dead.sh("boltfs repair d"), "nothing to repair");
+        }
+        // Nothing is left that names the release.
+        dead.sh("rm d/member/snap/db");
+        let said = dead.refused("boltfs check d");
+        assert_says(&said, BEHIND);
+        assert!(!said.contains(".snap file"), "{said}");
+    }
+}
+
+// Proves K69.
+#[test]
+fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
+    for release in RELEASES {
+        let dead = unpack(release);
+        for member in ["m0", "m1", "m2"] {
+            let check = json(&dead, &format!("check three/{member}"));
+            assert_eq!(check["warnings"], 0, "{check}");
+        }
+        let said = dead.sh("boltfs check three/m0 three/m1 three/m2");
+        let arguments = advised(&said, "boltfs repair ");
+        dead.sh(&format!("boltfs repair {arguments} --output d"));
+        let (found, (_, served)) = (read(&dead, "d"), expected(&dead, "three"));
+        for key in dead.sh("cat three.acknowledged.txt").lines() {
+            assert_eq!(found[key.as_bytes()], served[key.as_bytes()]);
+        }
+        assert_new_member(&dead, release, &found);
+    }
+}
+
+// Proves K70.
+#[test]
+fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
+    let dead = Dead::after(&[], |etcd| put(etcd, "/old", 3));
+    dead.sh("boltfs etcd restore d d --keep-revisions");
+    let etcd = dead.start("d");
+    put(&etcd, "/old", 2);
+    etcd.stop();
+    dead.sh("rm d/member/snap/*.snap; boltfs check d");
+    assert_eq!(keys(&dead.start("d")), ["/old/1", "/old/2", "/old/3"]);
+}
+
+// Proves K69.
+#[test]
+fn an_updated_learner_does_not_count_for_quorum() {
+    let dead = Dead::after(&[], |etcd| put(etcd, "/old", 1));
+    let etcd = dead.start_with("d", RARELY);
+    let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
+    let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
+    let id = advised(&added, "Member ")
+        .split_whitespace()
+        .next()
+        .unwrap();
+    etcd.ask(&["member", "update", id, &url()]);
+    put(&etcd, "/new", 2);
+    etcd.kill();
+    let listed = dead.sh("boltfs check d >/dev/null 2>&1; boltfs etcd get d -o keys");
+    assert!(listed.lines().eq(keys(&dead.start("d"))), "{listed}");
+}
