@@ -108,7 +108,7 @@ pub struct Cli {
     #[command(flatten)]
     pub view: ViewArgs,
 
-    /// Refuse to commit if any edit has a warning
+    /// Commit nothing if an edit is damage, such as broken JSON or a lost sequence
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub strict: bool,
 
@@ -124,7 +124,7 @@ pub struct Cli {
     #[arg(long, conflicts_with_all = ["read_only", "create", "recover", "discard"])]
     pub dry_run: bool,
 
-    /// Edit a damaged etcd data directory as it is, without boltfs repair
+    /// Commit as boltfs umount --force does, and edit a damaged etcd data directory as it is
     #[arg(long, conflicts_with = "read_only", hide_short_help = true)]
     pub force: bool,
 
@@ -171,8 +171,8 @@ pub struct Cli {
     /// Mount options, comma-separated
     ///
     /// ro, rw, allow_other, allow_root, etcd, k8s=FORM, encryption-config=FILE, wal-dir=DIR,
-    /// names=hex, names=text, strict, uid=USER, gid=GROUP, umask=OCTAL, raw, salvage, meta=N,
-    /// backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
+    /// names=hex, names=text, strict, force, uid=USER, gid=GROUP, umask=OCTAL, raw, salvage,
+    /// meta=N, backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
     #[arg(short = 'o', value_name = "OPTIONS", action = ArgAction::Append, hide_short_help = true)]
     pub options: Vec<OsString>,
 

@@ -4,6 +4,7 @@
 use crate::cli::args::Cli;
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
@@ -33,9 +34,16 @@ pub fn look(cli: &Cli, mut view: ViewOptions) -> ViewOptions {
     cli.view.apply_to(&mut view);
     view.read_only |= cli.read_only;
     view.keys_only |= cli.etcd;
-    view.strict |= cli.strict;
     view.bump = cli.bump_revision;
     view
+}
+
+/// Returns `--force` and `--strict`.
+pub fn policy(cli: &Cli) -> CommitPolicy {
+    CommitPolicy {
+        force: cli.force,
+        strict: cli.strict,
+    }
 }
 
 /// Returns a request to run COMMAND on exported files, or `None` if there is no COMMAND or an
@@ -47,8 +55,6 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
         || cli.recover
         || cli.recover_partial
         || cli.discard
-        || cli.strict
-        || cli.force
         || cli.bump_revision.is_some()
         || !cli.options.is_empty();
     if cli.run.is_empty() || needs_mount {
@@ -60,12 +66,12 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
             database: cli.database.clone()?,
             view: look(cli, ViewOptions::default()),
             wait,
-            force: false,
+            force: cli.force,
         },
         command: cli.run.clone(),
         apply: ApplyRequest {
             destination: destination(cli.output.clone(), cli.backup.clone(), cli.dry_run),
-            force: false,
+            policy: policy(cli),
             merge: false,
             database: None,
             wal: cli.view.wal.options(),

@@ -99,6 +99,7 @@ fn contradiction(cli: &Cli, options: &MountOptions) -> Option<&'static str> {
 fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, Failure> {
     let mut view = command_fallback::look(&cli, options.view);
     view.read_only |= options.salvage;
+    let policy = command_fallback::policy(&cli).union(options.policy);
     let backup = cli.backup.or(options.backup);
     Ok(MountRequest {
         database: cli
@@ -108,7 +109,7 @@ fn request(cli: Cli, options: MountOptions, mode: Mode) -> Result<MountRequest, 
         meta: cli.meta.or(options.meta),
         view,
         create: cli.create,
-        force: cli.force,
+        policy,
         snapshot: cli.snapshot,
         salvage: options.salvage,
         destination: destination(cli.output, backup, cli.dry_run),

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::generate::HELPERS;
 use crate::commands::exit;
 use crate::control::client::Unmount;
+use crate::control::policy::CommitPolicy;
 use crate::mount::options::MountOptions;
 
 /// Success.
@@ -152,7 +153,7 @@ pub fn umount_request(
     };
     let how = Unmount {
         discard: false,
-        anyway: false,
+        policy: CommitPolicy::default(),
         lazy: request.lazy,
         force: request.force,
     };
@@ -208,7 +209,7 @@ mod tests {
         assert_eq!(point, Path::new("/mnt"));
         let wanted = Unmount {
             discard: false,
-            anyway: false,
+            policy: CommitPolicy::default(),
             lazy: true,
             force: true,
         };

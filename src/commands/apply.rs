@@ -46,7 +46,7 @@ impl ApplyArgs {
     pub fn run(self) -> Result<u8> {
         let request = ApplyRequest {
             destination: self.edit.destination(),
-            force: self.edit.force,
+            policy: self.edit.policy(),
             merge: self.merge,
             database: self.database,
             wait: self.lock.wait,

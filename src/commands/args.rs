@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::control::policy::CommitPolicy;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::overlay::ViewOptions;
@@ -102,6 +103,51 @@ pub struct ForceArgs {
     /// of an etcd data directory would recover
     #[arg(long, hide_short_help = true)]
     pub force: bool,
+}
+
+// For every command that commits edits.
+#[derive(Debug, Args)]
+pub struct StrictArgs {
+    /// Commit nothing if an edit is damage, such as broken JSON
+    ///
+    /// Damage is an edit that the application would misread: a rounded number, broken or emptied
+    /// JSON, a broken binary format, a lost sequence, or a leftover such as .git. Without this
+    /// option boltfs asks at a terminal, and otherwise commits and prints the undo command. Not
+    /// even --force overrides it.
+    #[arg(long)]
+    strict: bool,
+}
+
+impl StrictArgs {
+    /// Returns the policy of this option and of `--force`.
+    pub fn policy(&self, force: bool) -> CommitPolicy {
+        CommitPolicy {
+            force,
+            strict: self.strict,
+        }
+    }
+}
+
+// For the commands that commit the edits of a mount.
+#[derive(Debug, Args)]
+pub struct PolicyArgs {
+    #[command(flatten)]
+    strict: StrictArgs,
+
+    /// Commit even if that loses data or breaks etcd or kube-apiserver
+    ///
+    /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
+    /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
+    /// ignores edits of cluster members. It does not ask about damage.
+    #[arg(long)]
+    force: bool,
+}
+
+impl PolicyArgs {
+    /// Returns the policy.
+    pub fn policy(&self) -> CommitPolicy {
+        self.strict.policy(self.force)
+    }
 }
 
 // For every command that opens a database.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::args::PolicyArgs;
 use super::exit::reported;
 use super::mounted;
 use crate::control::report::ControlRequest;
@@ -11,14 +12,16 @@ use crate::host::failure::Result;
 
 /// Commit pending edits and stay mounted
 ///
-/// If the commit is refused, the edits stay pending. This command has no --force: to override a
-/// refusal, use `boltfs umount --force`.
+/// If the commit is refused, the edits stay pending.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs commit mnt")]
 pub struct CommitArgs {
     /// Where the database is mounted
     #[arg(value_name = "MOUNTPOINT")]
     point: PathBuf,
+
+    #[command(flatten)]
+    policy: PolicyArgs,
 }
 
 impl CommitArgs {
@@ -27,6 +30,7 @@ impl CommitArgs {
     /// # Errors
     /// No database is mounted there, or the mount daemon cannot be reached.
     pub fn run(self) -> Result<u8> {
-        mounted::run_order(&self.point, ControlRequest::Commit).map(reported)
+        let request = ControlRequest::Commit(self.policy.policy());
+        mounted::run_order(&self.point, request).map(reported)
     }
 }

@@ -12,6 +12,7 @@ use super::source_args::{EditArgs, SourceArgs};
 use crate::bolt::limits::MAX_VALUE;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::host::terminal::prompt;
 use crate::ops::direct::edit::put;
 use crate::ops::direct::steps::read_all;
 use crate::view::visible::line;
@@ -71,7 +72,9 @@ fn read_value(file: Option<&Path>) -> Result<Vec<u8>> {
             if input.is_terminal() {
                 say(&"type the value, and end it with Ctrl-D");
             }
-            input.take(most).read_to_end(&mut value).map(drop)
+            let read = input.take(most).read_to_end(&mut value).map(drop);
+            prompt::reattach_stdin();
+            read
         }
     };
     let shown = file.map_or("standard input".into(), Path::to_string_lossy);

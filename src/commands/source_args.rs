@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{LockArgs, ViewArgs, destination};
+use crate::commands::args::{LockArgs, StrictArgs, ViewArgs, destination};
 use crate::commands::exit::reported;
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::Result;
 use crate::ops::direct::Source;
 use crate::ops::direct::commit::edit_and_commit;
@@ -71,6 +72,9 @@ pub struct EditArgs {
     #[arg(short = 'n', long, conflicts_with_all = ["backup", "output"])]
     dry_run: bool,
 
+    #[command(flatten)]
+    strict: StrictArgs,
+
     #[arg(long, help = FORCE_HELP, long_help = force_long_help(""))]
     pub force: bool,
 }
@@ -81,11 +85,16 @@ impl EditArgs {
         destination(self.output.clone(), self.backup.clone(), self.dry_run)
     }
 
+    /// Returns `--force` and `--strict`.
+    pub fn policy(&self) -> CommitPolicy {
+        self.strict.policy(self.force)
+    }
+
     /// Commits the edits of `stage`, and prints the report. Returns the exit status.
     ///
     /// # Errors
     /// The database cannot be opened, or `stage` fails.
     pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        edit_and_commit(&source.source(), &self.destination(), self.force, stage).map(reported)
+        edit_and_commit(&source.source(), &self.destination(), self.policy(), stage).map(reported)
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::args::PolicyArgs;
 use super::exit::reported;
 use super::mounted;
 use crate::host::failure::Result;
@@ -17,16 +18,11 @@ pub struct UmountArgs {
     point: PathBuf,
 
     /// Discard the edits instead of committing them
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["force", "strict"])]
     discard: bool,
 
-    /// Commit even if that loses data or breaks etcd or kube-apiserver
-    ///
-    /// Commits edits that etcd or kube-apiserver could not read, and gives up a newer commit whose
-    /// meta page is damaged. In an etcd data directory it also drops the keys of the v2 store, and
-    /// ignores edits of cluster members. It does not override --strict.
-    #[arg(long, conflicts_with = "discard")]
-    force: bool,
+    #[command(flatten)]
+    policy: PolicyArgs,
 }
 
 impl UmountArgs {
@@ -35,6 +31,6 @@ impl UmountArgs {
     /// # Errors
     /// The unmount was refused or failed, or the mount daemon exited without a report.
     pub fn run(self) -> Result<u8> {
-        mounted::umount(&self.point, self.discard, self.force).map(reported)
+        mounted::umount(&self.point, self.discard, self.policy.policy()).map(reported)
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::control::policy::CommitPolicy;
 use crate::control::report::{ControlRequest, Report};
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::status;
@@ -13,7 +14,7 @@ use crate::ops::worktree::status;
 ///
 /// # Errors
 /// Always.
-pub fn umount(point: &Path, _discard: bool, _force: bool) -> Result<Report> {
+pub fn umount(point: &Path, _discard: bool, _policy: CommitPolicy) -> Result<Report> {
     Err(no_mount_at(point))
 }
 

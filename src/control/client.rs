@@ -13,7 +13,10 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret, Unreachable};
-use crate::control::protocol::{LONGEST_ANSWER, MountPhase, Refusal, receive, send, texts};
+use crate::control::policy::CommitPolicy;
+use crate::control::protocol::{
+    LONGEST_ANSWER, MountPhase, Refusal, STRICT_UNMOUNT, receive, send, texts,
+};
 use crate::control::report::{ControlRequest, Report};
 use crate::host::mount::mountinfo::Mount;
 use crate::view::visible::{line, visible};
@@ -54,8 +57,8 @@ pub enum Answer {
 pub struct Unmount {
     /// Drop the edits.
     pub discard: bool,
-    /// `--force`: commit edits that would otherwise be refused.
-    pub anyway: bool,
+    /// The options of the commit.
+    pub policy: CommitPolicy,
     /// `umount -l`: detach the mount even if it is busy. The daemon commits when the last user is
     /// gone.
     pub lazy: bool,
@@ -148,11 +151,11 @@ impl Client {
     pub fn unmount(&mut self, point: &str, how: Unmount) -> io::Result<Answer> {
         self.discard = how.discard;
         self.send(&json!({
-            "request": "unmount",
+            "request": if how.policy.strict { STRICT_UNMOUNT } else { "unmount" },
             "point": point,
             "discard": how.discard,
             "lazy": how.lazy,
-            "force": how.anyway,
+            "force": how.policy.force,
         }))?;
         let answer = self.answer()?;
         let (kind, value) = answer
@@ -213,6 +216,15 @@ impl Client {
         }
     }
 
+    /// Returns the damage that a user at a terminal must confirm before a commit, if any.
+    ///
+    /// # Errors
+    /// The connection, or the mount, has ended; or the daemon is of an earlier release.
+    pub fn damage_to_confirm(&mut self) -> io::Result<Option<String>> {
+        self.send(&json!({ "request": "damage" }))?;
+        Ok(self.answer()?["damage"].as_str().map(str::to_owned))
+    }
+
     /// Requests a commit or a discard, and returns the report. `each` gets the progress.
     ///
     /// # Errors
@@ -222,7 +234,7 @@ impl Client {
         order: ControlRequest,
         each: &mut dyn FnMut(MountPhase),
     ) -> io::Result<Report> {
-        self.send(&json!({ "request": order.word() }))?;
+        self.send(&json!({ "request": order.to_string() }))?;
         self.report(each)
     }
 

@@ -6,6 +6,7 @@ pub mod change_values;
 pub mod client;
 #[cfg(mounts)]
 pub mod identity;
+pub mod policy;
 #[cfg(mounts)]
 pub mod protocol;
 pub mod report;

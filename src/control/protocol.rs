@@ -11,7 +11,9 @@
 //!     {"detached": [...]}, {"command": {"pid": 7}}, {"refused": {...}}
 //! {"request": "unmounted", "itself": true}
 //!     nothing: the command has done it, or found it done
-//! {"request": "commit"}, {"request": "discard"}
+//! {"request": "damage"}
+//!     {"damage": "..."}   the damage to confirm before a commit, or null
+//! {"request": "commit"}, {"request": "commit --force --strict"}, {"request": "discard"}
 //!     {"phase": "copying", "percent": 7} while it is at work, {"report": {...}} at the end
 //! {"request": "status", "most": 20}
 //!     {"status": {"info": {...}, "changes": [...]}}
@@ -33,6 +35,10 @@ use serde_json::{Value, json};
 
 use crate::control::report::Report;
 use crate::host::terminal::progress::Phase;
+
+/// The name of an unmount request with `--strict`. The daemon of an earlier release refuses an
+/// unknown name, but would ignore an unknown field and commit the damage.
+pub const STRICT_UNMOUNT: &str = "unmount --strict";
 
 /// Longest request, in bytes.
 pub const LONGEST_REQUEST: u64 = 64 * 1024;

@@ -1,29 +1,57 @@
 //! Commit and discard requests, and the report of their outcome.
 
+use std::fmt;
+
+use crate::control::policy::CommitPolicy;
 use crate::host::terminal::message::Message;
 
 /// A request that leaves the database mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControlRequest {
     /// Commit the pending edits.
-    Commit,
+    Commit(CommitPolicy),
     /// Drop the pending edits.
     Discard,
 }
 
 impl ControlRequest {
-    /// Returns the name of the request, in the protocol and in the control file.
+    /// Returns the name of the request.
     pub fn word(self) -> &'static str {
         match self {
-            ControlRequest::Commit => "commit",
+            ControlRequest::Commit(_) => "commit",
             ControlRequest::Discard => "discard",
         }
     }
 
-    /// Parses the name of a request.
-    pub fn of(word: &str) -> Option<ControlRequest> {
-        let orders = [ControlRequest::Commit, ControlRequest::Discard];
-        orders.into_iter().find(|order| order.word() == word)
+    /// Parses a request of the protocol or the control file: its name, and its options.
+    pub fn of(line: &str) -> Option<ControlRequest> {
+        let words: Vec<_> = line.split_ascii_whitespace().collect();
+        let options = match &words[..] {
+            ["discard"] => return Some(ControlRequest::Discard),
+            ["commit", options @ ..] => options,
+            _ => return None,
+        };
+        let mut policy = CommitPolicy::default();
+        for option in options {
+            match *option {
+                "--force" => policy.force = true,
+                "--strict" => policy.strict = true,
+                _ => return None,
+            }
+        }
+        Some(ControlRequest::Commit(policy))
+    }
+}
+
+impl fmt::Display for ControlRequest {
+    /// Writes the form that [`ControlRequest::of`] parses.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())?;
+        if let ControlRequest::Commit(policy) = self {
+            f.write_str(if policy.force { " --force" } else { "" })?;
+            f.write_str(if policy.strict { " --strict" } else { "" })?;
+        }
+        Ok(())
     }
 }
 

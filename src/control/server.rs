@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 use crate::codec::hex;
 use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret};
+use crate::control::policy::CommitPolicy;
 use crate::control::protocol::{
-    LONGEST_REQUEST, MountPhase, Refusal, mention, receive, report_to_json, send,
+    LONGEST_REQUEST, MountPhase, Refusal, STRICT_UNMOUNT, mention, receive, report_to_json, send,
 };
 use crate::control::report::{ControlRequest, Report};
 use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
@@ -36,8 +37,11 @@ pub trait Respond: Send + Sync {
     /// Returns true if the kernel still has the mount.
     fn is_alive(&self) -> bool;
 
-    /// Returns the reason why a commit would be refused, if known in advance. `force` is `--force`.
-    fn refusal(&self, force: bool) -> Option<Refusal>;
+    /// Returns the reason why a commit would be refused, if known in advance.
+    fn refusal(&self, policy: CommitPolicy) -> Option<Refusal>;
+
+    /// Returns the damage that a user at a terminal must confirm before a commit, if any.
+    fn damage_to_confirm(&self) -> Option<String>;
 
     /// Unmounts; `point` is the mount point in the client's namespace. With `lazy` a busy mount is
     /// detached.
@@ -253,7 +257,7 @@ impl Conversation<'_> {
             }
             let wanted = request["request"].as_str().unwrap_or_default();
             match wanted {
-                "unmount" => self.unmount(&request)?,
+                "unmount" | STRICT_UNMOUNT => self.unmount(&request)?,
                 "unmounted" => {
                     let itself = request["itself"] == true;
                     self.shared.ending.unmounted(self.number, itself);
@@ -263,6 +267,10 @@ impl Conversation<'_> {
                 }
                 _ if !self.shared.respond.is_alive() => {
                     send(&mut answers, &[&json!({ "error": "it was unmounted" })])?;
+                }
+                "damage" => {
+                    let damage = self.shared.respond.damage_to_confirm();
+                    send(&mut answers, &[&json!({ "damage": damage })])?;
                 }
                 "status" => self.status(&request)?,
                 "changes" => {
@@ -323,7 +331,10 @@ impl Conversation<'_> {
         let point = request["point"].as_str().unwrap_or_default();
         let wish = UnmountRequest {
             discard: request["discard"] == true,
-            force: request["force"] == true,
+            policy: CommitPolicy {
+                force: request["force"] == true,
+                strict: request["request"] == STRICT_UNMOUNT,
+            },
             keep: false,
         };
         let by = self.number;
@@ -333,7 +344,7 @@ impl Conversation<'_> {
             return Ok(());
         }
         if !wish.discard
-            && let Some(refusal) = respond.refusal(wish.force)
+            && let Some(refusal) = respond.refusal(wish.policy)
         {
             let refusal = json!({ "refused": refusal.to_json() });
             return send(&mut answers, &[&refusal]);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 
+use crate::control::policy::CommitPolicy;
 use crate::control::protocol::{mention, send};
 use crate::host::process::procfs::is_connected;
 
@@ -19,8 +20,8 @@ use crate::host::process::procfs::is_connected;
 pub struct UnmountRequest {
     /// Drop the edits.
     pub discard: bool,
-    /// Commit even edits that would otherwise be refused.
-    pub force: bool,
+    /// The options of the commit.
+    pub policy: CommitPolicy,
     /// Keep the edits in the journal: the client gave up before the mount was gone.
     pub keep: bool,
 }
@@ -29,7 +30,10 @@ impl UnmountRequest {
     /// The request of a client that has given up.
     pub(super) const KEEP: UnmountRequest = UnmountRequest {
         discard: false,
-        force: false,
+        policy: CommitPolicy {
+            force: false,
+            strict: false,
+        },
         keep: true,
     };
 }
@@ -130,7 +134,7 @@ impl ShutdownState {
         let wishes = waiters.filter(counts).map(|w| w.wish);
         wishes.fold(UnmountRequest::default(), |all, wish| UnmountRequest {
             discard: all.discard || wish.discard,
-            force: all.force || wish.force,
+            policy: all.policy.union(wish.policy),
             keep: false,
         })
     }

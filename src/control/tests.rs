@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::client::{Answer, Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
+use super::policy::CommitPolicy;
 use super::protocol::{MountPhase, Refusal, mention};
 use super::report::{ControlRequest, Report};
 use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
@@ -38,7 +39,10 @@ impl Respond for Arc<Plain> {
     fn is_alive(&self) -> bool {
         !self.unmounted.load(Ordering::SeqCst)
     }
-    fn refusal(&self, _force: bool) -> Option<Refusal> {
+    fn refusal(&self, _policy: CommitPolicy) -> Option<Refusal> {
+        None
+    }
+    fn damage_to_confirm(&self) -> Option<String> {
         None
     }
     fn unmount(&self, _point: &str, _lazy: bool) -> Attempt {
@@ -186,7 +190,10 @@ fn a_wish_counts_only_if_it_was_carried_out() {
                 "/mnt",
                 Unmount {
                     discard,
-                    anyway: force,
+                    policy: CommitPolicy {
+                        force,
+                        strict: false,
+                    },
                     ..Unmount::default()
                 },
             )
@@ -279,7 +286,10 @@ fn a_mount_that_has_ended_is_answered_for_with_its_report_alone() {
     assert_eq!(phases, [MountPhase::Progress { doing, percent }]);
     let mut first = mounted.connect();
     assert!(matches!(ask(&mut first, false), Answer::Unmounted(_)));
-    for order in [ControlRequest::Commit, ControlRequest::Discard] {
+    for order in [
+        ControlRequest::Commit(CommitPolicy::default()),
+        ControlRequest::Discard,
+    ] {
         let refused = asking.order(order, &mut |_| ()).unwrap_err();
         assert_eq!(refused.to_string(), "it was unmounted");
     }

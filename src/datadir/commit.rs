@@ -76,4 +76,10 @@ impl CommitTarget for DataDirTarget {
     fn notes(&self) -> Vec<String> {
         self.notes()
     }
+
+    fn undo(&self) -> Option<String> {
+        let (kept, _) = self.committed.lock().clone()?;
+        // For a cluster of one member, the way back is the last of these notes.
+        notices::after_replacement(&self.layout, &kept, 1).pop()
+    }
 }

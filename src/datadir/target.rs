@@ -128,7 +128,7 @@ impl DataDirTarget {
                 ),
                 "\nTake these edits back, and change members with `etcdctl member` once etcd runs. \
                  To continue with another member, edit that member's data directory.\nTo commit \
-                 the other edits only, add --force to boltfs umount, put, mv, rm or apply.",
+                 the other edits only, add --force.",
             )
         })
     }

@@ -99,6 +99,12 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     })
 }
 
+/// Returns true if `old` was a protobuf message and `new` is empty, as after `sed s/a/b/ f > f`.
+/// An empty message is valid, so the application would silently read a default for every field.
+pub fn is_emptied_message(old: &[u8], new: &[u8]) -> bool {
+    new.is_empty() && old.len() <= MAX_INPUT && Format::of(old) == Some(Format::Protobuf)
+}
+
 /// Returns true if one message is the other with whole fields inserted at `changed`. The insertion
 /// can start earlier if its first bytes equal the first bytes of the next field.
 fn differ_by_fields(old: &[u8], new: &[u8], changed: &Range<usize>) -> bool {

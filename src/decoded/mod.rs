@@ -21,7 +21,7 @@ mod protobuf;
 use std::borrow::Cow;
 
 use crate::view::{json, text};
-pub use broken::{Broken, broken};
+pub use broken::{Broken, broken, is_emptied_message};
 use out::{MAX_DEPTH, Out, hex};
 
 /// Values longer than this many bytes are not decoded.

@@ -1,4 +1,4 @@
-//! Runs `commit` and `discard` while the database stays mounted. A request is a word written to
+//! Runs `commit` and `discard` while the database stays mounted. A request is a line written to
 //! `.boltfs/control`, or comes from the command of that name.
 
 use std::sync::{Arc, OnceLock};
@@ -8,6 +8,7 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::control::identity::Secret;
+use crate::control::policy::CommitPolicy;
 use crate::control::report::{ControlRequest, Report};
 use crate::fuse::{self, Control};
 use crate::host::mount::own_mount::OwnMount;
@@ -104,7 +105,7 @@ impl CommitDiscardHandler {
             return Err((Error::Sealed, "the mount has ended".to_owned().into()));
         }
         let work = || match request {
-            ControlRequest::Commit => self.commit(),
+            ControlRequest::Commit(policy) => self.commit(policy),
             ControlRequest::Discard => self.discard().map(Message::from).map_err(|e| {
                 let why = format!("nothing was discarded: {e}");
                 (e, why.into())
@@ -119,9 +120,9 @@ impl CommitDiscardHandler {
         done
     }
 
-    fn commit(&self) -> Result<Message, (Error, Message)> {
+    fn commit(&self, policy: CommitPolicy) -> Result<Message, (Error, Message)> {
         self.write_back_mappings();
-        let mut report = finish::commit(&self.store, false);
+        let mut report = finish::commit(&self.store, policy);
         if let Some(kernel) = self.kernel.get() {
             fuse::forget(kernel, &self.store.vfs().take_removed_by_commit());
         }
@@ -163,7 +164,9 @@ impl Control for CommitDiscardHandler {
                 .map(drop)
                 .map_err(|(e, _)| e),
             None => {
-                let outcome = format!("unknown command {word:?}: write commit or discard");
+                let outcome = format!(
+                    "unknown command {word:?}: write commit [--strict] [--force], or discard"
+                );
                 self.store.vfs().set_outcome(&outcome);
                 log::warn!("control: {outcome}");
                 Err(Error::Invalid)

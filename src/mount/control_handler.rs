@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::control::change;
+use crate::control::policy::CommitPolicy;
 use crate::control::protocol::Refusal;
 use crate::control::report::{ControlRequest, Report};
 use crate::control::server::{Attempt, ChangesError, EachChange, Respond};
@@ -106,13 +107,18 @@ impl Respond for ControlHandler {
         Some(json!({ "pid": pid }))
     }
 
-    fn refusal(&self, force: bool) -> Option<Refusal> {
+    fn refusal(&self, policy: CommitPolicy) -> Option<Refusal> {
         // An unmount without edits writes nothing, so it cannot overwrite a lost commit.
         if self.store.staged() == Some(0) && self.store.refuse_overwriting_lost_commit().is_err() {
             return None;
         }
-        let refusal = self.store.refusal(&self.vfs.moment(), force)?;
+        let refusal = self.store.refusal(&self.vfs.moment(), policy)?;
         Some(Refusal::Strict(refusal.to_string()))
+    }
+
+    fn damage_to_confirm(&self) -> Option<String> {
+        self.write_back_mappings();
+        self.store.damage_to_confirm()
     }
 
     fn is_alive(&self) -> bool {

@@ -1,4 +1,5 @@
-//! Decides whether to commit, discard or keep the edits when the command of a mount exits.
+//! Decides whether to commit, discard or keep the edits when the command of a mount exits, or
+//! the user ends a mount in the foreground.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -10,6 +11,7 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use os_display::Quotable;
 
+use crate::control::policy::CommitPolicy;
 use crate::host::process::command::Exit;
 use crate::mount::watch::Event;
 use crate::store::commit::finish::{self, FinalAction};
@@ -42,29 +44,41 @@ pub fn decide(
         Some(n) => format!("{n} changes to {target} are pending"),
         None => format!("changes to {target} are pending"),
     };
-    let question = format!(
-        "boltfs: the command ended with exit status {}, and {pending}: {}.\nCommit [c], discard \
-         [d], or keep them in the journal for later [k]? ",
+    let mut situation = format!(
+        "the command ended with exit status {}, and {pending}: {}.",
         exit.status,
         finish::names(store)
     );
-    Some(ask(&question, event_rx))
+    if let Some(damage) = store.damage_to_confirm() {
+        situation.push_str(&format!("\n{damage}"));
+    }
+    Some(ask(&situation, FinalAction::CommandFailed, event_rx))
 }
 
-/// Prompts on the terminal. Without an answer the edits are kept.
-fn ask(question: &str, event_rx: &Receiver<Event>) -> FinalAction {
+/// Prompts the user if the edits are damage. Returns `None` for an ordinary commit.
+pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
+    let damage = store.damage_to_confirm()?;
+    Some(ask(&damage, FinalAction::Declined, event_rx))
+}
+
+/// Describes the `situation` on the terminal, and prompts. `discard` is the action for that answer.
+/// Without an answer the edits are kept.
+fn ask(situation: &str, discard: FinalAction, event_rx: &Receiver<Event>) -> FinalAction {
     let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") else {
         return FinalAction::Keep;
     };
     take_terminal(&terminal);
-    let question = visible(question).into_owned();
+    let question = format!(
+        "boltfs: {}\nCommit [c], discard [d], or keep the edits in the journal for later [k]? ",
+        visible(situation)
+    );
     let (answered, answers) = mpsc::channel();
     let asking = move || {
         let mut lines = BufReader::new(&terminal).lines();
         while (&terminal).write_all(question.as_bytes()).is_ok() {
             let end = match lines.next().and_then(Result::ok).as_deref().map(str::trim) {
-                Some("c" | "C" | "commit") => FinalAction::Commit { force: false },
-                Some("d" | "D" | "discard") => FinalAction::CommandFailed,
+                Some("c" | "C" | "commit") => FinalAction::Commit(CommitPolicy::default()),
+                Some("d" | "D" | "discard") => discard,
                 Some("k" | "K" | "keep") | None => FinalAction::Keep,
                 Some(_) => continue,
             };

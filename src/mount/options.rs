@@ -8,6 +8,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
+use crate::control::policy::CommitPolicy;
 use crate::host::mount::syscall::Allow;
 use crate::host::process::accounts::{group, user};
 use crate::keyspace::objects::ObjectFormat;
@@ -16,14 +17,16 @@ use crate::view::name::Style;
 
 /// The list of boltfs's own options, for an error message.
 const OWN_OPTIONS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
-                           noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
+                           force, noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
                            encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, umask=MODE";
 
 /// The options of a mount after `-o`. A later one overrides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MountOptions {
-    /// `ro`, `raw`, `etcd`, `k8s=`, `names=`, `strict`, `uid=`, `gid=` and `umask=`.
+    /// `ro`, `raw`, `etcd`, `k8s=`, `names=`, `uid=`, `gid=` and `umask=`.
     pub view: ViewOptions,
+    /// `strict`, `force`.
+    pub policy: CommitPolicy,
     /// `noexec`.
     pub no_exec: bool,
     /// `allow_other`, `allow_root`.
@@ -119,8 +122,10 @@ impl MountOptions {
             (b"names", Some(b"hex")) => self.view.names = Style::Hex,
             (b"names", Some(b"text")) => self.view.names = Style::Text,
             (b"names", _) => return Err(wrong("give names=hex or names=text")),
-            (b"strict", None) => self.view.strict = true,
-            (b"nostrict", None) => self.view.strict = false,
+            (b"strict", None) => self.policy.strict = true,
+            (b"nostrict", None) => self.policy.strict = false,
+            (b"force", None) => self.policy.force = true,
+            (b"noforce", None) => self.policy.force = false,
             (b"salvage", None) => self.salvage = true,
             (b"nosalvage", None) => self.salvage = false,
             (b"noprefetch", None) => self.no_prefetch = true,

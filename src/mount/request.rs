@@ -8,6 +8,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::OpenOptions;
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::Result;
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint};
@@ -37,8 +38,8 @@ pub struct MountRequest {
     pub view: ViewOptions,
     /// Create the database first. The file must not exist.
     pub create: bool,
-    /// Edit a damaged etcd data directory as it is.
-    pub force: bool,
+    /// The options of every commit. `force` also edits a damaged etcd data directory as it is.
+    pub policy: CommitPolicy,
     /// Mount a fresh copy of a database that may be in use. Only with `read_only`.
     pub snapshot: bool,
     /// Salvage the database, and mount what was saved. Only with `read_only`.
@@ -119,7 +120,9 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
     };
     let mut view = request.view.clone();
     view.lost_and_found = lost.as_ref().map(|lost| lost.lost_and_found.clone());
-    let store = Arc::new(opened.into_store(view, destination, plan.point.path())?);
+    let mut store = opened.into_store(view, destination, plan.point.path())?;
+    store.set_policy(request.policy);
+    let store = Arc::new(store);
     match &lost {
         Some(lost) => damage::report_losses(&store, lost),
         None => damage::check_before_mount(&store),
@@ -156,7 +159,7 @@ fn options(request: &MountRequest) -> open::Options {
         } else {
             Depth::Full
         },
-        force: request.force,
+        force: request.policy.force,
         ..open::Options::default()
     }
 }

@@ -22,12 +22,13 @@ use crate::host::process::signals::{self, Blocked};
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::logging::{self, say};
 use crate::host::terminal::progress::Listener;
+use crate::host::terminal::prompt;
 use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::control_handler::ControlHandler;
 use crate::mount::on_command_exit;
 use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
-use crate::mount::watch::{Event, SessionEnd, until_end};
+use crate::mount::watch::{Event, MountEnd, SessionEnd, until_end};
 use crate::store::commit::finish::{self, FinalAction};
 use crate::store::damage;
 use crate::store::open_store::Store;
@@ -72,6 +73,7 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     let in_background = matches!(mode, Mode::Background);
     // Checked now, because the terminal may be closed later.
     let can_ask = matches!(mode, Mode::Command(_)) && io::stdin().is_terminal();
+    let has_user = !in_background && prompt::is_possible();
     let blocked = signals::block().map_err(|e| {
         let next = "Nothing is mounted; the database is unchanged.";
         Failure::new(format!("cannot block signals: {}", e.desc()), next)
@@ -84,7 +86,11 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     let mut live = go_live(mode, plan, store, session, blocked, &undo)?;
     let checking = damage::check_in_background(store);
 
-    let (end, exit) = until_end(
+    let MountEnd {
+        session,
+        exit,
+        interrupted,
+    } = until_end(
         &live.event_rx,
         &mount,
         &live.own_mount,
@@ -107,9 +113,13 @@ pub fn serve(mode: &Mode, plan: &MountPlan, store: &Arc<Store>) -> Result<Ended>
     {
         say(&not_accessed_note(store));
     }
-    let decided =
+    let mut decided =
         exit.and_then(|exit| on_command_exit::decide(exit, can_ask, store, &live.event_rx));
-    let report = conclude(end, live, store, decided, in_background);
+    // Whoever ends the mount in another way is not at this terminal.
+    if decided.is_none() && has_user && (exit.is_some() || interrupted) {
+        decided = on_command_exit::confirm_damage(store, &live.event_rx);
+    }
+    let report = conclude(session, live, store, decided, in_background);
     Ok(Ended {
         report,
         command: exit.map(|exit| exit.status),
@@ -265,14 +275,14 @@ fn conclude(
         Some(end) => end,
         None if wish.keep => FinalAction::Keep,
         None if wish.discard => FinalAction::Discard,
-        None => FinalAction::Commit { force: wish.force },
+        None => FinalAction::Commit(wish.policy),
     };
     let reads_all = damage::first_commit_reads_all(store);
     if let Some(waiters) = &waiters {
         waiters.tell_phase(MountPhase::Committing { reads_all });
     }
     let waiting = SlowNotice::new();
-    if !in_background && matches!(end, FinalAction::Commit { .. }) {
+    if !in_background && matches!(end, FinalAction::Commit(_)) {
         let target = store.target().to_owned();
         waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     }

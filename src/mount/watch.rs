@@ -39,23 +39,33 @@ pub enum SessionEnd {
     Failed(io::Error),
 }
 
-/// Waits until no more edits can arrive and the command, if any, has exited. Returns how the
-/// session and the command ended.
+/// The way in which a mount ended.
+pub struct MountEnd {
+    /// The end of the FUSE session.
+    pub session: SessionEnd,
+    /// The end of the command, if the mount has one.
+    pub exit: Option<Exit>,
+    /// Ctrl-C has ended a mount without a command.
+    pub interrupted: bool,
+}
+
+/// Waits until no more edits can arrive and the command, if any, has exited.
 pub fn until_end(
     event_rx: &Receiver<Event>,
     mount: &Mount,
     own_mount: &OwnMount,
     store: &Store,
     command: Option<Running>,
-) -> (SessionEnd, Option<Exit>) {
+) -> MountEnd {
     let mut command = command;
     let mut exit = None;
     let mut hung_up = false;
+    let mut interrupted = false;
     let mut ended = None;
     let mut timeout = Duration::MAX;
-    loop {
+    let session = loop {
         match event_rx.recv_timeout(timeout) {
-            Ok(Event::Ended(end)) if command.is_none() => return (end, exit),
+            Ok(Event::Ended(end)) if command.is_none() => break end,
             Ok(Event::Ended(end)) => {
                 // Unmounted while the command runs. Its exit status still decides about the edits.
                 log::warn!(
@@ -78,13 +88,13 @@ pub fn until_end(
                         command = None;
                         exit = Some(Exit::of(status, hung_up));
                     }
-                    _ => {}
+                    (event, _) => interrupted = matches!(event, Event::Signal(Signal::SIGINT)),
                 }
                 if let Some(end) = ended.take() {
-                    return (end, exit);
+                    break end;
                 }
                 if unmount_everywhere(own_mount, store) {
-                    return (SessionEnd::Unmounted, exit);
+                    break SessionEnd::Unmounted;
                 }
                 timeout = END_TIMEOUT;
             }
@@ -96,13 +106,18 @@ pub fn until_end(
                     mount.point.maybe_quote()
                 );
                 store.seal();
-                return (SessionEnd::Unmounted, exit);
+                break SessionEnd::Unmounted;
             }
             Err(RecvTimeoutError::Disconnected) => {
                 let e = io::Error::other("the session's thread is gone");
-                return (SessionEnd::Failed(e), exit);
+                break SessionEnd::Failed(e);
             }
         }
+    };
+    MountEnd {
+        session,
+        exit,
+        interrupted,
     }
 }
 

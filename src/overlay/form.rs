@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
+use crate::decoded::is_emptied_message;
 use crate::decoded::{broken, decoded};
 use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
@@ -30,6 +31,9 @@ pub(super) fn remarks(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark>
         place: broken.place,
         lengths: broken.lengths,
     }));
+    if old.is_some_and(|old| is_emptied_message(old, new)) {
+        remarks.push(Remark::EmptiedMessage);
+    }
     remarks
 }
 

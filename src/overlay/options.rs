@@ -32,8 +32,6 @@ pub struct ViewOptions {
     pub bump: Option<i64>,
     /// Refuse every edit.
     pub read_only: bool,
-    /// Refuse to commit if any change has a warning.
-    pub strict: bool,
     /// A bucket in the root that is shown in `.boltfs` instead, as `lost+found`.
     pub lost_and_found: Option<Vec<u8>>,
     /// Owner and permissions of keys and buckets.

@@ -61,9 +61,9 @@ impl Store {
         if !overwrites || self.vfs.committed_txid().is_some() {
             return Ok(());
         }
-        match self.vfs.options().about.mountpoint.as_str() {
-            "" => refuse_overwriting(self.path(), self.vfs.snapshot()),
-            point => refuse_overwriting_mounted(self.path(), self.vfs.snapshot(), point),
+        match self.live_mount_point() {
+            None => refuse_overwriting(self.path(), self.vfs.snapshot()),
+            Some(point) => refuse_overwriting_mounted(self.path(), self.vfs.snapshot(), point),
         }
     }
 }

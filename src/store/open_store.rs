@@ -12,6 +12,7 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, Snapshot, check};
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::file::permissions;
@@ -19,7 +20,6 @@ use crate::host::terminal::progress::Progress;
 use crate::keyspace::OpenError;
 use crate::overlay::{Owner, ViewOptions};
 use crate::store::commit::destination::Destination;
-use crate::store::commit::notes;
 use crate::store::commit::output_lock::{self, OutputLock};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
@@ -35,6 +35,8 @@ pub struct Store {
     /// Other files that a commit has to change together with the database.
     pub(super) commit_target: Option<Box<dyn CommitTarget>>,
     pub(super) destination: Destination,
+    /// The options that apply to every commit.
+    pub(super) policy: CommitPolicy,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
@@ -65,6 +67,9 @@ pub trait CommitTarget: Send + Sync {
 
     /// Returns the notes for the commit report.
     fn notes(&self) -> Vec<String>;
+
+    /// Returns the one of these notes that has the command to undo the commit.
+    fn undo(&self) -> Option<String>;
 }
 
 /// The state that the commits of this mount have left.
@@ -124,6 +129,7 @@ impl Store {
             claim: Mutex::new(claim),
             base: file,
             destination,
+            policy: CommitPolicy::default(),
             vfs: Arc::new(Vfs::new(snapshot, options)),
             written: Mutex::new(CommitState {
                 file: None,
@@ -232,24 +238,9 @@ impl Store {
         self.vfs.clone()
     }
 
-    /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
-    /// `force` accepts edits that the application cannot read, and gives up a newer commit whose
-    /// meta page is damaged.
-    pub fn refusal(&self, moment: &StagedSnapshot, force: bool) -> Option<Failure> {
-        if !force && let Err(refusal) = self.refuse_overwriting_lost_commit() {
-            return Some(refusal);
-        }
-        let commit_target = self.commit_target.as_ref().filter(|_| !force);
-        if let Some(refusal) =
-            commit_target.and_then(|commit_target| commit_target.refusal(&self.vfs, moment))
-        {
-            return Some(refusal);
-        }
-        let strict = self.vfs.options().view.strict;
-        if force && !strict {
-            return None;
-        }
-        notes::refusal(&self.vfs, moment, strict)
+    /// Sets the options of a mount, which apply to each of its commits.
+    pub fn set_policy(&mut self, policy: CommitPolicy) {
+        self.policy = policy;
     }
 
     /// Returns the mounted file.
@@ -323,6 +314,12 @@ impl Store {
             options.push_str(&format!("--meta {} ", base.slot()));
         }
         format!("{first}mount again with {options}{wal}--recover")
+    }
+
+    /// Returns the mount point, unless there is none or the mount is ending.
+    pub(super) fn live_mount_point(&self) -> Option<&str> {
+        let point = self.vfs.options().about.mountpoint.as_str();
+        (!point.is_empty() && !self.vfs.is_sealed()).then_some(point)
     }
 
     /// Refuses every further edit. When this returns, none is under way.

@@ -4,6 +4,8 @@
 //! store it as a big-endian uint64. bbolt enforces neither, so a bucket's convention is inferred
 //! from a sample of its keys.
 
+use std::cmp::Reverse;
+
 use super::binary_number::ByteOrder;
 use super::remark::{IntendedKey, Remark};
 use super::text::is_text;
@@ -51,6 +53,45 @@ impl Encoding {
 pub fn ahead_of(sequence: u64, key: &[u8]) -> Option<u64> {
     let mut encodings = ENCODINGS.into_iter();
     encodings.find_map(|encoding| encoding.ahead_of(sequence, key))
+}
+
+/// Returns true if `key` is `id` in any common encoding.
+pub fn is_key_of(id: u64, key: &[u8]) -> bool {
+    let mut encodings = ENCODINGS.into_iter();
+    encodings.any(|encoding| encoding.read(key) == Some(id))
+}
+
+/// Returns the highest ID if `keys`, which are all keys of a bucket, seem to come from a sequence.
+///
+/// At least half of the keys must be IDs in one encoding, and none may be 0, which a sequence never
+/// assigns. Decimal keys are often years, ports or codes, so they must also be dense from 1 on.
+pub fn highest_id<K: AsRef<[u8]>>(keys: impl Iterator<Item = K>) -> Option<u64> {
+    /// Decimal IDs count as dense if one in this many is present.
+    const SPARSEST: u64 = 10;
+    #[derive(Clone, Copy, Default)]
+    struct Tally {
+        ids: u64,
+        highest: u64,
+        has_zero: bool,
+    }
+    let (mut tallies, mut total) = ([Tally::default(); ENCODINGS.len()], 0);
+    for key in keys {
+        total += 1;
+        for (encoding, tally) in ENCODINGS.iter().zip(&mut tallies) {
+            if let Some(id) = encoding.read(key.as_ref()).filter(|id| *id <= REACH) {
+                tally.ids += 1;
+                tally.highest = tally.highest.max(id);
+                tally.has_zero |= id == 0;
+            }
+        }
+    }
+    let fitting = ENCODINGS.iter().zip(tallies).filter(|(encoding, tally)| {
+        let is_dense = tally.ids > 1 && tally.highest <= tally.ids * SPARSEST;
+        let is_convincing = **encoding != Encoding::Decimal || is_dense;
+        tally.ids > 0 && tally.ids * 2 >= total && !tally.has_zero && is_convincing
+    });
+    let best = fitting.min_by_key(|(_, tally)| (Reverse(tally.ids), tally.highest));
+    best.map(|(_, tally)| tally.highest)
 }
 
 /// Returns the binary keys that a user may mean by typing `name`, the likeliest first.
@@ -156,6 +197,24 @@ mod tests {
         assert_eq!(check_new_key(&big(time + 1), &[big(time)], 5), None);
         assert_eq!(check_new_key(&big(901), &[big(900)], 5), None);
         assert_eq!(check_new_key(b"7", &[b"name".to_vec()], 5), None);
+    }
+
+    #[test]
+    fn ids_from_a_sequence_are_told_from_other_numbers() {
+        let of = |keys: &[&str]| highest_id(keys.iter());
+        assert_eq!(highest_id([big(700), big(701)].iter()), Some(701));
+        assert_eq!(highest_id((1..300u32).map(u32::to_le_bytes)), Some(299));
+        assert_eq!(of(&["1", "3", "4", "count"]), Some(4));
+        assert_eq!(highest_id([big(0), big(1)].iter()), None);
+        assert_eq!(highest_id([big(1_700_000_000)].iter()), None);
+        for keys in [
+            &[][..],
+            &["1"],
+            &["2024", "2025"],
+            &["1", "2", "a", "b", "c"],
+        ] {
+            assert_eq!(of(keys), None, "{keys:?}");
+        }
     }
 
     #[test]

@@ -8,12 +8,51 @@
 //! is never such a file, even if its last byte is `~`.
 
 use super::name::Style;
+use super::remark::Remark;
 
 /// Suffixes of backup and temporary files.
 const BACKUPS: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
 
-/// Returns true if `key`, named in the style `names`, looks like a leftover file.
+/// Files and directories that version control systems, IDEs, file managers and shells create in a
+/// working directory.
+const TOOL_FILES: [&str; 14] = [
+    ".git",
+    ".hg",
+    ".jj",
+    ".svn",
+    ".bzr",
+    ".idea",
+    ".vscode",
+    ".ipynb_checkpoints",
+    "__pycache__",
+    "__MACOSX",
+    ".DS_Store",
+    "Thumbs.db",
+    "nohup.out",
+    ".Trash",
+];
+
+/// Returns the remark on a new `key`, named in the style `names`, that looks like a leftover.
+pub fn check(key: &[u8], names: Style) -> Option<Remark> {
+    if is_tool_file(key) {
+        return Some(Remark::ToolFile);
+    }
+    is_editor_file(key, names).then_some(Remark::Leftover)
+}
+
+/// Returns true if `key`, named in the style `names`, looks like a leftover.
 pub fn is_leftover(key: &[u8], names: Style) -> bool {
+    check(key, names).is_some()
+}
+
+/// Returns true if `key` is the name of a tool's own file or directory.
+pub fn is_tool_file(key: &[u8]) -> bool {
+    let user_id = key.strip_prefix(b".Trash-");
+    TOOL_FILES.iter().any(|name| name.as_bytes() == key)
+        || user_id.is_some_and(|id| id.iter().all(u8::is_ascii_digit))
+}
+
+fn is_editor_file(key: &[u8], names: Style) -> bool {
     if names.is_derived(key) {
         return true;
     }

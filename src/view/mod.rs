@@ -5,7 +5,7 @@
 //! - [`name`]: a key as a file name, and back.
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
-//! - [`remark`]: warnings about an edit: [leftover files](leftover), [rounded numbers](number),
+//! - [`remark`]: remarks on an edit: [leftover files](leftover), [rounded numbers](number),
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
 //!   [IDs](ids).
 //! - [`table`]: text tables with aligned columns.

@@ -1,7 +1,7 @@
-//! Warnings about an edit that may be unintended, or that is not stored exactly as written.
+//! Remarks on an edit: damage that it does, or a note on how its value is stored.
 //!
-//! Each has two forms: a few words for `.boltfs/pending`, and a sentence for the report of a
-//! commit that also says what to do.
+//! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
+//! report of a commit that also says what to do.
 
 use std::borrow::Cow;
 
@@ -11,11 +11,13 @@ use super::binary_number::{self, Layout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
 
-/// A warning about one edit.
+/// A remark on one edit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Remark {
-    /// A new key or bucket has a name that editors and tools give to files they leave behind.
+    /// A new key or bucket has a name that editors give to files they leave behind.
     Leftover,
+    /// A new key or bucket has the name of a tool's own file or directory, such as `.git`.
+    ToolFile,
     /// The old value was JSON, and the new one is not.
     NoLongerJson,
     /// The old value was JSON, and the new one is JSON with this syntax error.
@@ -29,6 +31,8 @@ pub enum Remark {
         /// The length prefix of that field and its actual length, in bytes.
         lengths: Option<[usize; 2]>,
     },
+    /// The old value was a protobuf message, and the new one is empty.
+    EmptiedMessage,
     /// The content ended in a newline, which is not stored.
     NewlineLeftOff,
     /// The content was UTF-16 or had a byte order mark, and is stored as plain UTF-8.
@@ -47,14 +51,18 @@ pub enum Remark {
     LeaseLeftOff,
     /// A new etcd key is stored without its lease, which no longer exists.
     LeaseEnded,
-    /// The values differ only in carriage returns and line feeds.
+    /// The texts differ only in carriage returns and line feeds.
     OnlyLineEnds,
+    /// The binary values differ only in the bytes that a text editor takes for line endings.
+    BinaryLineEnds,
     /// The JSON values differ only in the escapes in their strings.
     OnlyEscapes,
     /// A tool has rounded this number of the old value.
     Rounded(String),
-    /// A new bucket has a lower sequence than this one of the bucket that it replaces.
+    /// A bucket has a lower sequence than this one, which it or its original had.
     SequenceLost(u64),
+    /// A new bucket has IDs up to this one, and its sequence was never set.
+    SequenceMissing(u64),
     /// A new key is an ID that the bucket's sequence has not reached yet.
     AboveSequence {
         /// The ID.
@@ -93,32 +101,74 @@ pub struct IntendedKey {
     pub exists: bool,
 }
 
+/// The consequence of a remark for a commit. The gravest sorts first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Class {
+    /// The application would misread the edit. `--strict` refuses it, and a user is asked.
+    Damage,
+    /// The edit is valid, but has an effect that the user may not expect. The report lists it.
+    Caution,
+    /// The remark says how a value is stored. All such remarks share one line of the report.
+    Note,
+}
+
 impl Remark {
     /// Returns true if the edit is refused without `--force`.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Remark::Refused(_))
     }
 
-    /// Returns true if the edit has broken the format of a value.
-    pub fn is_break(&self) -> bool {
-        matches!(
-            self,
-            Remark::NoLongerJson
-                | Remark::BrokenJson(_)
-                | Remark::NoLonger { .. }
-                | Remark::NoLongerNumber { .. }
-        )
+    /// Returns true if the application would misread the edit.
+    pub fn is_damage(&self) -> bool {
+        self.class() == Class::Damage
+    }
+
+    /// Returns true if the key or bucket should not be in the database at all.
+    pub fn is_leftover(&self) -> bool {
+        matches!(self, Remark::Leftover | Remark::ToolFile)
+    }
+
+    /// Returns the class. This is the only definition of damage.
+    pub fn class(&self) -> Class {
+        match self {
+            Remark::Leftover
+            | Remark::ToolFile
+            | Remark::NoLongerJson
+            | Remark::BrokenJson(_)
+            | Remark::NoLonger { .. }
+            | Remark::EmptiedMessage
+            | Remark::OtherEncoding
+            | Remark::BinaryLineEnds
+            | Remark::Rounded(_)
+            | Remark::SequenceLost(_)
+            | Remark::SequenceMissing(_)
+            | Remark::AboveSequence { .. }
+            | Remark::UnlikeIds { .. }
+            | Remark::NoLongerNumber { .. }
+            | Remark::Refused(_) => Class::Damage,
+            Remark::LeaseLeftOff | Remark::LeaseEnded | Remark::Doubtful(_) => Class::Caution,
+            Remark::NewlineLeftOff
+            | Remark::EncodingKept
+            | Remark::LineEndsKept
+            | Remark::EndsInNewline
+            | Remark::StoredCompact
+            | Remark::EmptyJsonTrimmed
+            | Remark::OnlyLineEnds
+            | Remark::OnlyEscapes => Class::Note,
+        }
     }
 
     /// Returns the short form, for `.boltfs/pending`.
     pub fn short(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             Remark::Leftover => "looks like an editor's leftover",
+            Remark::ToolFile => "looks like a tool's leftover",
             Remark::NoLongerJson => "no longer JSON",
             Remark::BrokenJson(why) => return format!("no longer JSON: {why}").into(),
             Remark::NoLonger { format, place, .. } => {
                 return format!("no longer {format}: {place}").into();
             }
+            Remark::EmptiedMessage => "emptied protobuf",
             Remark::EncodingKept => "stored as plain UTF-8",
             Remark::LineEndsKept => "line ends as before",
             Remark::OtherEncoding => "not plain UTF-8",
@@ -127,10 +177,11 @@ impl Remark {
             Remark::StoredCompact => "stored as compact JSON",
             Remark::LeaseLeftOff => "without its lease",
             Remark::LeaseEnded => "its lease has ended",
-            Remark::OnlyLineEnds => "only line ends differ",
+            Remark::OnlyLineEnds | Remark::BinaryLineEnds => "only line ends differ",
             Remark::OnlyEscapes => "only escapes differ",
             Remark::Rounded(number) => return format!("number {number} was rounded").into(),
             Remark::SequenceLost(was) => return format!("sequence number was {was}").into(),
+            Remark::SequenceMissing(id) => return format!("IDs up to {id} but no sequence").into(),
             Remark::AboveSequence { id, sequence } => {
                 return format!("ID {id} is above the sequence {sequence}").into();
             }
@@ -149,6 +200,7 @@ impl Remark {
     pub fn advice(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             Remark::Leftover => "looks like an editor's leftover; delete it if you did not mean it",
+            Remark::ToolFile => "looks like a tool's leftover; delete it if you did not mean it",
             Remark::NoLongerJson => "was JSON and is not any more",
             Remark::BrokenJson(why) => {
                 return format!("was JSON and is not any more: {why}; correct that").into();
@@ -158,6 +210,7 @@ impl Remark {
                 place,
                 lengths,
             } => return no_longer(format, place, *lengths).into(),
+            Remark::EmptiedMessage => "was a protobuf message, and is empty now",
             Remark::EncodingKept => {
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
                  before"
@@ -183,7 +236,7 @@ impl Remark {
             Remark::LeaseEnded => {
                 "had a lease that no longer exists: it is stored without one, and does not expire"
             }
-            Remark::OnlyLineEnds => {
+            Remark::OnlyLineEnds | Remark::BinaryLineEnds => {
                 "only its line endings differ, which nano normalizes in any file; restore the old \
                  value if you changed nothing else"
             }
@@ -193,6 +246,7 @@ impl Remark {
             }
             Remark::Rounded(number) => return rounded(number).into(),
             Remark::SequenceLost(was) => return sequence_lost(*was).into(),
+            Remark::SequenceMissing(id) => return sequence_missing(*id).into(),
             Remark::AboveSequence { id, sequence } => return above_sequence(*id, *sequence).into(),
             Remark::UnlikeIds { width, intended } => {
                 return unlike_ids(*width, intended.as_ref()).into();
@@ -200,7 +254,9 @@ impl Remark {
             Remark::NoLongerNumber { layout, typed } => {
                 return no_longer_number(*layout, typed.as_deref()).into();
             }
-            Remark::Refused(why) | Remark::Doubtful(why) => return why.clone().into(),
+            Remark::Refused(why) | Remark::Doubtful(why) => {
+                return why.clone().into();
+            }
         })
     }
 }
@@ -225,8 +281,14 @@ fn rounded(number: &str) -> String {
 
 fn sequence_lost(was: u64) -> String {
     format!(
-        "the previous bucket had the sequence number {was}: the application may assign IDs twice; \
-         set it with setfattr -n user.bbolt.sequence -v {was}"
+        "has lost its sequence, {was}: the application may assign IDs twice and overwrite records"
+    )
+}
+
+fn sequence_missing(id: u64) -> String {
+    format!(
+        "has IDs up to {id} but the sequence 0, as after a copy without extended attributes: the \
+         application may assign these IDs again and overwrite the records"
     )
 }
 
@@ -294,20 +356,38 @@ pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     let Some(old) = old else {
         return remarks;
     };
-    if note == Note::AsWritten && looks_like_json(old) && json::is_json(old) && !json::is_json(new)
-    {
+    // With these notes, the conversion has parsed the content already.
+    let is_parsed = matches!(note, Note::NoLongerJson | Note::JsonStyleKept);
+    if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
         remarks.push(no_json(new));
     }
     if only_line_ends_differ(old, new) {
-        remarks.push(Remark::OnlyLineEnds);
+        remarks.push(if was_text {
+            Remark::OnlyLineEnds
+        } else {
+            Remark::BinaryLineEnds
+        });
     }
-    if looks_like_json(old) && looks_like_json(new) {
-        remarks.extend(number::rounded(old, new).map(|n| Remark::Rounded(n.to_owned())));
-        if escapes::alone_differ(old, new) && json::is_json(old) && json::is_json(new) {
-            remarks.push(Remark::OnlyEscapes);
-        }
+    remarks.extend(on_numbers(old, new));
+    if looks_like_json(old)
+        && looks_like_json(new)
+        && escapes::alone_differ(old, new)
+        && json::is_json(old)
+        && json::is_json(new)
+    {
+        remarks.push(Remark::OnlyEscapes);
     }
     remarks
+}
+
+/// Returns the remark on a number that `new` has only rounded. `old` is JSON, or a number alone.
+pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Remark> {
+    let is_digit = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
+    let is_number = || old.trim_ascii().iter().all(is_digit);
+    if !(looks_like_json(old) && looks_like_json(new) || is_number()) {
+        return None;
+    }
+    number::rounded(old, new).map(|number| Remark::Rounded(number.to_owned()))
 }
 
 /// Returns the warning about `new`, which replaces JSON and is not JSON.
@@ -346,95 +426,4 @@ fn looks_like_json(value: &[u8]) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn remarks(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
-        let found = on_value(old, new, Note::AsWritten);
-        found.iter().map(|remark| remark.short().into()).collect()
-    }
-
-    #[test]
-    fn a_newline_that_may_not_be_meant() {
-        let said = |old: Option<&[u8]>, new: &[u8]| !remarks(old, new).is_empty();
-        // A new key.
-        assert!(said(None, b"v3\n"));
-        assert!(!said(None, b"v3"));
-        assert!(!said(None, b""));
-        assert!(!said(None, b"\x0a\x03abc\x00\n"), "no text");
-        // etcd's consistent_index, by echo.
-        assert!(said(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"12345678\n"));
-        assert!(!said(Some(&[0, 0, 0, 0, 0, 0, 0, 9]), b"\0\0\0\0\0\0\0\n"));
-        assert!(!said(Some(b"\x01\n"), b"\x01\x02\n"));
-        // Text.
-        assert!(said(Some(b"AB"), b"C\n"));
-        assert!(said(Some(b"ABC"), b"\n"));
-        assert!(!said(Some(b"ABC\n"), b"\n"));
-    }
-
-    // Proves V14.
-    #[test]
-    fn line_ends_that_an_editor_has_made_alike() {
-        let old = b"\xff\r\x01\n\x02";
-        assert_eq!(
-            remarks(Some(old), b"\xff\r\x01\r\x02\r"),
-            ["only line ends differ"]
-        );
-        assert_eq!(
-            remarks(Some(b"a\r\nb\r\n"), b"a\nb\n"),
-            ["only line ends differ"]
-        );
-        // A number.
-        assert_eq!(remarks(Some(b"\0\0\0\r"), b"\0\0\0\n"), [""; 0]);
-        assert_eq!(remarks(Some(b"a\nb\n"), b"a\nc\n"), [""; 0]);
-    }
-
-    #[test]
-    fn what_happened_to_the_content() {
-        let one = |note| on_value(Some(b"{}"), b"x", note);
-        assert_eq!(one(Note::NoLongerJson), [Remark::NoLongerJson]);
-        assert_eq!(one(Note::NewlineLeftOff), [Remark::NewlineLeftOff]);
-        assert_eq!(one(Note::JsonCompacted), [Remark::StoredCompact]);
-        assert_eq!(one(Note::JsonStyleKept), []);
-    }
-
-    // Proves V6.
-    #[test]
-    fn what_has_broken_json() {
-        let broken = ["no longer JSON: line 2: there is a comma before }"];
-        assert_eq!(remarks(Some(b"{ \"a\":1 }"), b"{\"a\":1,\n}"), broken);
-        assert_eq!(remarks(Some(b"[1 ]"), b"7"), ["no longer JSON"]);
-        assert_eq!(remarks(Some(b"[1,"), b"[2,"), [""; 0]);
-    }
-
-    #[test]
-    fn text_that_is_not_plain() {
-        let marked = b"\xef\xbb\xbfa";
-        for old in [None, Some(&b"b"[..]), Some(b"\0")] {
-            assert_eq!(remarks(old, marked), ["not plain UTF-8"], "{old:?}");
-        }
-        assert_eq!(remarks(Some(b"\xff\xfeb\0"), marked), [""; 0]);
-        assert_eq!(remarks(Some("ü".as_bytes()), b"\xfc"), ["not plain UTF-8"]);
-        assert_eq!(remarks(Some(b"\xfe\xdf"), b"\xfc\xdf"), [""; 0]);
-        assert_eq!(remarks(None, b"\xfc\xdf"), [""; 0]);
-    }
-
-    #[test]
-    fn what_a_tool_did_to_json() {
-        let go = br#"{"id":7,"url":"a\u003cb\u0026c"}"#;
-        assert_eq!(
-            remarks(Some(go), br#"{"id":7,"url":"a<b&c"}"#),
-            ["only escapes differ"]
-        );
-        assert_eq!(remarks(Some(go), br#"{"id":8,"url":"a<b&c"}"#), [""; 0]);
-        // Invalid JSON has no escapes.
-        assert_eq!(remarks(Some(br#"["\u003c",]"#), br#"["<",]"#), [""; 0]);
-        assert_eq!(
-            remarks(
-                Some(br#"["\u003c",9223940723929199765]"#),
-                br#"["<",9223940723929200000]"#
-            ),
-            ["number 9223940723929199765 was rounded"]
-        );
-    }
-}
+mod tests;

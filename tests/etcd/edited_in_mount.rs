@@ -137,7 +137,7 @@ fn objects_are_edited_without_a_mount_too() {
     assert!(
         refused
             .stderr
-            .ends_with("have the option --force. Nothing was changed.\n"),
+            .ends_with("anyway with --force. Nothing was changed.\n"),
         "{refused}"
     );
     assert!(fs::read(&copy).unwrap() == before);

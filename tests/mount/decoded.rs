@@ -128,9 +128,7 @@ fn a_structure_that_an_edit_breaks_is_named() {
         let output = output.expect_success();
         assert_eq!(output.stderr.matches(said).count(), 2, "{output}");
         assert!(
-            output
-                .stderr
-                .contains("--strict commits nothing while an edit"),
+            output.stderr.contains("--strict commits no damage"),
             "{output}"
         );
         assert!(

@@ -1,11 +1,11 @@
 //! Extracts the commands from README.md and docs/, and runs them with real mounts.
 
+mod names;
+
 use std::fs;
 use std::path::Path;
 
 use crate::common::case::Case;
-use crate::common::tree::{Node, Tree};
-use crate::common::{Options, Oracle};
 
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
 
@@ -105,6 +105,19 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
         "boltfs ls db members",
         After("boltfs mv db members/dd212e7b59732e04 members/920c1b791dddb17e --force || true"),
         "not boltfs cat db members/920c1b791dddb17e",
+    ),
+    (
+        "docs/use.md",
+        "boltfs db mnt\nsed -i",
+        Sample,
+        "boltfs cat db 'members/*' | grep -c ':12380' | grep -x 2",
+    ),
+    (
+        "docs/use.md",
+        "mkdir from",
+        After("boltfs sequence db members 7"),
+        "test \"$(boltfs sequence other.db members)\" = 7
+         cmp <(boltfs cat --raw db 'members/*') <(boltfs cat --raw other.db 'members/*')",
     ),
     (
         "docs/use.md",
@@ -399,91 +412,6 @@ fn each_row_about_etcd_does_what_it_says() {
         let line = format!("SAMPLE={SAMPLE}\n{before}\n{command} {then}");
         sample().sh(&line).expect_success();
     }
-}
-
-fn bucket<const N: usize>(values: [(&[u8], &str); N]) -> Node {
-    let nodes = values.map(|(key, value)| (key.to_vec(), Node::Value(value.into())));
-    let nodes = nodes.into();
-    Node::Bucket(Tree { seq: 0, nodes })
-}
-
-/// The rows of "Names and values": their purpose, what is run after their commands, and what all of
-/// them print.
-const NAMES: &[(&str, &str, &str)] = &[
-    ("read a key that contains a slash", "", "slash\n"),
-    ("read a text key with a few binary bytes", "", "chunk\n"),
-    ("read a binary key", "", "binary\nfourteen\n"),
-    ("list IDs as numbers", "", "14\n"),
-    (
-        "decode binary keys",
-        "| grep ^0x00",
-        "0x000000000000000e\ta number: 14\n",
-    ),
-    (
-        "find keys too long for a file name",
-        "| grep -c long",
-        "1\n",
-    ),
-    ("decode a binary value", "", "binary\n"),
-    (
-        "store a binary number",
-        "; cat mnt/b/count",
-        "\0\0\0\0\0\0\0\x08",
-    ),
-    (
-        "search binary values, as in etcd's `key` bucket",
-        "",
-        "mnt/key/0x00:\0a WORD in it\n",
-    ),
-    (
-        "copy or restore byte for byte",
-        "; cat mnt/b/json",
-        "{\"a\":1}\n",
-    ),
-    (
-        "create a key",
-        "; cat mnt/new/KEY; not touch mnt/KEY 2> /dev/null",
-        "VALUE",
-    ),
-];
-
-#[test]
-fn each_row_of_names_and_values_does_what_it_says() {
-    let long = "long".repeat(100);
-    let nodes = [
-        (
-            b"b".to_vec(),
-            bucket([
-                (b"a/b", "slash\n"),
-                (b"chunk\x00", "chunk\n"),
-                (b"\x0a\x1b", "binary\n"),
-                (&14u64.to_be_bytes(), "fourteen\n"),
-                (long.as_bytes(), ""),
-                (b"json", "{\"a\":1}\n"),
-            ]),
-        ),
-        (b"key".to_vec(), bucket([(b"\0", "\0a WORD in it\n")])),
-    ];
-    let case = Case::with(|db| {
-        let nodes = nodes.into();
-        Oracle::shared()
-            .create(db, &Tree { seq: 0, nodes }, Options::default())
-            .expect("bbolt makes a database");
-    });
-    let rows = rows("docs/use.md", "Names and values");
-    assert_eq!(rows.len(), NAMES.len(), "{rows:#?}");
-    for ((said, commands), (purpose, then, printed)) in rows.iter().zip(NAMES) {
-        assert_eq!(said, purpose);
-        let line = commands.join("; ");
-        let mount = if line.ends_with(" db mnt") {
-            ""
-        } else {
-            "boltfs db mnt; "
-        };
-        let output = case.sh(&format!("{mount}{line}{then}; boltfs umount mnt"));
-        assert_eq!(output.expect_success().text(), *printed, "{said}");
-    }
-    assert_eq!(case.value("new", "KEY").as_deref(), Some("VALUE"));
 }
 
 /// The command that docs/etcd.md uses to find the member that never started.

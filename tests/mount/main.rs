@@ -6,6 +6,7 @@ mod common;
 mod access;
 mod command_mode;
 mod commands;
+mod damaging_edits;
 mod decoded;
 mod doc_recipes;
 mod encodings;

@@ -79,7 +79,7 @@ fn a_report_that_nobody_waited_for_is_in_syslog_as_root() {
     );
     let committed =
         format!("<29>boltfs[PID]: committed transaction 3 to {db}: 1 key added, 1 changed");
-    let note = "<29>boltfs[PID]: note: b/4913: looks like an editor's leftover; \
+    let note = "<29>boltfs[PID]: warning: b/4913: looks like an editor's leftover; \
                 delete it if you did not mean it";
     assert_eq!(log[..2], [mounted, committed]);
     assert!(log.iter().any(|line| line == note), "{log:?}");

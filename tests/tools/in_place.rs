@@ -2,36 +2,19 @@
 
 use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B};
 
-/// A pending change, its remark, and what the report of the commit says of it.
-const REMARKS: [(&str, &str, &str); 8] = [
+/// A pending change and its remark.
+const REMARKS: [(&str, &str); 8] = [
     (
         "changed cluster/clusterVersion 5 5",
         "final newline left off",
-        "its final newline is not stored",
     ),
-    (
-        "added config/copy 64",
-        "stored as compact JSON",
-        "indented JSON under a new key is stored compact",
-    ),
-    (
-        "changed config/id 1 1",
-        "ends in a newline",
-        "ends in a newline; if you",
-    ),
-    (
-        "changed config/name 2 2",
-        "ends in a newline",
-        "ends in a newline; if you",
-    ),
-    ("added config/new 3", "", ""),
-    ("added config/newer 2", "", ""),
-    ("changed config/number 1 1", "", ""),
-    (
-        "changed large/blob 300000 9",
-        "ends in a newline",
-        "ends in a newline; if you",
-    ),
+    ("added config/copy 64", "stored as compact JSON"),
+    ("changed config/id 1 1", "ends in a newline"),
+    ("changed config/name 2 2", "ends in a newline"),
+    ("added config/new 3", ""),
+    ("added config/newer 2", ""),
+    ("changed config/number 1 1", ""),
+    ("changed large/blob 300000 9", "ends in a newline"),
 ];
 
 as_everybody! {
@@ -210,7 +193,7 @@ as_everybody! {
         bench.sh("echo v3 >config/new; printf v3 >config/newer");
         let lines: Vec<_> = REMARKS
             .iter()
-            .map(|(line, remark, _)| format!("{line} {remark}").trim_end().to_owned())
+            .map(|(line, remark)| format!("{line} {remark}").trim_end().to_owned())
             .collect();
         assert_eq!(bench.pending(), lines);
         for (path, value) in [
@@ -226,14 +209,10 @@ as_everybody! {
         bench.expect("cluster/clusterVersion", "3.6.0");
         bench.expect("large/blob", "12345678\n");
         let report = bench.commit();
-        for (line, remark, said) in REMARKS {
-            let path = line.split(' ').nth(1).unwrap_or_default();
-            assert_eq!(
-                report.contains(&format!("note: {path}: {said}")),
-                !remark.is_empty(),
-                "{line}: {report}"
-            );
-        }
+        let notes = "note: how 5 values are stored: ends in a newline (config/id and 2 more); \
+                     final newline left off (cluster/clusterVersion); stored as compact JSON \
+                     (config/copy)";
+        assert!(report.contains(notes), "{report}");
     }
 
     /// jq writes the characters that Go has escaped.

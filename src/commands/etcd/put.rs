@@ -11,6 +11,7 @@ use crate::commands::args::{KeyFileArgs, ViewArgs};
 use crate::commands::source_args::{EditArgs, SourceArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::Result;
+use crate::host::terminal::prompt;
 use crate::ops::direct::objects::{Manifest, Target, put_objects};
 
 /// Store Kubernetes objects from manifest files
@@ -61,6 +62,9 @@ impl PutArgs {
             let content = read_manifest(path, "Check the path.")?;
             let shown = path.maybe_quote().to_string();
             manifests.extend(Manifest::parse_all(&shown, &content)?);
+        }
+        if self.manifests.iter().any(|path| path.as_os_str() == "-") {
+            prompt::reattach_stdin();
         }
         let keys = read_keys(&self.encryption.key_files)?;
         let target = Target {

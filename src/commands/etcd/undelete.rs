@@ -99,7 +99,7 @@ impl UndeleteArgs {
                 false => say(&format!("note: {text}{keys}")),
             }
         }
-        if reported(commit(&store, self.edit.force)?) != 0 {
+        if reported(commit(&store, self.edit.policy())?) != 0 {
             return Ok(TROUBLE);
         }
         Ok(u8::from(!plan.is_complete()))

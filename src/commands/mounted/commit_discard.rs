@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use super::connect;
+use super::{confirm, connect};
 use os_display::Quotable;
 
 use crate::control::protocol::MountPhase;
@@ -24,11 +24,14 @@ pub fn run_order(given: &Path, order: ControlRequest) -> Result<Report> {
     let point = mount.point.maybe_quote();
     let otherwise = || {
         let control = mount.point.join(".boltfs/control");
-        format!("Try: echo {} > {}", order.word(), control.maybe_quote())
+        format!("Try: echo {order} > {}", control.maybe_quote())
     };
     let mut client = connect::connect(&mount, &otherwise)?;
+    if let ControlRequest::Commit(policy) = order {
+        confirm::damage(&mut client, &mount, policy)?;
+    }
     let waiting = SlowNotice::new();
-    if order == ControlRequest::Commit {
+    if order != ControlRequest::Discard {
         let source = mount.source.clone();
         waiting.wait_for(move || Some(timeout::committing(&source, false)));
     }

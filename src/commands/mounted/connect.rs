@@ -61,9 +61,16 @@ pub fn require_mount_point(given: &Path, mount: &Mount, command: &str) -> Result
         Ok(below) if below.as_os_str().is_empty() => return Ok(()),
         Ok(below) => {
             let (before, part) = (base.join(below), part.maybe_quote());
-            let copy = match before.exists() {
-                true => format!("; cp -r {} {part}", before.maybe_quote()),
-                false => String::new(),
+            // Without its extended attributes, a bucket would lose its sequence.
+            let options = if before.is_dir() {
+                "-r --preserve=xattr"
+            } else {
+                "-r"
+            };
+            let copy = if before.exists() {
+                format!("; cp {options} {} {part}", before.maybe_quote())
+            } else {
+                String::new()
             };
             format!("To undo this alone: rm -rf {part}{copy}")
         }

@@ -2,6 +2,7 @@
 //! this module in a build that cannot mount.
 
 mod commit_discard;
+mod confirm;
 mod connect;
 mod diff;
 mod status;
@@ -14,18 +15,18 @@ pub use diff::run_diff;
 pub use status::run_status;
 
 use crate::control::client::Unmount;
+use crate::control::policy::CommitPolicy;
 use crate::control::report::Report;
 use crate::host::failure::Result;
 
-/// Unmounts `point`. `discard` drops the edits; `force` overrides the refusals that `boltfs umount
-/// --help` lists.
+/// Unmounts `point`. `discard` drops the edits; otherwise they are committed under `policy`.
 ///
 /// # Errors
 /// The unmount was refused or failed, or the mount daemon exited without a report.
-pub fn umount(point: &Path, discard: bool, force: bool) -> Result<Report> {
+pub fn umount(point: &Path, discard: bool, policy: CommitPolicy) -> Result<Report> {
     let how = Unmount {
         discard,
-        anyway: force,
+        policy,
         ..Unmount::default()
     };
     umount::umount(point, how)

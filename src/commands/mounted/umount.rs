@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use super::confirm;
 use super::connect::{self, NoAnswer};
 use crate::control::client::{Answer, Client, Unmount};
 use crate::control::protocol::{MountPhase, Refusal};
@@ -66,6 +67,9 @@ pub fn umount(given: &Path, how: Unmount) -> Result<Report> {
     client
         .give_up_after(timeout)
         .map_err(|e| connection_lost(&mount, &e))?;
+    if !how.discard && !how.force {
+        confirm::damage(&mut client, &mount, how.policy)?;
+    }
     let waiting = SlowNotice::new();
     let unmounting = mount.clone();
     waiting.wait_for(move || {
@@ -175,8 +179,8 @@ fn refused(mount: &Mount, refusal: Refusal) -> Failure {
     }
 }
 
-/// Returns the failure for a commit that the daemon refuses in advance, for example because of a
-/// warning under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
+/// Returns the failure for a commit that the daemon refuses in advance, for example because of
+/// damage under `--strict`. A plain `umount` cannot be refused, and keeps the edits in the
 /// journal.
 fn strict(mount: &Mount, why: &str) -> Failure {
     let point = mount.point.maybe_quote();

@@ -109,8 +109,8 @@ pub fn record_end(failed: bool, message: &Message) {
         Severity::Notice
     };
     send(severity, &message.text);
-    for note in &message.notes {
-        send(severity, &format_args!("note: {note}"));
+    for note in message.labeled_notes() {
+        send(severity, &note);
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The start of a note that is a warning. It is printed in place of `note: `.
+pub const WARNING: &str = "warning: ";
+
 /// A message with notes. Each note is printed on a line of its own.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Message {
@@ -9,6 +12,20 @@ pub struct Message {
     pub text: String,
     /// Things that the user should check or know.
     pub notes: Vec<String>,
+}
+
+impl Message {
+    /// Returns the notes, each with its label.
+    pub fn labeled_notes(&self) -> impl Iterator<Item = String> {
+        self.notes.iter().map(|note| {
+            let label = if note.starts_with(WARNING) {
+                ""
+            } else {
+                "note: "
+            };
+            format!("{label}{note}")
+        })
+    }
 }
 
 impl From<String> for Message {
@@ -23,8 +40,8 @@ impl From<String> for Message {
 impl fmt::Display for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
-        let mut notes = self.notes.iter();
-        notes.try_for_each(|note| write!(f, "\nboltfs: note: {note}"))
+        let mut notes = self.labeled_notes();
+        notes.try_for_each(|note| write!(f, "\nboltfs: {note}"))
     }
 }
 

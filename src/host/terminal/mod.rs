@@ -1,6 +1,7 @@
-//! Output for the user: standard output, log messages and progress.
+//! Output for the user: standard output, log messages, progress and questions.
 
 pub mod logging;
 pub mod message;
 pub mod progress;
+pub mod prompt;
 pub mod stdout;

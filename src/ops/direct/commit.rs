@@ -1,9 +1,11 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
 use super::{Source, refused};
+use crate::control::policy::CommitPolicy;
 use crate::control::report::Report;
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
+use crate::host::terminal::prompt;
 use crate::host::terminal::stdout::print;
 use crate::overlay::Selection;
 use crate::store::commit::destination::Destination;
@@ -19,11 +21,11 @@ use crate::view::visible::line;
 pub fn edit_and_commit(
     source: &Source,
     destination: &Destination,
-    force: bool,
+    policy: CommitPolicy,
     stage: impl FnOnce(&Store) -> Result<()>,
 ) -> Result<Report> {
     let source = Source {
-        force,
+        force: policy.force,
         ..source.clone()
     };
     let store = source.open_to_edit(destination)?;
@@ -32,19 +34,30 @@ pub fn edit_and_commit(
     let listener = waiting.listener(store.path());
     store.progress.during(listener, || stage(&store))?;
     drop(waiting);
-    commit(&store, force)
+    commit(&store, policy)
 }
 
-/// Commits the staged edits. `force` overrides the refusals of [`Store::refusal`].
+/// Commits the staged edits. At a terminal, asks first if they are damage.
 ///
 /// # Errors
 /// The changes of a dry run cannot be listed or printed.
-pub fn commit(store: &Store, force: bool) -> Result<Report> {
+pub fn commit(store: &Store, policy: CommitPolicy) -> Result<Report> {
     if *store.destination() == Destination::DryRun {
         print_changes(store)?;
     }
+    if policy.asks()
+        && prompt::is_possible()
+        && let Some(damage) = store.damage_to_confirm()
+        && !prompt::confirm_damage(&damage)
+    {
+        return Ok(Report::failed(
+            "NOT COMMITTED. Nothing was changed.".to_owned(),
+        ));
+    }
     // The user may have given --force for another reason.
-    if force && let Err(refusal) = store.refuse_overwriting_lost_commit() {
+    if policy.force
+        && let Err(refusal) = store.refuse_overwriting_lost_commit()
+    {
         log::warn!("--force overrides this refusal: {}", refusal.what());
     }
     let waiting = SlowNotice::new();
@@ -53,7 +66,7 @@ pub fn commit(store: &Store, force: bool) -> Result<Report> {
     waiting.wait_for(move || Some(timeout::committing(&target, reads_all)));
     let listener = waiting.listener(store.target());
     let report = store.progress.during(listener, || {
-        finish::finish(store, FinalAction::Once { force })
+        finish::finish(store, FinalAction::Once(policy))
     });
     drop(waiting);
     Ok(report)

@@ -10,6 +10,7 @@ use super::exported::Worktree;
 use super::intent::CommitIntent;
 use super::interrupted::complete;
 use super::merge::{Merge, conflict};
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::keyspace::wal::WalOptions;
@@ -24,8 +25,8 @@ use crate::view::plural;
 pub struct ApplyRequest {
     /// The destination of the commit.
     pub destination: Destination,
-    /// Override the refusals of [`Store::refusal`].
-    pub force: bool,
+    /// The options of the commit.
+    pub policy: CommitPolicy,
     /// Merge with changes to the database since the export, unless they conflict.
     pub merge: bool,
     /// The database's new path; `None`: the path recorded at the export.
@@ -50,7 +51,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         .move_database(find_database(&exported, request)?);
     let mut source = exported.origin.source(request.wait);
     source.view.wal = request.wal.clone();
-    source.force = request.force;
+    source.force = request.policy.force;
     let store = source.open_to_edit(&request.destination)?;
     let exported = complete(exported, &store, writes, request.wait)?;
     let staged = exported.stage()?;
@@ -67,7 +68,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
     }
     let intent = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
     let intent = intent.transpose()?;
-    let report = commit(&store, request.force)?;
+    let report = commit(&store, request.policy)?;
     match intent {
         Some(intent) if report.failed => intent.not_committed(),
         Some(intent) => intent.committed(&store, database.is_changed),

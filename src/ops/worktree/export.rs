@@ -296,7 +296,7 @@ impl Export<'_> {
             self.stamps.add_bucket(&metadata, &bucket.path);
             let number = sequence(self.vfs, bucket);
             let number = number.map_err(|e| refused(self.store, &bucket.shown(), &e))?;
-            if let Some(number) = number.filter(|number| *number > 0) {
+            if let Some(number) = number {
                 set_number(&made, number).map_err(|e| cannot(path, &e))?;
             }
         }

@@ -12,6 +12,7 @@ use os_display::Quotable;
 use super::exported::Worktree;
 use super::origin::Origin;
 use super::stat_cache::{Buckets, write_buckets};
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::store::open_store::Store;
@@ -46,7 +47,7 @@ impl<'a> CommitIntent<'a> {
             origin = origin.with_base(Some(before));
             origin.write(metadata_dir)?;
         }
-        let base_error = exported.base.commit(true).err();
+        let base_error = exported.base.commit(CommitPolicy::FORCE).err();
         if base_error.is_some() {
             origin.behind().write(metadata_dir)?;
         } else if let Err(e) = write_buckets(buckets, metadata_dir, [before, base_now(exported)]) {

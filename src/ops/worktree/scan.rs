@@ -306,11 +306,15 @@ impl<'a> Scanner<'a> {
     fn number(&mut self, bucket: &PathEntry, directory: &Path) -> Result<()> {
         let damaged = |e| refused(self.store, &bucket.shown(), &e);
         let is = sequence(self.vfs, bucket).map_err(damaged)?;
+        // On a new bucket even 0 is staged: it shows that the copy has not lost the sequence.
+        let is_new = bucket.attr.ino.is_staged();
         match number_of(directory)? {
-            Some(number) if is.is_some_and(|is| is != number) => self.perform(Step::Number {
-                path: bucket.path.clone().into(),
-                number,
-            }),
+            Some(number) if is.is_some_and(|is| is != number || is_new) => {
+                self.perform(Step::Number {
+                    path: bucket.path.clone().into(),
+                    number,
+                })
+            }
             _ => Ok(()),
         }
     }

@@ -2,4 +2,7 @@
 
 pub mod compare;
 pub mod count;
+mod dir_pair;
+mod original;
 pub mod pending;
+mod sequence;

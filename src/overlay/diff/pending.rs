@@ -5,7 +5,7 @@ use crate::overlay::form::Form;
 use crate::overlay::ino::Ino;
 use crate::overlay::naming;
 use crate::overlay::options::ViewOptions;
-use crate::view::remark::Remark;
+use crate::view::remark::{Class, Remark};
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::ControlFlow;
@@ -48,7 +48,7 @@ pub struct Pending<'a> {
     pub old_len: Option<u64>,
     /// Length of the value to be stored, in bytes.
     pub new_len: Option<u64>,
-    /// Warnings about likely mistakes, and about content that is not stored as written.
+    /// Remarks on damage, and on content that is not stored as written.
     pub remarks: Vec<Remark>,
     /// The old path of a moved bucket.
     pub from: Option<Vec<Vec<u8>>>,
@@ -87,13 +87,18 @@ impl Pending<'_> {
         self.remarks.iter().map(|r| r.short().into()).collect()
     }
 
-    /// Returns the note for the commit report, if there is a warning.
-    pub fn note(&self) -> Option<String> {
-        if self.remarks.is_empty() {
-            return None;
-        }
-        let advice: Vec<_> = self.remarks.iter().map(Remark::advice).collect();
-        Some(format!("{}: {}", self.shown_path(), advice.join("; ")))
+    /// Returns the gravest class among the remarks, if there are any.
+    pub fn class(&self) -> Option<Class> {
+        self.remarks.iter().map(Remark::class).min()
+    }
+
+    /// Returns the line for the commit report. Notes are left out next to a graver remark.
+    pub fn advice(&self) -> String {
+        let has_only_notes = self.class() == Some(Class::Note);
+        let is_shown = |remark: &&Remark| has_only_notes || remark.class() != Class::Note;
+        let shown = self.remarks.iter().filter(is_shown);
+        let advice: Vec<_> = shown.map(Remark::advice).collect();
+        format!("{}: {}", self.shown_path(), advice.join("; "))
     }
 }
 

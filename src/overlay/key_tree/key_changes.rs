@@ -17,7 +17,7 @@ use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
 use crate::overlay::options::ViewOptions;
 use crate::overlay::staged::{Entry, Staged};
-use crate::view::leftover::is_leftover;
+use crate::view::leftover;
 use crate::view::remark::Remark;
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -205,9 +205,17 @@ impl KeyChange<'_> {
         if reviewed.iter().any(Remark::is_refusal) {
             return reviewed.to_vec();
         }
-        let name = self.key.rsplit(|&byte| byte == b'/').next();
-        if self.old.is_none() && is_leftover(name.unwrap_or_default(), view.names) {
-            return [&[Remark::Leftover], reviewed].concat();
+        if self.old.is_none() {
+            let mut names = self.key.rsplit(|&byte| byte == b'/');
+            let own = leftover::check(names.next().unwrap_or_default(), view.names);
+            let above = || {
+                names
+                    .any(leftover::is_tool_file)
+                    .then_some(Remark::ToolFile)
+            };
+            if let Some(remark) = own.or_else(above) {
+                return [&[remark], reviewed].concat();
+            }
         }
         let mut remarks = remarks_on_key(self.old, new, value.stored.note);
         remarks.extend(value.remark.iter().chain(reviewed).cloned());

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::control::policy::CommitPolicy;
 use crate::control::report::Report;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
@@ -22,15 +23,9 @@ use crate::view::plural;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FinalAction {
     /// Commit them.
-    Commit {
-        /// Commit even edits that the application could not read.
-        force: bool,
-    },
+    Commit(CommitPolicy),
     /// Commit them, and drop them on failure: they come from one command, which can be run again.
-    Once {
-        /// As above.
-        force: bool,
-    },
+    Once(CommitPolicy),
     /// Drop them at the user's request.
     Discard,
     /// Keep them in the journal for the next mount, because the user has not decided.
@@ -38,22 +33,24 @@ pub enum FinalAction {
     /// Drop the edits of the mount's command, which failed. Edits that were recovered from an
     /// earlier mount stay in the journal.
     CommandFailed,
+    /// Drop the edits as for a failed command, because the user has declined their damage.
+    Declined,
 }
 
 /// Ends a mount: applies `end` to the staged edits, releases the lock, and reports.
 pub fn finish(store: &Store, end: FinalAction) -> Report {
     store.seal();
     let report = match end {
-        FinalAction::Commit { force } => {
-            let mut report = commit_or_copy(store, force);
+        FinalAction::Commit(policy) => {
+            let mut report = commit_or_copy(store, policy);
             if report.failed {
                 report.message.text.push(' ');
                 report.message.text.push_str(&locate_edits(store));
             }
             report
         }
-        FinalAction::Once { force } => {
-            let mut report = commit_or_copy(store, force);
+        FinalAction::Once(policy) => {
+            let mut report = commit_or_copy(store, policy);
             // Promised only if certain: a rerun of the command must not apply its edits twice.
             if report.failed && store.written.lock().unknown.is_none() {
                 report.message.text.push_str(" Nothing was changed.");
@@ -62,15 +59,16 @@ pub fn finish(store: &Store, end: FinalAction) -> Report {
         }
         FinalAction::Keep => kept(store),
         FinalAction::Discard => discard(store),
-        FinalAction::CommandFailed => command_failed(store),
+        FinalAction::CommandFailed => Report::done(drop_own_edits(store, "the command failed")),
+        FinalAction::Declined => Report::failed(drop_own_edits(store, "you declined the commit")),
     };
     store.release();
     report
 }
 
 /// Commits the staged edits. The file of `--output` is created even if there are none.
-fn commit_or_copy(store: &Store, force: bool) -> Report {
-    let report = commit(store, force);
+fn commit_or_copy(store: &Store, policy: CommitPolicy) -> Report {
+    let report = commit(store, policy);
     if !report.failed && store.lacks_output() {
         return copied(store);
     }
@@ -114,10 +112,10 @@ pub fn names(store: &Store) -> String {
     }
 }
 
-/// Drops the edits of a failed command.
-fn command_failed(store: &Store) -> Report {
+/// Drops the edits, except for those recovered from an earlier mount. Returns the report's text.
+fn drop_own_edits(store: &Store, reason: &str) -> String {
     let journal = store.vfs().journal_path();
-    let message = match (store.keep_recovered(), journal) {
+    match (store.keep_recovered(), journal) {
         (Ok(Some(journal)), _) => format!(
             "discarded the command's edits, {}. The edits that were recovered are still in {}: \
              {}.",
@@ -132,17 +130,13 @@ fn command_failed(store: &Store) -> Report {
         ),
         _ => {
             let names = names(store);
-            let mut report = discard(store);
+            let mut text = discard(store).message.text;
             if !names.is_empty() {
-                report
-                    .message
-                    .text
-                    .push_str(&format!(", because the command failed: {names}"));
+                text.push_str(&format!(", because {reason}: {names}"));
             }
-            return report;
+            text
         }
-    };
-    Report::done(message)
+    }
 }
 
 /// Describes where the uncommitted edits are. If the journal is unreliable, first rescues them into
@@ -246,14 +240,15 @@ fn catch_panic<T>(step: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(step)).map_err(|panic| panic_message::of(&*panic).to_owned())
 }
 
-/// Commits the staged edits, and reports. For `force`, see [`FinalAction::Commit`].
-pub fn commit(store: &Store, force: bool) -> Report {
-    let commit = catch_panic(|| store.commit(force)).unwrap_or_else(|panic| {
+/// Commits the staged edits, and reports.
+pub fn commit(store: &Store, policy: CommitPolicy) -> Report {
+    let commit = catch_panic(|| store.commit(policy)).unwrap_or_else(|panic| {
         Err(Failure::new(
             format!("internal error in boltfs ({panic}); please report this"),
             "The state before the commit is intact.",
         ))
     });
+    let mut undo = None;
     let mut report = match commit {
         Ok(None) => {
             let more = match store.vfs().committed_txid() {
@@ -262,14 +257,19 @@ pub fn commit(store: &Store, force: bool) -> Report {
             };
             Report::done(format!("nothing{more} to commit, {}", unchanged(store)))
         }
-        Ok(Some(outcome)) => Report::done(Message {
-            text: describe(&outcome, store.target(), store.path()),
-            notes: outcome.notes,
-        }),
+        Ok(Some(outcome)) => {
+            let text = describe(&outcome, store.target(), store.path());
+            let mut notes = outcome.notes;
+            undo = outcome.undo;
+            notes.retain(|note| Some(note) != undo.as_ref());
+            Report::done(Message { text, notes })
+        }
         Err(failure) => return Report::failed(format!("NOT COMMITTED: {failure}")),
     };
     let refused = store.vfs().take_refused_mappings();
     report.message.notes.extend(refused);
+    // A report of damage ends with the way back.
+    report.message.notes.extend(undo);
     report
 }
 
@@ -372,8 +372,7 @@ mod tests {
             txid: 1234,
             stats,
             keys: None,
-            notes: Vec::new(),
-            dry: false,
+            ..CommitOutcome::default()
         };
         assert_eq!(
             describe(&outcome, Path::new("/db"), Path::new("/db")),
@@ -388,8 +387,7 @@ mod tests {
             txid: 1,
             stats,
             keys: None,
-            notes: Vec::new(),
-            dry: false,
+            ..CommitOutcome::default()
         };
         assert_eq!(
             describe(&outcome, Path::new("/db"), Path::new("/db")),

@@ -8,6 +8,7 @@ pub mod lost_commit;
 pub mod notes;
 pub mod output_lock;
 pub mod progress_disk;
+pub mod refusal;
 pub mod rescue;
 pub mod staged;
 pub mod transaction;

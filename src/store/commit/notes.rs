@@ -1,4 +1,4 @@
-//! The warnings and notes of a commit report, and the refusals that warnings cause.
+//! The warnings and notes of a commit report.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,183 +7,208 @@ use os_display::Quotable;
 
 use crate::bolt::Snapshot;
 use crate::bolt::writer::Stats;
-use crate::host::failure::Failure;
+use crate::host::terminal::message::WARNING;
 use crate::keyspace::StartupError;
-use crate::overlay::{Change, Selection};
+use crate::overlay::Pending;
 use crate::programs;
-use crate::vfs::{StagedSnapshot, Vfs};
 use crate::view::info::MountInfo;
-use crate::view::remark::Remark;
+use crate::view::remark::{Class, Remark};
 use crate::view::{name, plural};
 
-/// Collects the warnings about staged changes.
+/// Number of lines that one list of a report has at most.
+const MAX_SHOWN: usize = 10;
+
+/// Collects the remarks on staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
-    /// One line for each change that is shown: the gravest first, otherwise in the order of `add`.
-    warnings: Vec<(Gravity, String)>,
-    /// Number of further changes with a warning.
-    more: u64,
-    /// An edit has broken the format of a value.
-    breaks: bool,
-    /// The highest new ID above the sequence, by the path of its bucket.
+    damage: Listed,
+    /// Leftovers are damage too. They are listed last, so that they hide no damaged value.
+    leftovers: Listed,
+    cautions: Listed,
+    notes: Listed,
+    /// The notes by their short form.
+    kinds: BTreeMap<String, NoteKind>,
+    /// The sequence that a bucket needs, by its path.
     sequences: BTreeMap<Vec<Vec<u8>>, u64>,
 }
 
-/// The rank of a warning in a report. The gravest sorts first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Gravity {
-    /// The edit can crash or mislead the application.
-    Harmful,
-    /// The stored value may differ slightly from the intended one.
-    Minor,
-    /// The key looks like an editor's leftover.
-    Leftover,
+/// The first lines of a list of changes, and the number of all.
+#[derive(Default)]
+struct Listed {
+    lines: Vec<String>,
+    count: u64,
 }
 
-impl Gravity {
-    fn of(remark: &Remark) -> Gravity {
-        match remark {
-            Remark::Leftover => Gravity::Leftover,
-            Remark::NewlineLeftOff
-            | Remark::EncodingKept
-            | Remark::LineEndsKept
-            | Remark::EndsInNewline
-            | Remark::StoredCompact
-            | Remark::OnlyLineEnds
-            | Remark::OnlyEscapes => Gravity::Minor,
-            _ => Gravity::Harmful,
+impl Listed {
+    fn add(&mut self, pending: &Pending<'_>) {
+        self.count += 1;
+        if self.lines.len() < MAX_SHOWN {
+            self.lines.push(pending.advice());
         }
     }
+}
+
+/// The changes that have one note.
+struct NoteKind {
+    first_path: String,
+    count: u64,
 }
 
 /// The result of inspecting the changes of a commit.
 pub struct CommitNotes {
     /// The lines for the user.
     pub notes: Vec<String>,
-    /// An edit has broken the format of a value.
-    pub breaks: bool,
+    /// The application would misread an edit.
+    pub has_damage: bool,
     /// The counts since the previous commit of this mount, which the writer does not know.
     pub counted: Option<Stats>,
 }
 
 impl NoteCollector {
-    /// Number of warnings that are shown.
-    const MAX_SHOWN: usize = 10;
-
     /// Adds one change.
-    pub fn add(&mut self, change: &Change<'_>) {
-        let gravity = change.pending.remarks.iter().map(Gravity::of).min();
-        let (Some(gravity), Some(line)) = (gravity, change.pending.note()) else {
-            return;
-        };
-        self.breaks |= change.pending.remarks.iter().any(Remark::is_break);
-        for remark in &change.pending.remarks {
-            if let (Remark::AboveSequence { id, .. }, [bucket @ .., _]) =
-                (remark, &*change.pending.path)
-            {
-                let highest = self.sequences.entry(bucket.to_vec()).or_default();
-                *highest = (*highest).max(*id);
+    pub fn add(&mut self, pending: &Pending<'_>) {
+        match pending.class() {
+            None => {}
+            Some(Class::Damage) if pending.remarks.iter().any(Remark::is_leftover) => {
+                self.leftovers.add(pending);
+            }
+            Some(Class::Damage) => {
+                self.damage.add(pending);
+                self.add_sequences(pending);
+            }
+            Some(Class::Caution) => self.cautions.add(pending),
+            Some(Class::Note) => {
+                self.notes.add(pending);
+                for short in pending.short_remarks() {
+                    let kind = self.kinds.entry(short).or_insert_with(|| NoteKind {
+                        first_path: pending.shown_path(),
+                        count: 0,
+                    });
+                    kind.count += 1;
+                }
             }
         }
-        let at = self
-            .warnings
-            .partition_point(|(other, _)| *other <= gravity);
-        self.warnings.insert(at, (gravity, line));
-        if self.warnings.len() > Self::MAX_SHOWN {
-            self.warnings.pop();
-            self.more += 1;
+    }
+
+    fn add_sequences(&mut self, pending: &Pending<'_>) {
+        for remark in &pending.remarks {
+            let (bucket, needed) = match (remark, &*pending.path) {
+                (Remark::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
+                (Remark::SequenceLost(id) | Remark::SequenceMissing(id), bucket) => (bucket, *id),
+                _ => continue,
+            };
+            let highest = self.sequences.entry(bucket.to_vec()).or_default();
+            *highest = (*highest).max(needed);
         }
+    }
+
+    /// Returns the number of changes that are damage.
+    pub fn damaged(&self) -> u64 {
+        self.damage.count + self.leftovers.count
+    }
+
+    /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
+    /// lines starts with a line feed.
+    pub fn damage_list(&self, about: &MountInfo) -> String {
+        let mut lines = self.warnings();
+        lines.extend(self.sequence_advice(|bucket, id| set_sequence(about, bucket, id)));
+        lines.iter().flat_map(|line| ["\n  ", line]).collect()
     }
 
     /// Returns the notes for a commit to the database that `about` describes.
     pub fn finish(self, about: &MountInfo) -> CommitNotes {
+        let warnings = self.warnings().into_iter();
+        let mut notes: Vec<_> = warnings.map(|line| format!("{WARNING}{line}")).collect();
+        notes.extend(self.sequence_advice(|bucket, id| raise_sequence(about, bucket, id)));
+        let cautions = self.cautions.lines.clone();
+        notes.extend(with_rest(cautions, self.cautions.count, "a note"));
+        notes.extend(self.storage_note());
         CommitNotes {
-            breaks: self.breaks,
-            notes: self.notes(about),
+            notes,
+            has_damage: self.damaged() > 0,
             counted: None,
         }
     }
 
-    /// Returns the lines for the user.
-    fn notes(self, about: &MountInfo) -> Vec<String> {
-        let mut notes: Vec<_> = self.warnings.into_iter().map(|(_, line)| line).collect();
-        if self.more > 0 {
-            let more = plural::count(self.more, "more change");
-            notes.push(format!("and {more} with a warning"));
+    fn warnings(&self) -> Vec<String> {
+        let lines = self.damage.lines.iter().chain(&self.leftovers.lines);
+        let shown = lines.take(MAX_SHOWN).cloned().collect();
+        with_rest(shown, self.damaged(), "a warning")
+    }
+
+    /// Returns one line for each bucket whose sequence is too low. `how` gives the commands.
+    fn sequence_advice(&self, how: impl Fn(&str, u64) -> String) -> Vec<String> {
+        let shown = self.sequences.iter().take(MAX_SHOWN).map(|(bucket, id)| {
+            let bucket = name::path(bucket.iter().map(Vec::as_slice));
+            format!("raise the sequence: {}", how(&bucket, *id))
+        });
+        let mut lines: Vec<_> = shown.collect();
+        if self.sequences.len() > MAX_SHOWN {
+            let more = plural::count((self.sequences.len() - MAX_SHOWN) as u64, "more bucket");
+            lines.push(format!(
+                "and that of {more}; cp -a, rsync -aX and tar --xattrs copy sequences"
+            ));
         }
-        let sequences = self.sequences.iter();
-        notes.extend(sequences.map(|(bucket, id)| raise_sequence(about, bucket, *id)));
-        notes
+        lines
+    }
+
+    /// Returns the one line on how values are stored.
+    fn storage_note(&self) -> Option<String> {
+        if self.notes.count <= 1 {
+            return self.notes.lines.first().cloned();
+        }
+        let kinds = self.kinds.iter().map(|(short, kind)| match kind.count - 1 {
+            0 => format!("{short} ({})", kind.first_path),
+            more => format!("{short} ({} and {more} more)", kind.first_path),
+        });
+        let kinds = kinds.collect::<Vec<_>>().join("; ");
+        Some(format!(
+            "how {} values are stored: {kinds}",
+            self.notes.count
+        ))
     }
 }
 
-/// Returns the commands that raise the sequence of `bucket` to `id`.
-fn raise_sequence(about: &MountInfo, bucket: &[Vec<u8>], id: u64) -> String {
-    let bucket = name::path(bucket.iter().map(Vec::as_slice));
+/// Appends a line that counts the changes which `lines` leaves out. Each of them has `remark`.
+fn with_rest(mut lines: Vec<String>, count: u64, remark: &str) -> Vec<String> {
+    let more = count.saturating_sub(lines.len() as u64);
+    if more > 0 {
+        let more = plural::count(more, "more change");
+        lines.push(format!("and {more} with {remark}"));
+    }
+    lines
+}
+
+/// Returns the commands that raise the sequence of `bucket` to `id` after a commit.
+fn raise_sequence(about: &MountInfo, bucket: &str, id: u64) -> String {
     let database = about.output.as_ref().unwrap_or(&about.database);
-    let mut note = format!(
-        "raise the sequence: boltfs sequence {} {} {id}",
-        database.maybe_quote(),
-        bucket.maybe_quote()
-    );
-    if !about.mountpoint.is_empty() {
-        let directory = Path::new(&about.mountpoint).join(bucket);
-        note.push_str(&format!(
-            "; or, while mounted: setfattr -n user.bbolt.sequence -v {id} {}",
-            directory.maybe_quote()
-        ));
+    let (database, shown) = (database.maybe_quote(), bucket.maybe_quote());
+    let command = format!("boltfs sequence {database} {shown} {id}");
+    if about.mountpoint.is_empty() {
+        return command;
     }
-    note
+    let mounted = set_sequence(about, bucket, id);
+    format!("{command}; or, while mounted: {mounted}")
 }
 
-/// Returns the reason to refuse the edits staged at `moment`: the application could not use one,
-/// or one has a warning and the mount is strict.
-pub fn refusal(vfs: &Vfs, moment: &StagedSnapshot, strict: bool) -> Option<Failure> {
-    if !strict && programs::of(vfs.snapshot()).is_none() {
-        return None;
+/// Returns the command that raises the sequence of `bucket` to `id` before a commit.
+fn set_sequence(about: &MountInfo, bucket: &str, id: u64) -> String {
+    let directory = Path::new(&about.mountpoint).join(bucket);
+    let directory = directory.maybe_quote();
+    let command = format!("setfattr -n user.bbolt.sequence -v {id} {directory}");
+    if !about.mountpoint.is_empty() {
+        return command;
     }
-    let (mut all, mut refused) = (NoteCollector::default(), NoteCollector::default());
-    let seen = vfs.pending_at(moment, Selection::WithoutDeletions, &mut |change| {
-        all.add(&change);
-        if change.pending.remarks.iter().any(Remark::is_refusal) {
-            refused.add(&change);
-        }
-    });
-    match seen {
-        // The commit will report the damage and its location.
-        Err(_) if !strict => None,
-        Err(e) => Some(Failure::new(
-            format!("--strict commits nothing that cannot be inspected: {e}"),
-            format!(
-                "Find the damage with: boltfs check {}. Or commit in a mount without --strict.",
-                vfs.options().about.database
-            ),
-        )),
-        Ok(()) if !refused.warnings.is_empty() => Some(Failure::new(
-            format!(
-                "the application could not use these edits:\n  {}",
-                refused.notes(&vfs.options().about).join("\n  ")
-            ),
-            "\nFix them.\nOr store them anyway: boltfs umount, put, mv, rm, apply and etcd put \
-             have the option --force.",
-        )),
-        Ok(()) if strict && !all.warnings.is_empty() => Some(Failure::new(
-            format!(
-                "--strict commits nothing while an edit has a warning:\n  {}",
-                all.notes(&vfs.options().about).join("\n  ")
-            ),
-            "\nFix the edits.\nOr commit them in a mount without --strict.",
-        )),
-        Ok(()) => None,
-    }
+    let after = raise_sequence(about, bucket, id);
+    format!("{after}; or, in an exported directory: {command}")
 }
 
 /// Returns the note for a commit that succeeded although its changes could not be inspected.
 pub fn failed(why: &str) -> CommitNotes {
-    let note = format!("the edits could not be checked for warnings ({why})");
+    let note = format!("the edits could not be checked for damage ({why})");
     CommitNotes {
         notes: vec![note],
-        breaks: false,
+        has_damage: false,
         counted: None,
     }
 }

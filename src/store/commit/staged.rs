@@ -16,6 +16,7 @@ use crate::bolt::{
     CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, OpenOptions, Snapshot, check,
     writer,
 };
+use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::FileSet;
@@ -43,6 +44,8 @@ pub struct CommitOutcome {
     pub keys: Option<KeyStats>,
     /// Warnings and notes for the user, such as leftovers of editors.
     pub notes: Vec<String>,
+    /// The note with the command that undoes the commit, if the commit has done damage.
+    pub undo: Option<String>,
     /// True for a dry run: nothing was written.
     pub dry: bool,
 }
@@ -57,12 +60,11 @@ pub(in crate::store) enum EditsInCopy<'a> {
 }
 
 impl Store {
-    /// Commits the staged edits. Returns `None`, and changes no file, if there are none. `force`
-    /// commits even edits that the application could not read.
+    /// Commits the staged edits. Returns `None`, and changes no file, if there are none.
     ///
     /// # Errors
     /// The commit was refused or could not be written. The error has the cause and the next step.
-    pub fn commit(&self, force: bool) -> Result<Option<CommitOutcome>> {
+    pub fn commit(&self, policy: CommitPolicy) -> Result<Option<CommitOutcome>> {
         if self.vfs.is_broken() {
             return Err(Failure::new(
                 "internal error in boltfs while it served a request: the pending edits may be \
@@ -78,7 +80,7 @@ impl Store {
         }
         // Edits that come from here on belong to the next commit.
         let committing = self.vfs.begin_commit();
-        if let Some(refusal) = self.refusal(committing.moment(), force) {
+        if let Some(refusal) = self.refusal(committing.moment(), policy) {
             return Err(refusal);
         }
         // The survey is only for the report, so it runs in parallel with the writer.
@@ -88,7 +90,7 @@ impl Store {
             let outcome = self.write(&committing);
             let CommitNotes {
                 notes,
-                breaks,
+                has_damage,
                 counted,
             } = match surveyor {
                 Ok(surveyor) => surveyor
@@ -98,8 +100,8 @@ impl Store {
             };
             let mut outcome = outcome?;
             outcome.notes.splice(..0, notes);
-            if breaks && let Some(how) = self.how_to_undo() {
-                outcome.notes.push(format!("to undo this commit, {how}"));
+            if has_damage {
+                outcome.undo = self.how_to_undo();
             }
             if let Some(since_last_commit) = counted {
                 // The writer counts all changes since the mount.
@@ -172,6 +174,7 @@ impl Store {
             stats,
             keys,
             notes,
+            undo: None,
             dry,
         };
         if !dry {
@@ -392,7 +395,7 @@ impl Store {
         let mut survey = NoteCollector::default();
         let counted = self
             .vfs
-            .survey_at(moment, &mut |change| survey.add(&change));
+            .survey_at(moment, &mut |change| survey.add(&change.pending));
         let mut surveyed = survey.finish(&self.vfs.options().about);
         match counted {
             Ok(counted) => surveyed.counted = counted,
@@ -401,18 +404,24 @@ impl Store {
         surveyed
     }
 
-    /// Returns the end of a sentence on how to undo the last commit; `None` if the file no longer
-    /// has the previous state.
+    /// Returns the note on how to undo the last commit; `None` after a dry run.
     fn how_to_undo(&self) -> Option<String> {
-        let written = self.written.lock();
-        let last = written.prior.as_ref()?;
-        let is_there = self.destination.writes_database() && written.file.is_none();
-        is_there.then(|| self.back_to(1 - last.slot.min(1)))
+        if let Some(commit_target) = &self.commit_target {
+            return commit_target.undo();
+        }
+        let slot = self.written.lock().prior.as_ref()?.slot;
+        let how = self.back_to(1 - slot.min(1));
+        Some(format!("to undo this commit, {how}"))
     }
 
+    /// Returns the end of a sentence with the command that rolls back to the meta page `slot`.
     fn back_to(&self, slot: u8) -> String {
-        let database = self.path().maybe_quote();
-        format!("before anything else is committed: boltfs repair {database} --meta {slot}")
+        // A mount holds the lock. Its later edits must not be committed over that meta page.
+        let unmount = self.live_mount_point().map_or(String::new(), |point| {
+            format!("boltfs umount --discard {}; ", point.maybe_quote())
+        });
+        let file = self.target().maybe_quote();
+        format!("before anything else is committed: {unmount}boltfs repair {file} --meta {slot}")
     }
 
     /// Verifies that the file is still at its path, and that no other process has written to it.

@@ -23,11 +23,13 @@ const STEPS: &[&str] = &[
     "setfattr -n user.bbolt.sequence -v 7 e; mv e b; rm -r c",
 ];
 
-/// The report without the path of the database, and without the word that a commit takes long.
+/// The report without the path of the database, without the word that a commit takes long, and
+/// without the commands that differ while the database is mounted.
 fn done(case: &Case, said: &str) -> String {
     let lines = said.split_inclusive('\n');
     let said: String = lines
         .filter(|line| !line.contains(": still at work on "))
+        .filter(|line| !line.contains("to undo this") && !line.contains("raise the sequence"))
         .collect();
     let report = said.strip_prefix("boltfs: ").unwrap_or(&said);
     report.replace(&case.db().display().to_string(), "DB")

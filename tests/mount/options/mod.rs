@@ -1,5 +1,6 @@
 //! Options of a mount, each with what a commit then does.
 
+mod commit_forms;
 mod meta;
 mod names;
 mod output_and_backup;

@@ -228,8 +228,8 @@ fn a_dry_run_writes_nothing() {
     let counts = "1 key added, 1 deleted; 1 bucket added";
     let told = format!(
         "dry run: would commit transaction 3 to {}: \
-         {counts}\nboltfs: note: b/4913: looks like an editor's leftover; delete it if you did not \
-         mean it\n",
+         {counts}\nboltfs: warning: b/4913: looks like an editor's leftover; delete it if you did \
+         not mean it\n",
         case.db().display()
     );
     let control = case.sh(

@@ -1,10 +1,10 @@
-//! `--strict`: nothing is committed that there is a remark on.
+//! `--strict`: what becomes of a mount, and of its edits, after a refusal.
 
 use std::fs;
 
 use crate::common::case::Case;
 
-/// A strict mount with a remark and an edit that is fine.
+/// A strict mount with a leftover and an edit that is fine.
 fn remarked() -> Case {
     let case = Case::new();
     case.sh("boltfs --strict db mnt; echo x > mnt/b/4913; printf fine > mnt/b/k")
@@ -62,17 +62,17 @@ fn a_plain_unmount_keeps_the_edits_in_the_journal() {
 
 // Proves T34.
 #[test]
-fn a_command_fails_if_its_edits_have_remarks() {
+fn a_command_fails_if_its_edits_are_damage() {
     let case = Case::new();
     let before = fs::read(case.db()).unwrap();
-    let run = |option: &str, edit: &str| {
-        let line = format!("boltfs {option} db -- sh -c '{edit} > \"$BOLTFS_MOUNT\"/b/new'");
+    let run = |option: &str, key: &str| {
+        let line = format!("boltfs {option} db -- sh -c 'printf v3 > \"$BOLTFS_MOUNT\"/b/{key}'");
         case.sh(&format!("{line}; echo done"))
     };
-    let output = run("--strict", "echo v3");
+    let output = run("--strict", "new~");
     assert_eq!(output.code(), Some(125), "{output}");
     assert!(fs::read(case.db()).unwrap() == before);
     case.sh("rm db.boltfs-journal").expect_success();
-    run("-o strict", "printf v3").expect_success();
+    run("-o strict", "new").expect_success();
     assert_eq!(case.value("b", "new").as_deref(), Some("v3"));
 }

@@ -1,0 +1,34 @@
+//! Asks the user at a terminal before a mount commits damage.
+
+use os_display::Quotable;
+
+use crate::control::client::Client;
+use crate::control::policy::CommitPolicy;
+use crate::host::failure::{Failure, Result};
+use crate::host::mount::mountinfo::Mount;
+use crate::host::process::timeout::{SlowNotice, unanswered};
+use crate::host::terminal::prompt;
+
+/// Asks whether to commit, if the edits of `mount` are damage and a user can answer.
+///
+/// # Errors
+/// The user has declined.
+pub fn damage(client: &mut Client, mount: &Mount, policy: CommitPolicy) -> Result<()> {
+    if !policy.asks() || !prompt::is_possible() {
+        return Ok(());
+    }
+    let waiting = SlowNotice::new();
+    let asked = mount.clone();
+    waiting.wait_for(move || Some(unanswered(&asked, "Ctrl-C gives up: nothing is committed")));
+    // The next request reports a connection or a mount that has ended.
+    let damage = client.damage_to_confirm().unwrap_or_default();
+    drop(waiting);
+    if damage.is_none_or(|damage| prompt::confirm_damage(&damage)) {
+        return Ok(());
+    }
+    let point = mount.point.maybe_quote();
+    Err(Failure::new(
+        format!("NOT COMMITTED: {point} stays mounted, and the edits are still pending"),
+        format!("See them: boltfs diff {point}"),
+    ))
+}

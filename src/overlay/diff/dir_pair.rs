@@ -1,0 +1,398 @@
+//! Compares the entries of one directory in two states of the tree, and adds the remarks on each
+//! change.
+
+use super::original::{BucketIndex, Original, OriginalDir};
+use super::pending::{Change, Each, Kind, Pending};
+use super::sequence::{self, sequence};
+use crate::bolt::Result;
+use crate::overlay::base::key_sample::KeySample;
+use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::overlay::form::remarks;
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::Merged;
+use crate::overlay::staged::{Entry, Staged};
+use crate::view::ids::{self, check_new_key};
+use crate::view::remark::{IntendedKey, Remark, on_numbers};
+use crate::view::text::Stored;
+use crate::view::{leftover, name};
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::cmp::Ordering;
+use std::iter::Peekable;
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+const CONTINUE: ControlFlow<()> = ControlFlow::Continue(());
+
+/// A key at which something is staged in either of two trees.
+pub(super) struct EntryPair<'a> {
+    pub key: Cow<'a, [u8]>,
+    old: Option<Entry>,
+    pub new: Option<Entry>,
+}
+
+/// Returns the keys of `dir` that are staged in either tree, in order.
+fn entries<'a>(old: &'a Staged, new: &'a Staged, dir: Ino) -> impl Iterator<Item = EntryPair<'a>> {
+    let of = |staged: &'a Staged| staged.entries(dir, Bound::Unbounded).peekable();
+    let (mut a, mut b) = (of(old), of(new));
+    std::iter::from_fn(move || {
+        let order = match (a.peek(), b.peek()) {
+            (Some((x, _)), Some((y, _))) => x.cmp(y),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        let old = a.next_if(|_| order.is_le());
+        let new = b.next_if(|_| order.is_ge());
+        let entry = |side: &Option<(_, Entry)>| side.as_ref().map(|&(_, entry)| entry);
+        Some(EntryPair {
+            old: entry(&old),
+            new: entry(&new),
+            key: old.or(new)?.0,
+        })
+    })
+}
+
+/// A bucket that the comparison descends into.
+#[derive(Clone, Copy)]
+pub(super) struct Below {
+    pub ino: Ino,
+    /// The bucket that a new one was copied from, or that it replaces.
+    original: Option<Original>,
+    /// The bucket is a leftover, or inside one. Its content then needs no remarks.
+    is_leftover: bool,
+}
+
+impl Below {
+    /// Returns a bucket that both trees have at the same path.
+    pub fn existing(ino: Ino) -> Below {
+        Below {
+            ino,
+            original: None,
+            is_leftover: false,
+        }
+    }
+}
+
+/// The facts about a directory against which its new keys are checked.
+struct KnownIds {
+    /// Keys of the old directory.
+    sample: KeySample,
+    /// The sequence of the new directory.
+    sequence: u64,
+    /// The highest new ID, if the directory was empty and has no sequence.
+    highest_in_unused: Option<u64>,
+}
+
+/// One directory of both trees.
+pub(super) struct DirPair<'a> {
+    old: StagedDir<'a>,
+    new: StagedDir<'a>,
+    dir: Ino,
+    original: Option<OriginalDir<'a>>,
+    is_leftover: bool,
+    /// Read for the first new key.
+    ids: OnceCell<KnownIds>,
+    pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
+}
+
+impl<'a> DirPair<'a> {
+    /// Opens the directory in both trees.
+    pub fn new(
+        old: Merged<'a>,
+        new: Merged<'a>,
+        below: Below,
+        rules: StoreRules<'a>,
+    ) -> Result<DirPair<'a>> {
+        let dir = below.ino;
+        let open = |original| OriginalDir::open(old, original, rules).ok();
+        Ok(DirPair {
+            old: StagedDir::new(old, dir, rules)?,
+            new: StagedDir::new(new, dir, rules)?,
+            dir,
+            original: below.original.and_then(open),
+            is_leftover: below.is_leftover,
+            ids: OnceCell::new(),
+            entries: (Box::new(entries(old.staged, new.staged, dir))
+                as Box<dyn Iterator<Item = _>>)
+                .peekable(),
+        })
+    }
+
+    /// Returns the warning about a new key, or a new `bucket`, that conflicts with the IDs here.
+    fn check_new_key(&self, path: &[Vec<u8>], bucket: bool) -> Option<Remark> {
+        let (key, parents) = path.split_last()?;
+        let (old, new) = (self.old.tree, self.new.tree);
+        let known = self.ids.get_or_init(|| KnownIds {
+            sample: KeySample::of(old, self.dir),
+            sequence: sequence(new, self.dir).unwrap_or(0),
+            highest_in_unused: sequence::highest_id_in_unused(old, new, self.dir),
+        });
+        if let Some(id) = known.highest_in_unused
+            && ids::is_key_of(id, key)
+        {
+            return Some(Remark::AboveSequence { id, sequence: 0 });
+        }
+        check_new_key(key, known.sample.keys(bucket), known.sequence, |id| {
+            let key = id.to_be_bytes();
+            let keys = [parents, &[key.to_vec()]].concat();
+            IntendedKey {
+                id,
+                path: name::path(keys.iter().map(Vec::as_slice)),
+                exists: !matches!(self.new.tree.find(self.dir, &key), Ok(None)),
+            }
+        })
+    }
+
+    /// Returns true if the entry is a file with the same content in both trees. Its stored value is
+    /// then unchanged, so nothing has to be read.
+    fn is_same_content(&self, entry: Option<Entry>) -> bool {
+        let Some(Entry::Node { ino, .. }) = entry else {
+            return false;
+        };
+        let content = |tree: &Merged<'a>| tree.staged.node(ino)?.content.as_ref();
+        let contents = (content(&self.old.tree), content(&self.new.tree));
+        matches!(contents, (Some(a), Some(b)) if Arc::ptr_eq(a, b))
+    }
+
+    /// Compares what is stored at one key.
+    ///
+    /// # Returns
+    /// The bucket to descend into, if any, and whether to continue.
+    pub fn compare(
+        &self,
+        entries: &EntryPair<'_>,
+        path: &[Vec<u8>],
+        index: &BucketIndex,
+        each: &mut Each<'_>,
+    ) -> Result<(Option<Below>, ControlFlow<()>)> {
+        if entries.old == entries.new && self.is_same_content(entries.new) {
+            return Ok((None, CONTINUE));
+        }
+        let mut known = BaseElement::default();
+        // In this order: an element that was edited in place need not be looked up again.
+        let new = self.new.stored(&entries.key, entries.new, &mut known)?;
+        let old = self.old.stored(&entries.key, entries.old, &mut known)?;
+        let original = self.original.as_ref();
+        let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(&entries.key));
+        let key = KeyPair {
+            dirs: self,
+            trees: [self.old.tree, self.new.tree],
+            path,
+            old: &old,
+            in_original: &in_original,
+        };
+        match (&old, &new) {
+            (StoredEntry::Bucket(a), StoredEntry::Bucket(b)) if a == b => {
+                Ok((Some(Below::existing(*b)), key.same_bucket(*b, each)?))
+            }
+            (_, StoredEntry::Bucket(new)) => {
+                if key.gone(each).is_break() {
+                    return Ok((None, ControlFlow::Break(())));
+                }
+                let (below, pending) = key.bucket_added(*new, index)?;
+                Ok((Some(below), each(Change::of(pending))))
+            }
+            (_, StoredEntry::Value(new)) => Ok((None, key.value(new, each))),
+            (_, StoredEntry::Nothing) => Ok((None, key.gone(each))),
+        }
+    }
+}
+
+/// One key of both trees.
+struct KeyPair<'a, 'b> {
+    /// The parent directory.
+    dirs: &'b DirPair<'a>,
+    /// The old and the new tree.
+    trees: [Merged<'a>; 2],
+    path: &'b [Vec<u8>],
+    /// The entry in the old tree.
+    old: &'b StoredEntry<'a>,
+    /// The entry in the original of the parent directory.
+    in_original: &'b StoredEntry<'a>,
+}
+
+impl<'b> KeyPair<'_, 'b> {
+    fn pending(&self, kind: Kind, bucket: bool) -> Pending<'b> {
+        let view = self.trees[1].base.view();
+        let is_new = matches!(kind, Kind::Added | Kind::Moved);
+        // A key that the application has chosen is right, also in a copy.
+        let is_free = matches!(
+            (self.old, self.in_original),
+            (StoredEntry::Nothing, StoredEntry::Nothing)
+        );
+        let key = self.path.last().map_or(&[][..], |key| key);
+        let remark = if is_new && is_free && !self.dirs.is_leftover {
+            leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, bucket))
+        } else {
+            None
+        };
+        Pending {
+            kind,
+            path: Cow::Borrowed(self.path),
+            bucket,
+            old_len: self.old_value().map(|value| value.len() as u64),
+            new_len: None,
+            remarks: Vec::from_iter(remark),
+            from: None,
+            sequence: None,
+            view,
+        }
+    }
+
+    fn is_leftover(&self, pending: &Pending<'_>) -> bool {
+        self.dirs.is_leftover || pending.remarks.iter().any(Remark::is_leftover)
+    }
+
+    /// Returns the damage that shows when `new` is compared with the value in the original.
+    fn damage_to_original(&self, new: &Stored<'_>) -> Vec<Remark> {
+        let (StoredEntry::Value(was), Some(dir)) = (self.in_original, &self.dirs.original) else {
+            return Vec::new();
+        };
+        if was.bytes == new.bytes {
+            return Vec::new();
+        }
+        if !dir.original.is_replaced {
+            // A bucket with the same keys may hold values of another kind.
+            return Vec::from_iter(on_numbers(&was.bytes, &new.bytes));
+        }
+        let mut found = remarks(Some(&was.bytes), &new.bytes, new.note);
+        found.retain(Remark::is_damage);
+        found
+    }
+
+    fn old_value(&self) -> Option<&'b [u8]> {
+        match self.old {
+            StoredEntry::Value(stored) => Some(&stored.bytes),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        }
+    }
+
+    /// Reports the deletion of the old entry.
+    fn gone(&self, each: &mut Each<'_>) -> ControlFlow<()> {
+        match self.old {
+            StoredEntry::Value(stored) => each(Change {
+                old: Some(&stored.bytes),
+                ..Change::of(self.pending(Kind::Deleted, false))
+            }),
+            StoredEntry::Bucket(ino) => self.bucket_gone(*ino, each),
+            StoredEntry::Nothing => CONTINUE,
+        }
+    }
+
+    /// Reports the deletion of a bucket. A moved bucket is reported at its destination instead.
+    fn bucket_gone(&self, ino: Ino, each: &mut Each<'_>) -> ControlFlow<()> {
+        if self.trees[1].is_linked(ino) {
+            return CONTINUE;
+        }
+        each(Change {
+            gone: Some(ino),
+            ..Change::of(self.pending(Kind::Deleted, true))
+        })
+    }
+
+    /// Reports the new value, if it differs from the old one.
+    fn value(&self, new: &Stored<'_>, each: &mut Each<'_>) -> ControlFlow<()> {
+        if let StoredEntry::Bucket(ino) = self.old {
+            self.bucket_gone(*ino, each)?;
+        }
+        let old = self.old_value();
+        if old == Some(&*new.bytes) {
+            return CONTINUE;
+        }
+        let kind = match old {
+            Some(_) => Kind::Changed,
+            None => Kind::Added,
+        };
+        let mut pending = Pending {
+            new_len: Some(new.bytes.len() as u64),
+            ..self.pending(kind, false)
+        };
+        // A leftover file should be deleted, so its content needs no warning.
+        if !self.is_leftover(&pending) {
+            let mut found = remarks(old, &new.bytes, new.note);
+            if matches!(self.in_original, StoredEntry::Value(_)) {
+                found.retain(|remark| !remark.is_damage());
+                found.extend(self.damage_to_original(new));
+            }
+            pending.remarks.extend(found);
+            let key = self.path.last().map_or(&[][..], |key| key);
+            if old.is_none() && pending.remarks.contains(&Remark::EndsInNewline) {
+                let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);
+                pending
+                    .remarks
+                    .retain(|r| is_odd || *r != Remark::EndsInNewline);
+            }
+        }
+        each(Change {
+            old,
+            new: Some(&new.bytes),
+            ..Change::of(pending)
+        })
+    }
+
+    /// Reports a new sequence number of a bucket that stays.
+    fn same_bucket(&self, ino: Ino, each: &mut Each<'_>) -> Result<ControlFlow<()>> {
+        let [old, new] = self.trees;
+        let (was, now) = (sequence(old, ino)?, sequence(new, ino)?);
+        if was == now {
+            return Ok(CONTINUE);
+        }
+        Ok(each(Change::of(Pending {
+            sequence: Some([was, now]),
+            remarks: Vec::from_iter(sequence::check_change(new, ino, was, now)),
+            ..self.pending(Kind::Changed, true)
+        })))
+    }
+
+    /// Returns the change for the bucket `ino`, which is new here.
+    fn bucket_added(&self, ino: Ino, index: &BucketIndex) -> Result<(Below, Pending<'b>)> {
+        let [old, new] = self.trees;
+        let now = sequence(new, ino)?;
+        let mut original = None;
+        let mut pending = if old.kind(ino)?.is_some() && old.is_linked(ino) {
+            let from = old.path(ino).unwrap_or_default();
+            Pending {
+                from: Some(from.into_iter().map(Cow::into_owned).collect()),
+                sequence: different([sequence(old, ino)?, now]),
+                ..self.pending(Kind::Moved, true)
+            }
+        } else {
+            original = self.original().or_else(|| index.with_same_keys(new, ino));
+            Pending {
+                sequence: different([0, now]),
+                ..self.pending(Kind::Added, true)
+            }
+        };
+        pending.old_len = None;
+        let is_leftover = self.is_leftover(&pending);
+        if pending.kind == Kind::Added && !is_leftover {
+            let remark = sequence::check_new_bucket(old, new, ino, original);
+            pending.remarks.extend(remark);
+        }
+        let below = Below {
+            ino,
+            original,
+            is_leftover,
+        };
+        Ok((below, pending))
+    }
+
+    /// Returns the bucket that was at this path, or at this key in the original of the parent.
+    fn original(&self) -> Option<Original> {
+        match (self.old, self.in_original, &self.dirs.original) {
+            (&StoredEntry::Bucket(ino), ..) => Some(Original {
+                ino,
+                is_replaced: true,
+            }),
+            (_, &StoredEntry::Bucket(ino), Some(dir)) => Some(Original {
+                ino,
+                ..dir.original
+            }),
+            _ => None,
+        }
+    }
+}
+
+fn different(sequences: [u64; 2]) -> Option<[u64; 2]> {
+    (sequences[0] != sequences[1]).then_some(sequences)
+}

@@ -1,0 +1,108 @@
+//! Finds the bucket from which a new bucket was copied.
+//!
+//! A file system sees a copy only as new directories and files. But the damage that a copy can do,
+//! such as a lost sequence or a rounded number, shows only next to the original.
+
+use std::cell::OnceCell;
+use std::collections::{HashMap, VecDeque};
+use std::ops::Bound;
+
+use crate::bolt::Result;
+use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::Merged;
+
+/// The bucket of the old tree that a new bucket stands for.
+#[derive(Clone, Copy)]
+pub(super) struct Original {
+    pub ino: Ino,
+    /// The new bucket has taken its path. Otherwise the two only have the same keys.
+    pub is_replaced: bool,
+}
+
+/// An original that is open for lookups.
+pub(super) struct OriginalDir<'a> {
+    pub original: Original,
+    dir: StagedDir<'a>,
+}
+
+impl<'a> OriginalDir<'a> {
+    /// Opens `original` in the tree `old`.
+    ///
+    /// # Errors
+    /// The bucket is damaged.
+    pub fn open(old: Merged<'a>, original: Original, rules: StoreRules<'a>) -> Result<Self> {
+        let dir = StagedDir::new(old, original.ino, rules)?;
+        Ok(OriginalDir { original, dir })
+    }
+
+    /// Returns the entry at `key`. A damaged one counts as missing: the commit does not need it.
+    pub fn entry(&self, key: &[u8]) -> StoredEntry<'a> {
+        let staged = self.dir.tree.staged.entry(self.original.ino, key);
+        let stored = self.dir.stored(key, staged, &mut BaseElement::default());
+        stored.unwrap_or(StoredEntry::Nothing)
+    }
+}
+
+/// The buckets near the root of the mounted state, by their first key. The index is built at its
+/// first use. Its size is limited, so that its cost does not grow with the database.
+#[derive(Default)]
+pub(super) struct BucketIndex(OnceCell<HashMap<Vec<u8>, Vec<Ino>>>);
+
+impl BucketIndex {
+    /// Elements that are read in all, and in one bucket.
+    const ELEMENTS: usize = 16_384;
+    const ELEMENTS_OF_BUCKET: usize = 256;
+    /// Buckets that are kept for one first key.
+    const CANDIDATES: usize = 16;
+    /// Fewer keys can be the same by chance.
+    const CONVINCING: usize = 3;
+
+    /// Returns a mounted bucket with exactly the keys of the new bucket `ino`. Of several, returns
+    /// the one with the highest sequence.
+    pub fn with_same_keys(&self, new: Merged<'_>, ino: Ino) -> Option<Original> {
+        let keys = || {
+            new.staged
+                .entries(ino, Bound::Unbounded)
+                .map(|(key, _)| key)
+        };
+        keys().nth(Self::CONVINCING - 1)?;
+        let index = self.0.get_or_init(|| Self::build(new));
+        let candidates = index.get(&*keys().next()?)?.iter().filter_map(|&other| {
+            let bucket = new.base.dir(other).ok()??.bucket;
+            let mut ours = keys();
+            let has_all = bucket.iter().all(|element| {
+                element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
+            });
+            (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
+        });
+        candidates.max().map(|(_, ino)| Original {
+            ino,
+            is_replaced: false,
+        })
+    }
+
+    fn build(tree: Merged<'_>) -> HashMap<Vec<u8>, Vec<Ino>> {
+        let mut index: HashMap<Vec<u8>, Vec<Ino>> = HashMap::new();
+        let (mut queue, mut left) = (VecDeque::from([Ino::ROOT]), Self::ELEMENTS);
+        while let Some(ino) = queue.pop_front() {
+            let Ok(Some(dir)) = tree.base.dir(ino) else {
+                continue;
+            };
+            if let Some(Ok(first)) = dir.bucket.iter().next().filter(|_| !ino.is_root()) {
+                let candidates = index.entry(first.key.to_vec()).or_default();
+                if candidates.len() < Self::CANDIDATES {
+                    candidates.push(ino);
+                }
+            }
+            let most = left.min(Self::ELEMENTS_OF_BUCKET);
+            for element in dir.bucket.iter().take(most).flatten() {
+                left -= 1;
+                if element.is_bucket() {
+                    queue.extend(dir.ino(&element).ok());
+                }
+            }
+        }
+        index
+    }
+}

@@ -1,0 +1,82 @@
+//! Finds buckets whose sequence an edit has lost, so that the application would assign IDs twice.
+//!
+//! `cp -r`, `rsync -a` and `tar` do not copy extended attributes, and so leave a bucket with the
+//! sequence 0. A sequence that was set on purpose, even to 0, is not lost.
+
+use std::ops::Bound;
+
+use super::original::Original;
+use crate::bolt::Result;
+use crate::overlay::commit::changes::new_sequence;
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::{Merged, Position};
+use crate::overlay::staged::Entry;
+use crate::view::ids;
+use crate::view::remark::Remark;
+
+/// Returns the sequence of a bucket.
+pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
+    let base = || Ok(tree.base.dir(ino)?.map_or(0, |dir| dir.bucket.sequence()));
+    new_sequence(tree, ino)?.map_or_else(base, Ok)
+}
+
+/// Returns the remark on the bucket `ino`, which only the tree `new` has, if it lacks a sequence.
+pub(super) fn check_new_bucket(
+    old: Merged<'_>,
+    new: Merged<'_>,
+    ino: Ino,
+    original: Option<Original>,
+) -> Option<Remark> {
+    if is_set(new, ino) {
+        return None;
+    }
+    let was = original.and_then(|original| sequence(old, original.ino).ok());
+    // A copy of a bucket without a sequence needs none. But an empty bucket proves nothing.
+    let is_unused = was == Some(0) && original.is_some_and(|it| !is_empty(old, it.ino));
+    if is_unused {
+        return None;
+    }
+    let highest = highest_staged_id(new, ino);
+    match was {
+        Some(was) if was > 0 && highest.is_none_or(|id| id <= was) => {
+            Some(Remark::SequenceLost(was))
+        }
+        _ => highest.map(Remark::SequenceMissing),
+    }
+}
+
+/// Returns the highest ID that was copied into the bucket `ino`, if the bucket was empty in the
+/// tree `old` and still has no sequence. Applications create their buckets at the first start.
+pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> Option<u64> {
+    let existed = !ino.is_root() && matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
+    let is_unused = !is_set(new, ino) && matches!(sequence(new, ino), Ok(0));
+    (existed && is_unused && is_empty(old, ino)).then(|| highest_staged_id(new, ino))?
+}
+
+/// Returns the remark on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
+/// the sequence below one of its IDs. `cp -a` onto an existing bucket can do that.
+pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Option<Remark> {
+    if now >= was {
+        return None;
+    }
+    let mut entries = new.list(ino, Position::Start).ok()?.flatten();
+    let is_reused = |key: &[u8]| ids::ahead_of(now, key).is_some_and(|id| id <= was);
+    let has_reused = entries.any(|entry| is_reused(entry.key));
+    has_reused.then_some(Remark::SequenceLost(was))
+}
+
+fn is_set(tree: Merged<'_>, ino: Ino) -> bool {
+    let node = tree.staged.node(ino);
+    node.is_some_and(|node| node.sequence.is_some())
+}
+
+fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
+    let listing = tree.list(ino, Position::Start);
+    listing.is_ok_and(|mut entries| entries.next().is_none())
+}
+
+fn highest_staged_id(tree: Merged<'_>, ino: Ino) -> Option<u64> {
+    let entries = tree.staged.entries(ino, Bound::Unbounded);
+    let present = entries.filter(|(_, entry)| *entry != Entry::Whiteout);
+    ids::highest_id(present.map(|(key, _)| key))
+}

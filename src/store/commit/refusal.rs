@@ -1,0 +1,122 @@
+//! Decides whether staged edits are committed, refused, or need the user's confirmation.
+//!
+//! | commit | no option | `--force` | `--strict` | both |
+//! | --- | --- | --- | --- | --- |
+//! | destroys other data | refused | committed | refused | committed |
+//! | the application cannot use an edit | refused | committed | refused | refused |
+//! | other damage | committed; a terminal asks first | committed | refused | refused |
+//! | only notes | committed | committed | committed | committed |
+
+use os_display::Quotable;
+
+use crate::bolt;
+use crate::control::policy::CommitPolicy;
+use crate::host::failure::Failure;
+use crate::overlay::Selection;
+use crate::programs;
+use crate::store::commit::destination::Destination;
+use crate::store::commit::notes::NoteCollector;
+use crate::store::open_store::Store;
+use crate::vfs::StagedSnapshot;
+use crate::view::plural;
+use crate::view::remark::Remark;
+
+impl Store {
+    /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
+    /// The options of the mount apply in addition to `policy`.
+    pub fn refusal(&self, moment: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {
+        let policy = policy.union(self.policy);
+        if !policy.force
+            && let Some(refusal) = self.refusal_without_force(moment)
+        {
+            return Some(refusal);
+        }
+        policy.strict.then(|| self.strict_refusal(moment))?
+    }
+
+    /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
+    /// if there is none, if an option of the mount decides, or if nothing would be written anyway.
+    pub fn damage_to_confirm(&self) -> Option<String> {
+        if !self.policy.asks() || self.destination == Destination::DryRun {
+            return None;
+        }
+        let moment = self.vfs.moment();
+        // The commit reports edits that cannot be inspected.
+        let found = self.collect(&moment, Remark::is_damage).ok()?;
+        if found.damaged() == 0 || self.refusal(&moment, self.policy).is_some() {
+            return None;
+        }
+        Some(format!(
+            "{} would damage {}:{}",
+            plural::count(found.damaged(), "change"),
+            self.target().maybe_quote(),
+            found.damage_list(&self.vfs.options().about)
+        ))
+    }
+
+    fn refusal_without_force(&self, moment: &StagedSnapshot) -> Option<Failure> {
+        if let Err(refusal) = self.refuse_overwriting_lost_commit() {
+            return Some(refusal);
+        }
+        let target = self.commit_target.as_ref();
+        let refusal = target.and_then(|target| target.refusal(&self.vfs, moment));
+        refusal.or_else(|| self.refusal_of_unusable(moment))
+    }
+
+    fn refusal_of_unusable(&self, moment: &StagedSnapshot) -> Option<Failure> {
+        // Only a known application has such edits, so other databases need no inspection.
+        programs::of(self.vfs.snapshot())?;
+        // After an error, the commit reports the corruption and its location.
+        let found = self.collect(moment, Remark::is_refusal).ok()?;
+        (found.damaged() > 0).then(|| {
+            let list = found.damage_list(&self.vfs.options().about);
+            Failure::new(
+                format!("the application could not use these edits:{list}"),
+                "\nFix them.\nOr store them anyway with --force.",
+            )
+        })
+    }
+
+    fn strict_refusal(&self, moment: &StagedSnapshot) -> Option<Failure> {
+        let about = &self.vfs.options().about;
+        let place = if self.policy.strict {
+            " in a mount"
+        } else {
+            ""
+        };
+        match self.collect(moment, Remark::is_damage) {
+            Ok(found) if found.damaged() == 0 => None,
+            Ok(found) => Some(Failure::new(
+                format!(
+                    "--strict commits no damage, and found it in {}:{}",
+                    plural::count(found.damaged(), "change"),
+                    found.damage_list(about)
+                ),
+                format!("\nFix the edits.\nOr commit them{place} without --strict."),
+            )),
+            Err(e) => Some(Failure::new(
+                format!("--strict commits nothing that cannot be inspected: {e}"),
+                format!(
+                    "Find the cause with: boltfs check {}. Or commit{place} without --strict.",
+                    about.database.maybe_quote()
+                ),
+            )),
+        }
+    }
+
+    /// Collects the changes at `moment` that have a remark for which `is_wanted` is true.
+    fn collect(
+        &self,
+        moment: &StagedSnapshot,
+        is_wanted: fn(&Remark) -> bool,
+    ) -> Result<NoteCollector, bolt::Error> {
+        let mut found = NoteCollector::default();
+        let selection = Selection::WithoutDeletions;
+        self.vfs.pending_at(moment, selection, &mut |change| {
+            if change.pending.remarks.iter().any(is_wanted) {
+                found.add(&change.pending);
+            }
+        })?;
+        Ok(found)
+    }
+}

@@ -1,0 +1,177 @@
+//! Which edits are damage and which only have a note, with the tools that make them.
+
+use crate::common::case::Case;
+use crate::common::process::Output;
+use crate::common::tree::{Node, Tree};
+use crate::common::{Options, Oracle};
+
+/// `users` has the IDs 1 to 20 and the sequence 25, and `jobs` has IDs inside text keys. `log` has
+/// IDs but no sequence, and `empty` has not been used yet.
+fn application() -> Case {
+    fn bucket(seq: u64, nodes: impl IntoIterator<Item = (Vec<u8>, Node)>) -> Node {
+        let nodes = nodes.into_iter().collect();
+        Node::Bucket(Tree { seq, nodes })
+    }
+    let value = |bytes: &[u8]| Node::Value(bytes.to_vec());
+    let record = || value(br#"{"id":1234567890123456789}"#);
+    let ids = |count| (1..=count).map(|id: u64| (id.to_be_bytes().to_vec(), record()));
+    let jobs = (1..=3).map(|id| (format!("job-{id}").into_bytes(), record()));
+    let other = [
+        ("spaced", value(br#"{ "a":1 }"#)),
+        ("number", value(b"1234567890123456789")),
+        ("message", value(b"\x0a\x0bhello world\x12\x05again")),
+        ("binary", value(b"\xff\r\x01\n\x02")),
+        ("text", value(b"one\r\ntwo\r\n")),
+        ("old.bak", value(b"kept by the application")),
+    ];
+    let nodes = [
+        ("users", bucket(25, ids(20))),
+        ("jobs", bucket(3, jobs)),
+        ("log", bucket(0, ids(4))),
+        ("empty", bucket(0, [])),
+        ("outer", bucket(0, [("inner".into(), bucket(9, ids(3)))])),
+        ("other", bucket(0, other.map(|(key, n)| (key.into(), n)))),
+    ];
+    let nodes = nodes.map(|(key, node)| (key.into(), node)).into();
+    Case::with(|db| {
+        let made = Oracle::shared().create(db, &Tree { seq: 0, nodes }, Options::default());
+        made.expect("bbolt makes a database");
+    })
+}
+
+/// Ways to edit the database `$DB` with `$EDIT`, and to commit with `$OPTIONS`.
+const PLACES: [&str; 2] = [
+    "boltfs $DB mnt; (cd mnt; eval \"$EDIT\"); boltfs umount $OPTIONS mnt",
+    "boltfs export $DB files; (cd files; eval \"$EDIT\"); boltfs apply $OPTIONS files",
+];
+
+/// Runs `edit` in a copy of the database, `copy`.
+fn edit_copy(case: &Case, place: &str, options: &str, edit: &str) -> Output {
+    case.sh(&format!(
+        "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
+         rm -rf files copy; cp db copy; DB=copy OPTIONS={options} EDIT='{edit}'; {place}"
+    ))
+}
+
+fn sequence(case: &Case, file: &str, path: &str) -> u64 {
+    let tree = Oracle::shared().dump(&case.join(file)).unwrap();
+    let path: Vec<_> = path.split('/').map(Vec::from).collect();
+    tree.bucket(&path).expect("the bucket exists").seq
+}
+
+// Proves V17.
+#[test]
+fn a_lost_sequence_is_damage_and_the_advice_restores_it() {
+    let case = application();
+    // The bucket of another database, as the tools see it.
+    case.sh("mkdir -p far/away; cd far/away; touch $(boltfs name --int 7) $(boltfs name --int 8)")
+        .expect_success();
+    for (edit, bucket, needed) in [
+        ("cp -r users new", "new", 25),
+        ("rsync -a jobs/ new", "new", 3),
+        (
+            "mkdir new; tar c outer | tar x -C new",
+            "new/outer/inner",
+            9,
+        ),
+        ("cp -r ../far/away .", "away", 8),
+        ("cp ../far/away/* empty", "empty", 8),
+        ("cp -a outer/inner/. users", "users", 25),
+    ] {
+        for place in PLACES {
+            let output = edit_copy(&case, place, "--strict", edit);
+            assert_eq!(output.code(), Some(1), "{edit}: {output}");
+            assert!(output.stderr.contains("sequence"), "{edit}: {output}");
+            let said = edit_copy(&case, place, "", edit).expect_success().stderr;
+            let (_, advice) = said.split_once("raise the sequence: ").expect(&said);
+            let command = advice.split([';', '\n']).next().unwrap();
+            case.sh(command).expect_success();
+            assert_eq!(sequence(&case, "copy", bucket), needed, "{edit}: {said}");
+        }
+    }
+}
+
+// Proves V17.
+#[test]
+fn a_copy_between_databases_keeps_its_sequence_or_is_refused() {
+    let case = application();
+    case.sh("mkdir from; boltfs export db exported; boltfs -r db from")
+        .expect_success();
+    for source in ["../from", "../exported"] {
+        for place in PLACES {
+            let run = |edit: String| {
+                case.sh(&format!(
+                    "trap 'mountpoint -q mnt && boltfs umount --discard mnt' ERR
+                     rm -rf files copy; boltfs --create copy -- true
+                     DB=copy OPTIONS=--strict EDIT='{edit}'; {place}"
+                ))
+            };
+            let output = run(format!("cp -r {source}/users .; chmod -R u+w users"));
+            assert!(output.stderr.contains("has IDs up to 20"), "{output}");
+            assert_eq!(output.code(), Some(1), "{output}");
+            run(format!("cp -a {source}/{{users,log}} .; chmod -R u+w *")).expect_success();
+            assert_eq!(sequence(&case, "copy", "users"), 25);
+        }
+    }
+    case.sh("boltfs umount from").expect_success();
+}
+
+// Proves V14.
+#[test]
+fn strict_tells_damage_from_harmless_edits() {
+    let case = application();
+    let round = "sed -i s/456789}/456800}/\\;s/123456789$/123456800/";
+    let replace = "rm -r users; mv new users";
+    for (edit, said) in [
+        (format!("{round} other/number"), "was rounded"),
+        (format!("cp -a users new; {round} new/*"), "was rounded"),
+        (
+            format!("cp -a users new; {round} new/*; {replace}"),
+            "and 10 more changes",
+        ),
+        (
+            "cp -r outer new; rm -r outer; mv new outer".into(),
+            "inner/",
+        ),
+        (": >jobs/job-1".into(), "was JSON"),
+        ("echo { >other/spaced".into(), "was JSON"),
+        (": >other/message".into(), "was a protobuf message"),
+        ("sed -i \"s/\\r/\\n/\" other/binary".into(), "line endings"),
+        (
+            "git init -q".into(),
+            "1 change:\n  .git/: looks like a tool",
+        ),
+    ] {
+        let output = edit_copy(&case, PLACES[0], "--strict", &edit);
+        assert_eq!(output.code(), Some(1), "{edit}: {output}");
+        assert!(output.stderr.contains(said), "{edit}: {output}");
+    }
+    for edit in [
+        "mkdir new; cp -a users jobs log outer other new",
+        "cp -r log new",
+        "mkdir new; touch new/2024 new/2025",
+        "mkdir new; touch new/1 new/2; setfattr -n user.bbolt.sequence -v 0 new",
+        "sed -i \"s/\\r//\" other/text",
+    ] {
+        for place in PLACES {
+            let output = edit_copy(&case, place, "--strict", edit).expect_success();
+            assert!(!output.stderr.contains("warning"), "{edit}: {output}");
+        }
+    }
+}
+
+// Proves V14.
+#[test]
+fn all_notes_take_one_line() {
+    let case = application();
+    let edit = "cp -a users new; echo 5 >other/number";
+    let output = edit_copy(&case, PLACES[0], "--strict", edit).expect_success();
+    let notes = output.stderr.lines().filter(|line| line.contains("note: "));
+    assert_eq!(
+        notes.collect::<Vec<_>>(),
+        [
+            "boltfs: note: how 21 values are stored: final newline left off (other/number); \
+             stored as compact JSON (new/0x0000000000000001 and 19 more)"
+        ]
+    );
+}

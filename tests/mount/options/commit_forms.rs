@@ -1,0 +1,270 @@
+//! `--strict`, `--force`, the question at a terminal and the undo command, in each form of commit.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::common::case::Case;
+use crate::common::process::Output;
+
+/// Each form that commits the file `value` as the key `$KEY`, with the options `$OPTIONS`.
+const FORMS: &[&str] = &[
+    "boltfs $OPTIONS db mnt; cp value mnt/$KEY; boltfs umount mnt",
+    "boltfs -o \"$(echo $OPTIONS | tr -d - | tr ' ' ,)\" db mnt; cp value mnt/$KEY
+     boltfs commit mnt",
+    "boltfs db mnt; cp value mnt/$KEY; boltfs umount $OPTIONS mnt",
+    "boltfs db mnt; cp value mnt/$KEY; boltfs commit $OPTIONS mnt",
+    CONTROL_FILE,
+    "(until [ -e mnt/.boltfs ]; do sleep 0.02; done; cp value mnt/$KEY
+      kill -INT $(jq .pid mnt/.boltfs/info)) &
+     env --default-signal=INT boltfs -f $OPTIONS db mnt",
+    "boltfs $OPTIONS db -- sh -c 'cp value \"$BOLTFS_MOUNT\"/$KEY'",
+    // Without the right to mount, the command works on exported files.
+    "drop=--no-new-privs
+     [ $(id -u) != 0 ] || drop='--bounding-set=-sys_admin --inh-caps=-sys_admin'
+     TMPDIR=$PWD setpriv $drop boltfs $OPTIONS db -- sh -c 'cp value \"$BOLTFS_MOUNT\"/$KEY'",
+    "printf '#!/bin/sh\\ncp %s/value $KEY\\n' \"$PWD\" >shell; chmod +x shell
+     SHELL=$PWD/shell boltfs $OPTIONS db --shell",
+    "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
+    "boltfs put $OPTIONS db $KEY value",
+    "cat value | boltfs put $OPTIONS db $KEY",
+    "boltfs export db files; cp value files/$KEY; boltfs apply $OPTIONS files",
+];
+
+/// A write to a file cannot ask a question.
+const CONTROL_FILE: &str = "boltfs db mnt; cp value mnt/$KEY
+    status=0; echo commit $OPTIONS >mnt/.boltfs/control || status=1
+    cat mnt/.boltfs/control >&2; exit $status";
+
+/// Commands that make edits of their own, each with an edit that only `--force` commits. All of
+/// these edits are damage.
+const FORCED: &[&str] = &[
+    "boltfs rm $OPTIONS -r db meta",
+    "boltfs mv $OPTIONS db app/text members/1234",
+    "boltfs sequence $OPTIONS db ids 1",
+    "echo '{apiVersion: v1, kind: Pod, metadata: {name: p, namespace: shop}}' |
+     boltfs etcd put $OPTIONS db -",
+];
+
+/// A member of the sample, whose value etcd must be able to parse.
+const MEMBER: &str = "members/dd212e7b59732e04";
+
+/// The sample, with the buckets `app` and `ids` of another application.
+struct Bench {
+    case: Case,
+}
+
+impl Bench {
+    fn new() -> Bench {
+        let case = Case::with(|db| {
+            let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+            fs::copy(sample, db).expect("the sample can be copied");
+        });
+        case.sh(
+            r#"boltfs db mnt; mkdir mnt/app mnt/ids; printf old >mnt/app/text
+            printf '{"id":1234567890123456789}' >mnt/app/json; touch mnt/ids/{1,2,3}
+            setfattr -n user.bbolt.sequence -v 3 mnt/ids; boltfs umount mnt; cp db start"#,
+        )
+        .expect_success();
+        Bench { case }
+    }
+
+    /// Restores the database, and writes `form` with its arguments to the script `form`.
+    fn prepare(&self, form: &str, options: &str, key: &str, value: &str) {
+        fs::write(self.case.join("value"), value).unwrap();
+        let script = format!("set -e; export OPTIONS='{options}' KEY={key}\n{form}\n");
+        fs::write(self.case.join("form"), script).unwrap();
+        self.unmount();
+        let restore = "rm -rf db db.boltfs-journal files; cp start db";
+        self.case.sh(restore).expect_success();
+    }
+
+    fn unmount(&self) {
+        if self.case.line().is_some() {
+            let args = ["umount", "--discard", "mnt"];
+            self.case.boltfs(&args).expect_success();
+        }
+    }
+
+    fn run(&self, form: &str, options: &str, key: &str, value: &str) -> Output {
+        self.prepare(form, options, key, value);
+        self.case.sh("bash form")
+    }
+
+    /// Runs the prepared form on a terminal, where the lines of `typed` are waiting.
+    fn at_a_terminal(&self, typed: &str) -> Output {
+        let line = format!("printf '{typed}' | script -qec 'bash form' /dev/null");
+        self.case.sh(&line)
+    }
+
+    #[track_caller]
+    fn assert_refused(&self, form: &str, output: &Output) {
+        assert!(matches!(output.code(), Some(1 | 125)), "{form}: {output}");
+        let [now, start] = ["db", "start"].map(|name| fs::read(self.case.join(name)).unwrap());
+        assert!(now == start, "{form}: {output}");
+    }
+
+    #[track_caller]
+    fn assert_stored(&self, form: &str, output: &Output, key: &str, value: &str) {
+        assert!(output.is_success(), "{form}: {output}");
+        self.unmount();
+        let (bucket, key) = key.split_once('/').unwrap();
+        let stored = self.case.value(bucket, key);
+        assert_eq!(stored.as_deref(), Some(value), "{form}: {output}");
+    }
+
+    /// Runs the command at the end of a report, and verifies that the commit is undone.
+    #[track_caller]
+    fn assert_undone_by(&self, form: &str, output: &Output) {
+        assert!(output.is_success(), "{form}: {output}");
+        let mut lines = output.stderr.lines();
+        let last = lines.rfind(|line| !line.contains("the sequence of ids is"));
+        let undo = last.and_then(|line| line.split_once("anything else is committed: "));
+        let (_, undo) = undo.unwrap_or_else(|| panic!("{form}: {output}"));
+        let differs = "not cmp -s db start";
+        let is_same = "boltfs diff db start";
+        let undone = self.case.sh(&format!("{differs}\n{undo}\n{is_same}"));
+        assert!(undone.is_success(), "{form}: {undone}");
+        assert_eq!(self.case.value("app", "json").as_deref(), Some(EXACT));
+    }
+}
+
+const EXACT: &str = r#"{"id":1234567890123456789}"#;
+const ROUNDED: &str = r#"{"id":1234567890123456800}"#;
+
+// Proves T34.
+#[test]
+fn strict_refuses_damage_and_commits_notes() {
+    let bench = Bench::new();
+    for form in FORMS {
+        for options in ["--strict", "--strict --force"] {
+            let output = bench.run(form, options, "app/json", ROUNDED);
+            bench.assert_refused(form, &output);
+            assert!(output.stderr.contains("was rounded"), "{form}: {output}");
+        }
+        let output = bench.run(form, "--strict", "app/text", "new\n");
+        bench.assert_stored(form, &output, "app/text", "new");
+        assert!(!output.stderr.contains("undo"), "{form}: {output}");
+    }
+    for form in FORCED {
+        let output = bench.run(form, "--strict --force", "", "");
+        bench.assert_refused(form, &output);
+        assert!(output.stderr.contains("no damage"), "{form}: {output}");
+    }
+}
+
+// Proves T42.
+#[test]
+fn force_commits_what_is_refused() {
+    let bench = Bench::new();
+    for form in FORMS {
+        let output = bench.run(form, "", MEMBER, "no member");
+        bench.assert_refused(form, &output);
+        assert!(output.stderr.contains("--force"), "{form}: {output}");
+        let output = bench.run(form, "--force", MEMBER, "no member");
+        bench.assert_stored(form, &output, MEMBER, "no member");
+    }
+    for form in FORCED {
+        bench.assert_refused(form, &bench.run(form, "", "", ""));
+        bench.assert_undone_by(form, &bench.run(form, "--force", "", ""));
+    }
+}
+
+// Proves T43.
+#[test]
+fn a_script_commits_damage_and_gets_the_undo_command() {
+    let bench = Bench::new();
+    for form in FORMS {
+        let output = bench.run(form, "", "app/json", ROUNDED);
+        assert!(output.stderr.contains("warning: app/json"), "{output}");
+        bench.assert_undone_by(form, &output);
+    }
+}
+
+/// The sample is an etcd snapshot, which a commit replaces. These are the other destinations.
+// Proves T43.
+#[test]
+fn the_undo_command_works_for_every_destination() {
+    let bench = Bench::new();
+    let plain = "boltfs compact start plain; mv plain db";
+    let two_commits = "boltfs db mnt; printf new >mnt/app/text; boltfs commit mnt";
+    for (before, damage, file) in [
+        (plain, "boltfs put db app/json value", "db"),
+        (plain, "boltfs put --output out db app/json value", "out"),
+        (
+            two_commits,
+            "cp value mnt/app/json; boltfs commit mnt",
+            "db",
+        ),
+        (
+            "boltfs etcd restore db dir --name control-plane-1",
+            "boltfs put dir app/json value",
+            "dir",
+        ),
+    ] {
+        let form = format!("{before}; {damage}");
+        let output = bench.run(&form, "", "", ROUNDED).expect_success();
+        let (_, undo) = output.stderr.trim_end().rsplit_once(": ").unwrap();
+        let after = bench
+            .case
+            .sh(&format!("{undo}; boltfs cat --raw {file} app/json"));
+        assert_eq!(after.expect_success().text(), EXACT, "{output}");
+    }
+}
+
+// Proves T43.
+#[test]
+fn a_user_at_a_terminal_is_asked_about_damage_alone() {
+    let bench = Bench::new();
+    for form in FORMS.iter().filter(|form| **form != CONTROL_FILE) {
+        // A mount that has ended also offers to keep the edits, so its answers differ.
+        let ends_itself = ["boltfs -f", " db --", "boltfs edit"];
+        let has_ended = ends_itself.iter().any(|text| form.contains(text));
+        let (yes, no) = if has_ended && !form.contains("setpriv") {
+            (r"c\n", r"d\n")
+        } else {
+            (r"y\n", r"n\n")
+        };
+        bench.prepare(form, "", "app/json", ROUNDED);
+        let output = bench.at_a_terminal(no);
+        bench.assert_refused(form, &output);
+        assert!(output.text().contains("1 change would damage"), "{output}");
+        assert!(output.text().contains("was rounded"), "{output}");
+
+        bench.prepare(form, "", "app/json", ROUNDED);
+        bench.assert_stored(form, &bench.at_a_terminal(yes), "app/json", ROUNDED);
+        // A question without an answer would commit nothing.
+        bench.prepare(form, "--force", "app/json", ROUNDED);
+        bench.assert_stored(form, &bench.at_a_terminal(""), "app/json", ROUNDED);
+        bench.prepare(form, "", "app/text", "new\n");
+        bench.assert_stored(form, &bench.at_a_terminal(""), "app/text", "new");
+    }
+}
+
+/// A command that gets the options of a commit must also get a row in the tables above.
+#[test]
+fn the_tables_have_every_command_that_commits_edits() {
+    let case = Case::new();
+    let help = |command: &str| {
+        let output = case.sh(&format!("boltfs {command} --help"));
+        output.expect_success().text()
+    };
+    let top = help("");
+    let (_, groups) = top.split_once("\nLook:\n").expect("commands in groups");
+    let (groups, _) = groups.split_once("\nUsage:").expect("the options follow");
+    let lines = groups.lines().filter_map(|line| line.strip_prefix("  "));
+    let commands = lines.filter_map(|line| line.split("  ").next());
+    let commits = |command: &&str| {
+        let help = help(command);
+        let [force, strict] = ["Commit even if", "--strict"].map(|text| help.contains(text));
+        assert_eq!(force, strict, "{command}");
+        strict
+    };
+    let found: BTreeSet<_> = commands.filter(commits).collect();
+    assert!(found.contains("etcd put") && found.contains("commit"));
+    // etcd undelete only brings back stored values, through the same commit as apply.
+    for command in found.into_iter().filter(|name| *name != "etcd undelete") {
+        let call = format!("boltfs {command} $OPTIONS");
+        let mut forms = FORMS.iter().chain(FORCED);
+        assert!(forms.any(|form| form.contains(&call)), "{command}");
+    }
+}
