@@ -4,11 +4,12 @@
 //! with a clean audit is taken, or else the one with the fewest contradictions. An input that is
 //! ahead of the directory can then take its place.
 
+mod candidate;
 mod options;
 mod sources;
 
 pub use self::options::RecoveryOptions;
-use self::sources::{Candidate, Sources};
+use self::sources::Sources;
 use super::diagnosis::{Diagnosis, DirectoryFiles, applied_of};
 use super::input::{Input, RaftLog, are_current, has_every_write, voters};
 use super::plan::{Plan, Refusal, Source};
@@ -70,6 +71,8 @@ pub fn recover(
     let served = files.directory.served_revision();
     let served = served.filter(|served| served.revision > best.revision);
     let seen = served.as_ref().map_or(0, |served| served.revision);
+    let mut not_replayed = sources.not_replayed;
+    not_replayed.retain(|(path, _)| best.report.base.as_ref() != Some(path));
     let mut plan = Plan {
         faults: diagnosis.faults.clone(),
         has_sound_database: diagnosis.database.is_some(),
@@ -85,7 +88,7 @@ pub fn recover(
         served,
         highest_revision: seen.max(evidence.revision()),
         inputs: Vec::from_iter(options.inputs.iter().map(|input| input.path.clone())),
-        not_replayed: sources.not_replayed,
+        not_replayed,
         refusals: Vec::new(),
     };
     plan.refusals = refusals(&plan, &cluster, files, diagnosis);
@@ -134,20 +137,6 @@ fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
     match (wal.metadata.member, &rest[..]) {
         (0, &[only]) if !peers.is_empty() => only,
         (id, _) => id,
-    }
-}
-
-impl Candidate {
-    /// Returns true if this state of an input is better than `own`. The state must lose nothing
-    /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
-    /// one of the values of a snapshot, or have none.
-    fn replaces(&self, own: &Candidate, input: &Input) -> bool {
-        let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
-        let is_better = !own.audit.is_clean()
-            || !own.report.is_exact() && self.report.is_exact()
-            || own.source == Source::Pages && !own.report.is_exact();
-        let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
-        is_related && is_clean && is_better && self.revision >= own.revision
     }
 }
 

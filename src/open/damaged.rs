@@ -174,6 +174,7 @@ impl Diagnosed {
         let recovery = RecoveryOptions {
             include_uncommitted: options.wal.include_uncommitted,
             inputs: &[],
+            keep_later: false,
             place,
         };
         let recovered = recover(files, &diagnosis, recovery, &progress)?;

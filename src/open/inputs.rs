@@ -50,6 +50,7 @@ fn member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> 
     let recovery = RecoveryOptions {
         inputs: &[],
         include_uncommitted: options.wal.include_uncommitted,
+        keep_later: false,
         place: Some(&copy::temporary()),
     };
     let diagnosis = files.diagnose(&wal, &progress);

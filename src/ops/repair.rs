@@ -31,6 +31,8 @@ pub struct DirectoryRepair {
     pub backup: Option<PathBuf>,
     /// etcd snapshots, and the data directories of other members.
     pub from: Vec<PathBuf>,
+    /// Keep the writes after a lost revision.
+    pub keep_later: bool,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
     /// Override the refusals of the plan that `--force` overrides.
@@ -92,6 +94,7 @@ impl DirectoryRepair {
         let options = RecoveryOptions {
             inputs: &inputs,
             include_uncommitted: self.options.wal.include_uncommitted,
+            keep_later: self.keep_later,
             place: (!self.dry_run).then_some(place),
         };
         let recovered = recover(&files, &diagnosis, options, &progress)?;
@@ -165,6 +168,7 @@ impl DirectoryRepair {
         let options = RecoveryOptions {
             inputs: &self.open_inputs(&files.directory)?,
             include_uncommitted: self.options.wal.include_uncommitted,
+            keep_later: self.keep_later,
             place: None,
         };
         let plan = recover(files, diagnosis, options, progress)?.plan;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Plan, Source};
 use crate::etcd::audit::Lack;
+use crate::etcd::rebuild::report::Cut;
 use crate::view::visible::key;
 
 impl Plan {
@@ -16,7 +17,7 @@ impl Plan {
             Source::Backup(path) => ("input_and_wal", Some(path)),
             Source::NewestTree => ("newest_tree", None),
             Source::ContradictedDatabase => ("contradicted_database", None),
-            Source::Pages => ("pages", None),
+            Source::Pages => ("pages", self.report.base.as_ref()),
             Source::Input(path) => ("input", Some(path)),
         };
         let losses = self.audit.losses.iter().map(|(name, loss)| {
@@ -44,10 +45,24 @@ impl Plan {
             "raft_index": self.index,
             "losses": Vec::from_iter(losses),
             "missing_revisions": Vec::from_iter(missing),
+            "is_mixture": self.is_mixture(),
+            "later_writes": self.report.cut.as_ref().map(later_writes),
             "doubtful_keys": Vec::from_iter(doubtful),
             "only_in_inputs": Vec::from_iter(self.offered_keys().into_iter().map(key)),
             "doubts": self.doubts(),
             "refusals": Vec::from_iter(refusals),
         })
     }
+}
+
+fn later_writes(cut: &Cut) -> Value {
+    let holes = cut.holes.iter();
+    let holes = holes.map(|(first, last)| json!({"first": first, "last": last}));
+    let fragments = cut.fragments.iter();
+    let fragments = fragments.map(|one| json!({"key": key(&one.key), "revision": one.revision}));
+    json!({
+        "lost": cut.lost_writes,
+        "missing_revisions": Vec::from_iter(holes),
+        "fragments": Vec::from_iter(fragments),
+    })
 }

@@ -11,6 +11,8 @@ pub struct RecoveryOptions<'o> {
     pub inputs: &'o [Input],
     /// Also apply the entries that are not known to be committed.
     pub include_uncommitted: bool,
+    /// Keep the writes after a lost revision, although the cluster never had that state.
+    pub keep_later: bool,
     /// The place for an unnamed file with the result. With `None` only the plan is needed: a state
     /// from pages then lacks its keys.
     pub place: Option<&'o Path>,

@@ -5,7 +5,7 @@
 //! 3. the WAL alone, if it begins with the cluster;
 //! 4. an input, with the WAL;
 //! 5. the newest B+tree in the file, if only the way to its root is lost, with the WAL;
-//! 6. the records of all pages, joined with the WAL;
+//! 6. the records of all pages, joined with the WAL and with an input;
 //! 7. a database that contradicts the WAL, with the entries after its `consistent_index`.
 //!
 //! All but the sixth are replayed exactly as etcd would. A replay counts only if it reaches every
@@ -13,6 +13,7 @@
 
 use std::path::PathBuf;
 
+use super::candidate::Candidate;
 use super::options::RecoveryOptions;
 use crate::bolt::check::{Severity, check};
 use crate::bolt::writer::{Shape, write_whole};
@@ -23,15 +24,15 @@ use crate::datadir::layer::{commit_to, state_of};
 use crate::datadir::plan::{NotReplayed, Source};
 use crate::datadir::replay::{ReplayOptions, committed_limit, settle};
 use crate::datadir::state::layered;
-use crate::etcd::audit::{Audit, Evidence, LiveKeys};
+use crate::etcd::audit::{Evidence, Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
 use crate::etcd::meta::{Cluster, Compaction};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
 use crate::etcd::rebuild::report::{Report, Unproved};
-use crate::etcd::rebuild::{Content, Rebuilder};
-use crate::etcd::wal::continuity::{self, Continuity};
+use crate::etcd::rebuild::{Content, JoinOptions, Rebuilder};
+use crate::etcd::wal::continuity::{self, Continuity, Mismatch};
 use crate::etcd::wal::frame::FrameError;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay;
@@ -41,18 +42,6 @@ use crate::store::copy;
 
 /// The number of gaps in the WAL that are listed.
 const MAX_GAPS: usize = 10;
-
-/// An audited state.
-pub struct Candidate {
-    pub source: Source,
-    pub file: DbFile,
-    pub snapshot: Snapshot,
-    pub keys: u64,
-    pub revision: i64,
-    pub checksum: u64,
-    pub report: Report,
-    pub audit: Audit,
-}
 
 /// A source to try.
 enum Attempt<'a> {
@@ -167,10 +156,7 @@ impl<'a> Sources<'a> {
         let received = self.files.received.iter();
         attempts.extend(received.map(|(_, file, state)| Attempt::Received(file, state)));
         attempts.push(Attempt::WalAlone);
-        let mut inputs = Vec::from_iter(self.options.inputs);
-        inputs.retain(|input| input.member.as_ref().is_none_or(|m| m.plan.is_true_state()));
-        inputs.sort_by_key(|input| std::cmp::Reverse(applied_of(&input.state)));
-        attempts.extend(inputs.into_iter().map(Attempt::Backup));
+        attempts.extend(self.true_inputs().into_iter().map(Attempt::Backup));
         attempts.extend((has_newer_tree && !diagnosis.is_foreign).then_some(Attempt::NewestTree));
         attempts
     }
@@ -233,9 +219,7 @@ impl<'a> Sources<'a> {
 
     /// Returns the state of `input` without the WAL, unless it is of another cluster.
     pub fn as_it_is(&self, input: &Input) -> Option<Candidate> {
-        let cluster = Cluster::read(&input.state);
-        let own = self.wal.metadata.member;
-        if own != 0 && cluster.members.iter().all(|member| member.id != own) {
+        if !self.is_of_cluster(input) {
             return None;
         }
         let live = LiveKeys::read(&input.state).ok()?;
@@ -251,27 +235,15 @@ impl<'a> Sources<'a> {
         };
         (report.unproved).retain(|doubt| !matches!(doubt, Unproved::OtherMembers { .. }));
         let source = Source::Input(input.path.clone());
-        Some(self.audited(source, &input.file, &input.state, &live, report))
-    }
-
-    fn audited(
-        &self,
-        source: Source,
-        file: &DbFile,
-        snapshot: &Snapshot,
-        live: &LiveKeys<'_>,
-        report: Report,
-    ) -> Candidate {
-        Candidate {
+        let (file, state) = (&input.file, &input.state);
+        Some(Candidate::of(
             source,
-            file: file.clone(),
-            snapshot: snapshot.clone(),
-            keys: live.count(),
-            revision: live.revision,
-            checksum: live.checksum(),
+            file,
+            state,
+            &live,
             report,
-            audit: self.evidence.audit(live, snapshot),
-        }
+            self.evidence,
+        ))
     }
 
     fn replay_backup(&mut self, input: &Input) -> Result<Option<Candidate>> {
@@ -344,7 +316,7 @@ impl<'a> Sources<'a> {
         report.unproved.extend(at_end);
         let (file, snapshot) = layered((file, base), &replayed)?;
         let live = LiveKeys::read(&snapshot).ok();
-        Ok(live.map(|live| self.audited(source, &file, &snapshot, &live, report)))
+        Ok(live.map(|live| Candidate::of(source, &file, &snapshot, &live, report, self.evidence)))
     }
 
     /// Returns the highest index that something other than the WAL shows to be committed.
@@ -390,8 +362,28 @@ impl<'a> Sources<'a> {
             wal.hard_state.commit.max(committed).min(end)
         };
         let backups = self.options.inputs.iter().map(|input| &input.state);
-        let backup = backups.max_by_key(|state| last_revision(state).unwrap_or(0));
-        let (mut content, mut report) = self.rebuilder.join(wal, last, backup);
+        let base = self.base();
+        let options = JoinOptions {
+            last,
+            auth: backups.max_by_key(|state| last_revision(state).unwrap_or(0)),
+            base: base.map(|(input, _)| &input.state),
+            keep_later: self.options.keep_later,
+        };
+        let rebuilt = self.rebuilder.join(wal, options);
+        let has_horizon = rebuilt.report.cut.is_some() || rebuilt.wal_revision < rebuilt.revision;
+        let earlier = has_horizon.then(|| {
+            self.evidence.up_to(Horizon {
+                revision: rebuilt.revision,
+                entry: rebuilt.last_entry,
+                wal_revision: rebuilt.wal_revision,
+            })
+        });
+        let (mut content, mut report) = (rebuilt.content, rebuilt.report);
+        if let Some((input, continuity)) = base.filter(|_| rebuilt.has_base) {
+            report.base = Some(input.path.clone());
+            let is_weak = continuity == Continuity::SharesMembers && report.is_exact();
+            (report.unproved).extend(is_weak.then_some(Unproved::OnlyMemberIdsMatch));
+        }
         let at_end = self.doubts_about_end(last.max(applied), end - last);
         report.unproved.extend(at_end);
         if !report.is_exact() {
@@ -412,7 +404,49 @@ impl<'a> Sources<'a> {
         let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
         let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
         live.revision = Compaction::read(&snapshot).revision().max(newest);
-        Ok(self.audited(Source::Pages, &file, &snapshot, &live, report))
+        let evidence = earlier.as_ref().unwrap_or(self.evidence);
+        Ok(Candidate::of(
+            Source::Pages,
+            &file,
+            &snapshot,
+            &live,
+            report,
+            evidence,
+        ))
+    }
+
+    /// Returns the newest input that is an earlier state of this cluster, as far as the WAL shows.
+    fn base(&self) -> Option<(&'a Input, Continuity)> {
+        let inputs = self.true_inputs().into_iter();
+        inputs
+            .filter(|input| self.is_of_cluster(input))
+            .find_map(|input| {
+                let index = Index::latest(&input.state).ok()?;
+                let wal = self.wal.continuing(applied_of(&input.state));
+                match continuity::check(&input.state, &index, &wal) {
+                    Ok(continuity) => Some((input, continuity)),
+                    // The pages may go on where the WAL ends.
+                    Err(Mismatch::EndsEarlier { .. }) => Some((input, Continuity::SharesMembers)),
+                    Err(_) => None,
+                }
+            })
+    }
+
+    /// Returns the inputs whose states the cluster provably had, the newest first.
+    fn true_inputs(&self) -> Vec<&'a Input> {
+        let mut inputs = Vec::from_iter(self.options.inputs);
+        inputs.retain(|input| input.member.as_ref().is_none_or(|m| m.plan.is_true_state()));
+        inputs.sort_by_key(|input| std::cmp::Reverse(applied_of(&input.state)));
+        inputs
+    }
+
+    /// Returns false if the members of `input` lack the directory's own.
+    fn is_of_cluster(&self, input: &Input) -> bool {
+        let (own, members) = (
+            self.wal.metadata.member,
+            Cluster::read(&input.state).members,
+        );
+        own == 0 || members.iter().any(|member| member.id == own)
     }
 
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.

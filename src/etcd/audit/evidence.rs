@@ -29,8 +29,22 @@ pub struct OtherState<'a> {
     pub is_continued: bool,
 }
 
+/// The end of a state that leaves out later writes, or that has records beyond the WAL.
+#[derive(Debug, Clone, Copy)]
+pub struct Horizon {
+    /// The revision of the state.
+    pub revision: i64,
+    /// The raft index of the last entry that the state reflects.
+    pub entry: u64,
+    /// The revision after that entry.
+    pub wal_revision: i64,
+}
+
 /// The content of all inputs.
 pub struct Evidence<'a> {
+    database: &'a Map,
+    received: Vec<&'a Map>,
+    horizon: Option<Horizon>,
     wal: Wal<'a>,
     pages: Pages<'a>,
     requests: Requests<'a>,
@@ -60,7 +74,10 @@ impl<'a> Evidence<'a> {
         wal: &Wal<'a>,
         others: &[OtherState<'a>],
     ) -> Evidence<'a> {
-        let (pages, requests) = (Pages::read(database, received), Requests::read(wal));
+        let (pages, requests) = (
+            Pages::read(database, received, i64::MAX),
+            Requests::read(wal),
+        );
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
         for other in others {
@@ -76,12 +93,44 @@ impl<'a> Evidence<'a> {
         let read =
             |other: &OtherState<'a>| (*other, LiveKeys::read(other.database).unwrap_or_default());
         Evidence {
+            database,
+            received: received.to_vec(),
+            horizon: None,
             wal: wal.continuing(u64::MAX),
             others: others.iter().map(read).collect(),
             pages,
             requests,
             tombstones,
             compacted,
+        }
+    }
+
+    /// Returns the evidence of the time up to `horizon`.
+    #[must_use]
+    pub fn up_to(&self, horizon: Horizon) -> Evidence<'a> {
+        let earlier = |(other, live): &(OtherState<'a>, LiveKeys<'a>)| {
+            if live.revision <= horizon.revision {
+                return (*other, live.clone());
+            }
+            // A later state has the same record of each key that was not written since.
+            let keys = live.keys.values().copied();
+            let keys = keys.filter(|kv| kv.mod_revision <= horizon.revision);
+            let is_true = false;
+            (
+                OtherState { is_true, ..*other },
+                LiveKeys::new(keys, horizon.revision),
+            )
+        };
+        Evidence {
+            database: self.database,
+            received: self.received.clone(),
+            horizon: Some(horizon),
+            wal: self.wal.continuing(horizon.entry),
+            pages: Pages::read(self.database, &self.received, horizon.revision),
+            requests: Requests::read(&self.wal),
+            others: self.others.iter().map(earlier).collect(),
+            tombstones: self.tombstones.clone(),
+            compacted: self.compacted,
         }
     }
 
@@ -120,8 +169,11 @@ impl<'a> Evidence<'a> {
         comparison.with_pages();
         // Of a state that is ahead of the WAL, the last writes are unknown.
         let reaches_state = self.wal.range().is_some_and(|(_, last)| applied <= last);
-        if reaches_state && cluster.alarms.is_empty() {
-            let last = applied.max(self.wal.hard_state.commit);
+        let last = match self.horizon {
+            Some(horizon) => Some(horizon.entry),
+            None => reaches_state.then(|| applied.max(self.wal.hard_state.commit)),
+        };
+        if let Some(last) = last.filter(|_| cluster.alarms.is_empty()) {
             comparison.with_wal(certain_puts(&self.wal, last, &Auth::read(database)));
         }
         for (at, (other, keys)) in self.others.iter().enumerate() {
@@ -203,7 +255,12 @@ impl Comparison<'_, '_> {
     }
 
     fn with_wal(&mut self, certain: HashMap<&[u8], &[u8]>) {
+        let end = (self.evidence.horizon).map_or(i64::MAX, |horizon| horizon.wal_revision);
         for (key, value) in certain {
+            let on_page = self.evidence.pages.newest.get(key);
+            if on_page.is_some_and(|newest| newest.record.key.revision.main > end) {
+                continue;
+            }
             match self.live.keys.get(key) {
                 Some(own) if own.value != value => self.lose(key, Lack::Value, Witness::Wal),
                 None if !self.evidence.requests.deletes(key, 0) => {

@@ -20,14 +20,14 @@ mod requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-pub use evidence::{Evidence, OtherState};
+pub use evidence::{Evidence, Horizon, OtherState};
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::{Index, IndexError};
 use crate::etcd::mvcc::record::KeyValue;
 
 /// The live keys of a state.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct LiveKeys<'a> {
     keys: HashMap<&'a [u8], KeyValue<'a>>,
     /// The current revision.
@@ -143,5 +143,5 @@ impl Audit {
 
 /// Returns the highest revision of a record on any page of `database`, or 0.
 pub fn last_revision_on_pages(database: &crate::bolt::Map) -> i64 {
-    pages::Pages::read(database, &[]).revision
+    pages::Pages::read(database, &[], i64::MAX).revision
 }

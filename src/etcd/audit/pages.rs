@@ -28,15 +28,20 @@ pub struct Pages<'a> {
     pub tree_revision: i64,
     /// The highest compact revision in any version of bucket `meta`.
     pub compacted: i64,
+    /// The revision after which records are ignored.
+    until: i64,
 }
 
 /// The most values that are kept of the copies of one record.
 const MAX_VALUES: usize = 8;
 
 impl<'a> Pages<'a> {
-    /// Reads every page of `database` and of the `received` databases.
-    pub fn read(database: &'a Map, received: &[&'a Map]) -> Pages<'a> {
-        let mut pages = Pages::default();
+    /// Reads every page of `database` and of the `received` databases, up to the revision `until`.
+    pub fn read(database: &'a Map, received: &[&'a Map], until: i64) -> Pages<'a> {
+        let mut pages = Pages {
+            until,
+            ..Pages::default()
+        };
         for map in received.iter().chain([&database]) {
             let file = RawFile::new(map);
             let leaves = (0..file.pages()).filter_map(|pgid| file.page(pgid));
@@ -52,6 +57,7 @@ impl<'a> Pages<'a> {
         };
         if let Ok(tree) = Snapshot::open(database.clone(), options) {
             pages.mark_tree(&tree);
+            pages.tree_revision = pages.tree_revision.min(until);
         }
         pages
     }
@@ -81,6 +87,9 @@ impl<'a> Pages<'a> {
     }
 
     fn add(&mut self, record: Record<'a>) {
+        if record.key.revision.main > self.until {
+            return;
+        }
         self.revision = self.revision.max(record.key.revision.main);
         // An empty key is the placeholder of a revision bump.
         if record.kv.key.is_empty() {

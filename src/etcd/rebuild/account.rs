@@ -1,11 +1,13 @@
 //! Turns the result of a join into records, and reports everything that the join has not proved.
 
 use super::anchors::Anchors;
-use super::join::{Inputs, Joined};
+use super::base::Base;
+use super::holes::Hole;
+use super::join::{Inputs, Joined, Start};
 use super::joined_key::JoinedKey;
 use super::leases::Leases;
+use super::records::{Origin, PageRecord, Removal};
 use super::report::{Doubt, Report, Unproved};
-use super::scan::Removal;
 use super::tree::Ranges;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 
@@ -17,6 +19,8 @@ pub struct Account<'r, 'p, 'a> {
     /// The highest revision up to which any compaction can have removed records.
     pub compacted: i64,
     pub page_size: usize,
+    /// Bucket `lease` is from another time than the keys, so a key can lack its lease there.
+    pub has_other_leases: bool,
 }
 
 impl<'a> Account<'_, '_, 'a> {
@@ -30,7 +34,7 @@ impl<'a> Account<'_, '_, 'a> {
             report
                 .doubtful
                 .extend(doubt.map(|doubt| (name.to_vec(), doubt)));
-            let Some(kv) = kv.filter(|kv| key.known.has_content() || leases.may_exist(kv.lease))
+            let Some(kv) = kv.filter(|kv| leases.may_exist(kv.lease) || self.outlives_lease(key))
             else {
                 report
                     .deleted
@@ -43,7 +47,11 @@ impl<'a> Account<'_, '_, 'a> {
             } else {
                 report.from_pages += 1;
             }
-            let is_verified = || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty();
+            let is_verified = || {
+                let record = key.last_record.filter(|last| last.record.kv == kv);
+                record.is_some_and(|record| record.origin != Origin::Pages)
+                    || !self.inputs.steps.puts_of(name, Some(kv.value)).is_empty()
+            };
             unverified += u64::from(kv.value.len() >= self.page_size && !is_verified());
             live.push(kv);
         }
@@ -58,6 +66,15 @@ impl<'a> Account<'_, '_, 'a> {
                 .push(Unproved::EstimatedRevisions { keys: estimated });
         }
         in_revision_order(live)
+    }
+
+    /// Returns true if a key counts as live although bucket `lease` lacks its lease.
+    fn outlives_lease(&self, key: &JoinedKey<'_, 'a>) -> bool {
+        let is_recent = |last: &PageRecord<'_>| {
+            last.is_in_tree || last.record.key.revision.main > self.compacted
+        };
+        key.known.has_content()
+            || self.has_other_leases && (key.is_from_wal || key.last_record.is_some_and(is_recent))
     }
 
     /// Returns the final state of a key, and the reason to doubt it. A key that is unknown only
@@ -84,6 +101,10 @@ impl<'a> Account<'_, '_, 'a> {
                 (None, (!key.is_touched()).then_some(Doubt::LeftOut))
             }
             _ if last.is_suspect => return (kv, Some(Doubt::Value)),
+            _ if last.origin == Origin::Snapshot => (
+                kv,
+                (may_be_compacted && !is_proved).then_some(Doubt::Snapshot),
+            ),
             _ => (
                 kv,
                 (may_be_compacted && !is_proved).then_some(Doubt::FreePage),
@@ -93,11 +114,11 @@ impl<'a> Account<'_, '_, 'a> {
     }
 
     /// Reports the revisions that neither the B+tree nor the WAL accounts for.
-    pub fn report_missing(&self, report: &mut Report) {
+    pub fn report_missing(&self, holes: &[Hole], report: &mut Report) {
         let pages = self.inputs.pages;
         let unknown = Ranges::new(self.joined.unknown.clone());
         // With no anchor the WAL may begin anywhere after the last record.
-        let end = if self.anchors.anchors.is_empty() {
+        let end = if self.is_unanchored() {
             pages
                 .records
                 .last()
@@ -106,12 +127,41 @@ impl<'a> Account<'_, '_, 'a> {
             self.joined.revision
         };
         let missing = unknown.without(&pages.covered);
-        report.missing = missing
-            .without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]))
-            .0;
-        if !unknown.0.is_empty() && report.missing.is_empty() {
+        let mut missing = missing.without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]));
+        if !unknown.0.is_empty() && missing.0.is_empty() {
             report.unproved.push(Unproved::FreePagesOnly);
         }
+        (missing.0).extend(holes.iter().map(|hole| (hole.first, hole.last)));
+        report.missing = Ranges::new(missing.0).0;
+    }
+
+    /// Returns true if nothing shows at which revision the WAL begins.
+    fn is_unanchored(&self) -> bool {
+        self.inputs.start == Start::Unknown && self.anchors.anchors.is_empty()
+    }
+
+    /// Reports a graft, and an `older` snapshot that the WAL does not reach back to, if revisions
+    /// between the two may be lost.
+    pub fn report_inputs(&self, older: Option<&Base<'_>>, report: &mut Report) {
+        if self.inputs.pages.is_grafted {
+            (report.unproved).retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report.unproved.push(Unproved::EarlierBranch);
+        }
+        if let Some(&Base { revision, .. }) = older
+            && (self.is_unanchored() || !report.missing.is_empty())
+        {
+            (report.unproved).retain(|doubt| *doubt != Unproved::FreePagesOnly);
+            report.unproved.push(Unproved::OlderSnapshot { revision });
+        }
+    }
+
+    /// Returns true if most revisions before the WAL are missing.
+    pub fn lacks_most(&self, report: &Report) -> bool {
+        let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
+        let missing = lengths.fold(0, i64::saturating_add);
+        let first = self.anchors.anchors.first();
+        self.inputs.start == Start::Unknown
+            && first.is_none_or(|first| missing >= first.revision / 2)
     }
 
     /// Decides exactness, after all specific doubts are in `report`: the invariant of `join` must

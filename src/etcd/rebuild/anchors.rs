@@ -8,7 +8,8 @@
 
 use std::collections::HashMap;
 
-use super::scan::PageRecord;
+use super::join::Start;
+use super::records::PageRecord;
 use super::steps::Steps;
 use crate::etcd::wal::request::Put;
 
@@ -32,10 +33,13 @@ pub struct Anchors<'a> {
 }
 
 impl<'a> Anchors<'a> {
-    /// Finds the anchors among `records`. `starts_empty` says that no record is older than the WAL.
-    pub fn find(steps: &Steps<'a>, records: &[PageRecord<'a>], starts_empty: bool) -> Anchors<'a> {
+    /// Finds the anchors among `records`.
+    pub fn find(steps: &Steps<'a>, records: &[PageRecord<'a>], start: Start) -> Anchors<'a> {
         let mut by_step = HashMap::new();
-        for PageRecord { record, .. } in records.iter().filter(|one| !one.record.key.is_tombstone) {
+        let before = start.revision().unwrap_or(0);
+        let records = records.iter().map(|one| one.record);
+        for record in records.filter(|one| !one.key.is_tombstone && one.key.revision.main > before)
+        {
             if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
                 && steps.puts_of(record.kv.key, None).is_empty()
             {
@@ -60,8 +64,8 @@ impl<'a> Anchors<'a> {
             (position.saturating_sub(anchor.revision), anchor.step)
         };
         let mut anchors = longest_rising(anchors, idle);
-        let are_too_few = !starts_empty && anchors.len() <= DISTRUSTED;
-        if !starts_empty && !are_too_few {
+        let are_too_few = start == Start::Unknown && anchors.len() <= DISTRUSTED;
+        if start == Start::Unknown && !are_too_few {
             anchors.drain(..DISTRUSTED);
         }
         Anchors {

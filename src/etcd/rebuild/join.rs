@@ -16,12 +16,13 @@
 //!
 //! A false premise usually leads to a contradiction, and a result with one is never exact.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use super::anchors::Anchor;
 use super::joined_key::{Change, JoinedKey, Moment};
+use super::joined_keys::{JoinedKeys, KeyMap};
 use super::leases::{LeaseChange, LeaseRequest};
-use super::scan::{PageRecord, PageRecords};
+use super::records::{PageRecord, PageRecords};
 use super::steps::{Step, Steps};
 use super::tree::Ranges;
 use crate::etcd::wal::alarms::Alarms;
@@ -40,6 +41,35 @@ const UNBOUNDED: i64 = i64::MAX / 4;
 /// Each round narrows the timeline for the next. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 3;
 
+/// The state before the first step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// An empty etcd.
+    Empty,
+    /// A snapshot of this revision.
+    After(i64),
+    Unknown,
+}
+
+impl Start {
+    pub fn revision(self) -> Option<i64> {
+        match self {
+            Start::Empty => Some(1),
+            Start::After(revision) => Some(revision.min(UNBOUNDED)),
+            Start::Unknown => None,
+        }
+    }
+}
+
+/// Requests that the WAL lacks.
+#[derive(Debug, Clone, Copy)]
+pub struct Unseen {
+    /// The revisions that they can have created.
+    pub revisions: Interval,
+    /// The raft index of the last readable entry before them.
+    pub after_entry: u64,
+}
+
 /// The facts from which a state is joined.
 pub struct Inputs<'p, 'a> {
     pub pages: &'p PageRecords<'a>,
@@ -47,8 +77,7 @@ pub struct Inputs<'p, 'a> {
     pub by_key: &'p [&'p PageRecord<'a>],
     pub steps: &'p Steps<'a>,
     pub anchors: &'p [Anchor<'a>],
-    /// The WAL begins with an empty etcd.
-    pub starts_empty: bool,
+    pub start: Start,
     /// No page is newer than the last step, as far as the files show.
     pub has_wal_end: bool,
     /// An alarm may have been active.
@@ -61,9 +90,13 @@ pub struct Inputs<'p, 'a> {
 
 /// The result of a join.
 pub struct Joined<'p, 'a> {
-    pub keys: BTreeMap<&'a [u8], JoinedKey<'p, 'a>>,
+    pub keys: KeyMap<'p, 'a>,
     /// The likeliest revision after the last step.
+    pub wal_revision: i64,
+    /// The same, or the revision of the last record if that is higher.
     pub revision: i64,
+    /// The unreadable steps.
+    pub unseen: Vec<Unseen>,
     pub timeline: Timeline,
     /// The revisions that neither the WAL nor the B+tree accounts for.
     pub unknown: Vec<(i64, i64)>,
@@ -104,8 +137,9 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
     let limits = steps.iter().map(|step| step.max_revisions).collect();
     let mut timeline = Timeline::open(limits, UNBOUNDED);
     let last = last_revision(inputs.pages);
-    if inputs.starts_empty {
-        timeline.at_most(0, 1);
+    if let Some(revision) = inputs.start.revision() {
+        timeline.at_least(0, revision);
+        timeline.at_most(0, revision);
     } else if inputs.anchors.is_empty() {
         // A guess, with which no result is exact: the WAL begins after the last record.
         timeline.at_least(0, last);
@@ -130,7 +164,7 @@ struct Round<'i, 'p, 'a> {
     step: usize,
     /// The moment before the current step.
     now: Moment,
-    keys: BTreeMap<&'a [u8], JoinedKey<'p, 'a>>,
+    keys: JoinedKeys<'p, 'a>,
     /// The keys that a record or a put attaches to each lease.
     attached: HashMap<i64, Vec<&'a [u8]>>,
     /// The existence of the leases of which anything is known since the last unseen requests.
@@ -139,15 +173,11 @@ struct Round<'i, 'p, 'a> {
     /// The alarms that the WAL has raised.
     alarms: Alarms,
     unknown: Vec<(i64, i64)>,
+    unseen: Vec<Unseen>,
 }
 
 impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     fn new(inputs: &'i Inputs<'p, 'a>, timeline: Timeline) -> Self {
-        let groups = inputs
-            .by_key
-            .chunk_by(|a, b| a.record.kv.key == b.record.kv.key);
-        let keys =
-            groups.filter_map(|all| Some((all.first()?.record.kv.key, JoinedKey::before(all))));
         let mut attached: HashMap<_, Vec<_>> = HashMap::new();
         for one in inputs.by_key.iter().filter(|one| one.record.kv.lease != 0) {
             attached
@@ -169,14 +199,15 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
                 last_unknown: 0,
             },
             timeline,
-            keys: keys.collect(),
+            keys: JoinedKeys::before(inputs.by_key),
             attached,
             leases: HashMap::new(),
             lease_requests: Vec::new(),
             alarms: Alarms::new(&[]),
             unknown: Vec::new(),
+            unseen: Vec::new(),
         };
-        if !inputs.starts_empty {
+        if inputs.start != Start::Empty {
             round.note_unseen(Interval {
                 min: 1,
                 max: start.max,
@@ -208,11 +239,10 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         self.move_to(end);
         // All records are in the past now.
         (self.now.revision, self.now.wal_end) = (Interval::exactly(i64::MAX), end.max);
-        for key in self.keys.values_mut() {
-            key.catch_up(&self.now);
-        }
         Joined {
-            keys: self.keys,
+            keys: self.keys.finish(&self.now),
+            wal_revision: self.now.estimate,
+            unseen: self.unseen,
             revision: self.now.estimate.max(last),
             timeline: self.timeline,
             unknown: self.unknown,
@@ -238,7 +268,12 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     fn skip_unreadable(&mut self, step: &Step<'a>) {
-        self.note_unseen(self.timeline.created_by(self.step));
+        let revisions = self.timeline.created_by(self.step);
+        self.note_unseen(revisions);
+        self.unseen.push(Unseen {
+            revisions,
+            after_entry: step.after_entry,
+        });
         self.now.estimate = self.now.estimate.saturating_add(step.max_revisions.into());
         self.leases.clear();
     }
@@ -286,7 +321,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     fn transaction(&mut self, txn: &Txn<'a>, is_admitted: Answer, anchor: Option<Put<'a>>) {
-        txn.visit_keys(&mut |range| self.catch_up(range));
+        txn.visit_keys(&mut |range| self.keys.catch_up(range, &self.now));
         let given = Given {
             has_written: self.timeline.wrote(self.step) == Some(true),
             put: anchor,
@@ -316,6 +351,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
                 self.change(range, put, is_executed);
             }
         }
+        txn.visit_keys(&mut |range| self.keys.park(range, &self.now));
         self.now.estimate += i64::from(writes.guess());
     }
 
@@ -326,9 +362,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         {
             self.now.estimate = self.now.estimate.max(revision);
         }
-        if let Some(key) = self.keys.get_mut(compare.keys.key) {
-            key.assume(compare, has_held);
-        }
+        self.keys.get(compare.keys.key).assume(compare, has_held);
     }
 
     fn revoke(&mut self, lease: i64, is_admitted: Answer) {
@@ -337,7 +371,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         candidates.dedup();
         let mut deletions = Vec::new();
         for &name in &candidates {
-            let key = self.keys.entry(name).or_default();
+            let key = self.keys.get(name);
             key.catch_up(&self.now);
             let guess = || Answer::likely(key.guess.is_some_and(|kv| kv.lease == lease));
             let is_attached = key.known.is_attached(lease).unless_unknown(guess);
@@ -383,16 +417,6 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
             || writes != Answer::No && self.timeline.wrote(self.step) != Some(false)
     }
 
-    fn catch_up(&mut self, range: KeyRange<'a>) {
-        if range.end.is_empty() {
-            self.keys.entry(range.key).or_default();
-        }
-        let keys = self.keys.range_mut(range.key..);
-        for (_, key) in keys.take_while(|(name, _)| range.contains(name)) {
-            key.catch_up(&self.now);
-        }
-    }
-
     /// Puts a key, or deletes the keys of `range`. The keys have caught up.
     fn change(&mut self, range: KeyRange<'a>, put: Option<Put<'a>>, is_executed: Answer) {
         if is_executed == Answer::No {
@@ -409,10 +433,7 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
         if let Some(put) = put.filter(|put| put.lease != 0) {
             self.attached.entry(put.lease).or_default().push(put.key);
         }
-        let keys = self.keys.range_mut(range.key..);
-        for (_, key) in keys.take_while(|(name, _)| range.contains(name)) {
-            key.change(&change);
-        }
+        self.keys.change(range, &change, &self.now);
     }
 
     /// Returns true if no key exists that neither a record nor a request so far names.
@@ -422,18 +443,17 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
     }
 
     fn keys_in(&self, range: KeyRange<'a>) -> impl Iterator<Item = &JoinedKey<'p, 'a>> {
-        let keys = self.keys.range(range.key..);
-        keys.take_while(move |(name, _)| range.contains(name))
-            .map(|(_, key)| key)
+        self.keys.active_in(range).map(|(_, key)| key)
     }
 }
 
 /// The keys of the current request have caught up.
 impl<'a> Lookup<'a> for Round<'_, '_, 'a> {
     fn states(&self, range: KeyRange<'a>) -> impl Iterator<Item = KeyState<'a>> {
-        let has_unnamed = !range.end.is_empty() && !self.has_all_keys();
+        let has_unknown = !range.end.is_empty() && !self.has_all_keys()
+            || self.keys.undecided_in(range).next().is_some();
         let named = self.keys_in(range).map(|key| key.known);
-        named.chain(has_unnamed.then_some(KeyState::Unknown))
+        named.chain(has_unknown.then_some(KeyState::Unknown))
     }
 
     fn has_lease(&self, id: i64) -> Answer {

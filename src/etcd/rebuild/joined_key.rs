@@ -4,7 +4,7 @@
 //! [`JoinedKey::proved_state`] narrow it. The guess decides the result if several states are left,
 //! and never enters a proof.
 
-use super::scan::{PageRecord, Removal};
+use super::records::{PageRecord, Removal};
 use crate::etcd::mvcc::record::KeyValue;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::key_state::{KeyState, record_of_put, satisfies};
@@ -29,6 +29,33 @@ pub struct Moment {
     pub last_unseen: i64,
     /// The last of those revisions that lies in a gap of the B+tree, or 0.
     pub last_unknown: i64,
+}
+
+impl Moment {
+    /// Returns true if the pages prove as much at `later` as at this moment, for a key that has no
+    /// record in between.
+    pub fn has_evidence_of(&self, later: &Moment) -> bool {
+        let has_tree = |moment: &Moment| moment.compacted <= moment.revision.min;
+        self.unseen_periods == later.unseen_periods && has_tree(self) == has_tree(later)
+    }
+}
+
+/// The uncertain deletions of ranges that parked keys were not told of.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MissedDeletions {
+    /// The highest revision that one can have created, or 0.
+    last: i64,
+    /// The same, of those whose records the B+tree may have lost.
+    last_in_gap: i64,
+}
+
+impl MissedDeletions {
+    pub fn add(&mut self, deletion: &Change<'_>) {
+        self.last = deletion.revision.max;
+        if deletion.is_in_gap {
+            self.last_in_gap = self.last;
+        }
+    }
 }
 
 /// A request that may put or delete a key.
@@ -86,6 +113,31 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
     /// Returns true if a request of the WAL may have changed the key.
     pub fn is_touched(&self) -> bool {
         self.last_change > 0
+    }
+
+    /// Returns true if the key is absent, or if a request has probably deleted it.
+    pub fn is_deleted(&self) -> bool {
+        let is_open = self.known == KeyState::Unknown && self.is_from_wal && !self.is_interrupted;
+        self.guess.is_none() && (self.known == KeyState::Absent || is_open)
+    }
+
+    /// Returns the revision of the first record that is not known to be in the past.
+    pub fn next_revision(&self) -> Option<i64> {
+        self.later.first().map(|next| revision_of(next))
+    }
+
+    /// Raises the bounds of an unknown key's changes as if all `missed` deletions had included it.
+    pub fn allow_for(&mut self, missed: MissedDeletions) {
+        if missed.last_in_gap > self.last_change && self.has_record() {
+            self.change_in_gap = missed.last_in_gap;
+        }
+        if missed.last > self.last_change {
+            (self.earlier_change, self.last_change) = (missed.last, missed.last);
+        }
+    }
+
+    fn has_record(&self) -> bool {
+        self.recorded().is_some() || !self.later.is_empty()
     }
 
     /// Returns true if a request may have changed the key, and the B+tree cannot show that.
@@ -198,8 +250,7 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         });
         let is_certain = change.is_executed == Answer::Yes;
         // A lost tombstone matters only if a record could take its place.
-        let has_record = self.recorded().is_some() || !self.later.is_empty();
-        if change.is_in_gap && (put.is_some() || has_record) {
+        if change.is_in_gap && (put.is_some() || self.has_record()) {
             self.change_in_gap = revision.max;
         } else if is_certain && (put.is_some() || self.known.exists() == Answer::Yes) {
             self.change_in_gap = 0;

@@ -1,5 +1,7 @@
 //! The account of a rebuilt state: where its keys come from, and everything that is not proved.
 
+use std::path::PathBuf;
+
 pub use super::unproved::Unproved;
 
 /// The reason why a key may be wrong.
@@ -11,6 +13,9 @@ pub enum Doubt {
     /// The record lies only on a free page.
     #[error("found only on a free page, and may have been deleted")]
     FreePage,
+    /// Only a snapshot has the record.
+    #[error("only the snapshot has this value, and it may have been changed or deleted since")]
+    Snapshot,
     /// The record seems to have been compacted.
     #[error("left out: probably deleted, but no deletion was found")]
     LeftOut,
@@ -20,6 +25,26 @@ pub enum Doubt {
     /// The WAL and the B+tree disagree.
     #[error("the pages contradict the WAL, whose state was taken")]
     Contradiction,
+}
+
+/// The last write of a key after a [`Cut`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fragment {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The revision of the put; `None` for a deletion.
+    pub revision: Option<i64>,
+}
+
+/// The writes after a state that stops before the first lost revision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cut {
+    /// The number of later revisions that are known to have existed.
+    pub lost_writes: u64,
+    /// The inclusive ranges of later revisions that no file has.
+    pub holes: Vec<(i64, i64)>,
+    /// The later writes that survive, in key order.
+    pub fragments: Vec<Fragment>,
 }
 
 /// The account of a rebuild from pages.
@@ -33,6 +58,10 @@ pub struct Report {
     pub doubtful: Vec<(Vec<u8>, Doubt)>,
     /// The revisions that neither a page nor the WAL covers.
     pub missing: Vec<(i64, i64)>,
+    /// The later writes, if the state stops before a hole.
+    pub cut: Option<Cut>,
+    /// The snapshot that has supplied old records.
+    pub base: Option<PathBuf>,
     /// The other reasons why the state is not provably exact.
     pub unproved: Vec<Unproved>,
     /// The keys that are known to be deleted, in key order.

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::bolt::Element;
 use crate::bolt::bucket::BucketRef;
 use crate::bolt::page::Page;
 use crate::bolt::raw::{Part, RawFile};
+use crate::bolt::{Element, Snapshot};
 use crate::etcd::buckets::{
     ALARM_BUCKET, AUTH_BUCKET, AUTH_BUCKETS, KEY_BUCKET, LEASE_BUCKET, MEMBERS_BUCKET, META_BUCKET,
     ROLES_BUCKET, USERS_BUCKET,
@@ -25,6 +25,23 @@ pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 pub struct SmallBuckets(pub BTreeMap<Vec<u8>, Entries>);
 
 impl SmallBuckets {
+    /// Reads the buckets of an undamaged database.
+    pub fn read(state: &Snapshot) -> Option<SmallBuckets> {
+        let (root, mut buckets) = (state.root(), BTreeMap::new());
+        for element in root.iter() {
+            let element = element.ok()?;
+            if element.is_bucket() && element.key != KEY_BUCKET {
+                let mut entries = Entries::new();
+                for entry in root.sub_bucket(&element).ok()?.iter() {
+                    let entry = entry.ok().filter(|entry| !entry.is_bucket())?;
+                    entries.insert(entry.key.to_vec(), entry.value.to_vec());
+                }
+                buckets.insert(element.key.to_vec(), entries);
+            }
+        }
+        Some(SmallBuckets(buckets))
+    }
+
     fn entries(&self, bucket: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> + use<'_> {
         let entries = self.0.get(bucket).into_iter().flatten();
         entries.map(|(key, value)| (&key[..], &value[..]))

@@ -6,9 +6,9 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::records::{PageRecord, PageRecords, Removal};
 use super::report::Report;
 use super::root::Root;
-use super::scan::{PageRecord, PageRecords, Removal};
 use super::state::{Content, Rebuilder};
 use super::steps::Steps;
 use super::tree::{self, Ranges, Tree};

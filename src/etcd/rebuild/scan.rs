@@ -7,37 +7,18 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
+use super::graft::{Branches, Grafts, MAX_LEVELS};
 use super::leaf::{self, Found, Trust};
+use super::records::{Origin, PageRecord, PageRecords, Removal};
 use super::root::Root;
-use super::tree::{self, FIRST_REVISION, Ranges, Tree};
+use super::tree::{self, FIRST_REVISION, Leaf, Ranges, Tree};
 use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
 use crate::etcd::mvcc::record::{Record, RecordKey};
 
-/// The levels of branch pages that are followed to the last leaf below one.
-const MAX_LEVELS: usize = 8;
-
-/// The evidence that a compaction has removed a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Removal {
-    /// There is none.
-    None,
-    /// A branch page places the revision in a leaf that lacks it. The leaf could be stale.
-    ByBranch,
-    /// A leaf has records on both sides of it.
-    ByLeaf,
-}
-
-/// The best copy of a record.
-#[derive(Debug, Clone, Copy)]
-pub struct PageRecord<'a> {
-    pub record: Record<'a>,
-    /// The B+tree of the newest root has the record.
-    pub is_in_tree: bool,
-    /// The value may be damaged: it has a page of zeros, or copies differ.
-    pub is_suspect: bool,
-    pub removal: Removal,
-}
+/// The number of outdated leaves that can lie before the first leaf of a damaged B+tree. With more,
+/// its top page is more likely a stale lower page.
+const MAX_LEAVES_BEFORE: usize = 8;
 
 /// The pages of a file, by kind.
 #[derive(Default)]
@@ -50,17 +31,24 @@ pub struct Survey<'a> {
     branches: Vec<u64>,
 }
 
-/// The records of a file.
+/// The leaves of one B+tree.
 #[derive(Default)]
-pub struct PageRecords<'a> {
-    /// The records, in revision order.
-    pub records: Vec<PageRecord<'a>>,
-    /// The revisions of which the B+tree of the newest root may lack records.
-    pub gaps: Ranges,
-    /// The revisions that some leaf covers.
-    pub covered: Ranges,
-    /// The revision of the last compaction of that B+tree.
-    pub compacted: i64,
+struct Walked<'a> {
+    tree: Tree,
+    /// The records, each with the flag that it is in the B+tree.
+    copies: Vec<(Found<'a>, bool)>,
+    spans: HashMap<u64, Span>,
+    compacted: i64,
+}
+
+impl<'a> Walked<'a> {
+    fn add(&mut self, leaf: &Leaf<'_, 'a>) {
+        (self.copies).extend(leaf.records.iter().map(|&found| (found, true)));
+        if let Some(span) = Span::of(leaf.records, leaf.next.is_some()) {
+            let next = leaf.next;
+            self.spans.insert(leaf.pgid, Span { next, ..span });
+        }
+    }
 }
 
 /// The records that a leaf holds: from `first` to `last`, and none from there up to `next`.
@@ -84,11 +72,12 @@ impl<'a> Survey<'a> {
             let has_records = page
                 .key(0)
                 .is_ok_and(|key| RecordKey::from_bytes(key).is_ok());
-            match has_records {
-                true if page.is_leaf() => survey.add_leaf(pgid, &page),
-                true => survey.branches.push(pgid),
-                false if Root::is_candidate(&page) => survey.roots.extend(Root::read(file, pgid)),
-                false => {}
+            if has_records && page.is_leaf() {
+                survey.add_leaf(pgid, &page);
+            } else if has_records {
+                survey.branches.push(pgid);
+            } else if Root::is_candidate(&page) {
+                survey.roots.extend(Root::read(file, pgid));
             }
         }
         let roots = &mut survey.roots;
@@ -133,26 +122,56 @@ impl<'a> Survey<'a> {
         root: Option<&Root<'a>>,
         max_compacted: i64,
     ) -> PageRecords<'a> {
-        let (mut copies, mut spans) = (Vec::new(), HashMap::new());
-        let tree = root.map_or_else(Tree::default, |root| {
-            tree::walk(file, root, &mut |leaf| {
-                copies.extend(leaf.records.iter().map(|&found| (found, true)));
-                let span = Span::of(leaf.records, leaf.next.is_some());
-                spans.extend(span.map(|span| {
-                    (
-                        leaf.pgid,
-                        Span {
-                            next: leaf.next,
-                            ..span
-                        },
-                    )
-                }));
-            })
+        let mut walked = Walked::default();
+        if let Some(root) = root {
+            walked.tree = tree::walk(file, root, &mut |leaf| walked.add(&leaf));
+            walked.compacted = root.compacted;
+        }
+        self.with_free_pages(file, walked, max_compacted)
+    }
+
+    /// Like [`records`](Self::records), with the lost branch pages of the revisions up to `until`
+    /// replaced. Returns `None` if no page can be replaced.
+    pub fn grafted_records(
+        &self,
+        file: &RawFile<'a>,
+        root: Option<&Root<'a>>,
+        max_compacted: i64,
+        until: i64,
+    ) -> Option<PageRecords<'a>> {
+        let first_key = |&pgid: &u64| {
+            let first = RecordKey::from_bytes(file.page(pgid)?.key(0).ok()?);
+            Some((pgid, first.ok()?))
+        };
+        let leaves = self.leaves.iter().filter_map(first_key);
+        let grafts = Grafts::new(file, &self.branches(file), leaves, until, max_compacted);
+        let (mut walked, mut found) = (Walked::default(), Vec::new());
+        walked.compacted = max_compacted;
+        for part in grafts.parts(root)? {
+            let leaf = (walked.tree).add_part(&part, file.page_size(), max_compacted, &mut found);
+            walked.add(&leaf);
+        }
+        let mut pages = self.with_free_pages(file, walked, max_compacted);
+        // The earlier B+tree may be from before a compaction.
+        for record in &mut pages.records {
+            record.is_in_tree &= record.removal == Removal::None;
+        }
+        pages.is_grafted = true;
+        Some(pages)
+    }
+
+    /// Adds the records of the leaves that are not in the B+tree.
+    fn with_free_pages(
+        &self,
+        file: &RawFile<'a>,
+        mut walked: Walked<'a>,
+        max_compacted: i64,
+    ) -> PageRecords<'a> {
+        let (mut copies, spans) = (std::mem::take(&mut walked.copies), &mut walked.spans);
+        let start = copies.first().map(|(first, _)| TreeStart {
+            key: first.record.key,
+            records: copies.len(),
         });
-        let (in_tree, first) = (
-            copies.len(),
-            copies.first().map(|(found, _)| found.record.key),
-        );
         let mut found = Vec::new();
         for &pgid in &self.leaves {
             if let Some(page) = file.page(pgid).filter(|_| !spans.contains_key(&pgid)) {
@@ -161,22 +180,29 @@ impl<'a> Survey<'a> {
                 copies.extend(found.drain(..).map(|found| (found, false)));
             }
         }
-        self.extend_spans(file, &mut spans);
+        let branches = self.branches(file);
+        Self::extend_spans(&branches, spans);
         let (mut records, holders) = best_copies(copies);
-        mark_removed(&mut records, &holders, &spans, max_compacted);
+        mark_removed(&mut records, &holders, spans, max_compacted);
 
-        with_coverage(records, (root, &tree), (first, in_tree), &spans)
+        let mut pages = with_coverage(records, &walked, start);
+        pages.named = branches.values().flatten().map(|&(key, _)| key).collect();
+        pages.named.sort_unstable();
+        pages
     }
 
-    /// Extends each leaf to the next key of a branch page whose key for it is the leaf's first.
-    fn extend_spans(&self, file: &RawFile<'a>, spans: &mut HashMap<u64, Span>) {
+    fn branches(&self, file: &RawFile<'a>) -> Branches {
         let parse = |&pgid: &u64| {
             let children = children(file.page(pgid)?)?.into_iter();
             let children =
                 children.map(|(key, child)| Some((RecordKey::from_bytes(key).ok()?, child)));
             Some((pgid, children.collect::<Option<Vec<_>>>()?))
         };
-        let branches: HashMap<u64, Vec<_>> = self.branches.iter().filter_map(parse).collect();
+        self.branches.iter().filter_map(parse).collect()
+    }
+
+    /// Extends each leaf to the next key of a branch page whose key for it is the leaf's first.
+    fn extend_spans(branches: &Branches, spans: &mut HashMap<u64, Span>) {
         let pairs = branches
             .values()
             .flat_map(|children| children.iter().zip(children.iter().skip(1)));
@@ -217,54 +243,70 @@ impl Span {
     }
 }
 
-/// Adds the gaps of `tree` and the coverage of `spans` to `records`. The tree has `in_tree`
-/// records, beginning with `first`.
+/// The first record of a B+tree, and the number of its records.
+#[derive(Clone, Copy)]
+struct TreeStart {
+    key: RecordKey,
+    records: usize,
+}
+
+/// Adds the gaps of the B+tree and the coverage of all leaves to `records`.
 fn with_coverage<'a>(
     mut records: Vec<PageRecord<'a>>,
-    (root, tree): (Option<&Root<'a>>, &Tree),
-    (first, in_tree): (Option<RecordKey>, usize),
-    spans: &HashMap<u64, Span>,
+    walked: &Walked<'a>,
+    start: Option<TreeStart>,
 ) -> PageRecords<'a> {
-    let revision = root.map_or(1, |root| tree.revision(root));
+    let (tree, spans) = (&walked.tree, &walked.spans);
+    let last = tree.last.map_or(1, |last| last.revision.main);
+    let end = if tree.has_end {
+        last.max(walked.compacted)
+    } else {
+        last
+    };
     let mut gaps = tree.gaps.clone();
-    let after_last = tree
-        .last
-        .map_or(FIRST_REVISION, |last| last.revision.main.saturating_add(1));
-    gaps.push((
-        if tree.has_end {
-            revision.saturating_add(1)
-        } else {
-            after_last
-        },
-        i64::MAX,
-    ));
+    gaps.push((end.saturating_add(1), i64::MAX));
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
-    if let Some(first) =
-        first.filter(|first| !tree.gaps.iter().any(|gap| gap.0 < first.revision.main))
-    {
-        // A stale root page of bucket `key` looks like a whole B+tree of fewer records.
-        let earlier = records.partition_point(|one| one.record.key < first);
-        let start = (FIRST_REVISION, first.revision.main - 1);
+    if let Some(start) = start {
+        let before = (FIRST_REVISION, start.key.revision.main - 1);
+        let earlier = records.partition_point(|one| one.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
-        if earlier < in_tree {
+        let firsts = spans.values().map(|span| span.first);
+        let leaves_before: HashSet<_> = firsts.filter(|&first| first < start.key).collect();
+        // A stale top page looks like a whole B+tree of fewer records.
+        let is_top = earlier < start.records
+            && (is_current || leaves_before.len() <= MAX_LEAVES_BEFORE)
+            && tree.gaps.iter().all(|gap| gap.0 >= start.key.revision.main);
+        if is_top {
             let earlier = records.iter_mut().take(earlier);
             for record in earlier.filter(|record| record.removal == Removal::None) {
                 record.removal = Removal::ByBranch;
             }
-            covered.push(start);
+            covered.push(before);
         }
-        gaps.extend((earlier >= in_tree || earlier > 0 && !is_current).then_some(start));
-    } else if let Some(first) = first {
-        // Revisions are missing before the first leaf, so the page above it may be stale as well.
-        gaps.push((FIRST_REVISION, first.revision.main - 1));
+        gaps.extend((!is_top || earlier > 0 && !is_current).then_some(before));
     } else if !records.is_empty() {
         gaps.push((FIRST_REVISION, i64::MAX));
+    }
+    let closed = spans.values().map(|span| {
+        let after = span.next.unwrap_or(span.last);
+        (span.first.revision.main, after.revision.main - 1)
+    });
+    let closed = closed.chain(tree.has_end.then_some((last, last)));
+    let mut leaves = Vec::from_iter(spans.values().map(|span| (span.first, span.last)));
+    leaves.sort_unstable();
+    let mut highest = None;
+    for (_, last) in &mut leaves {
+        *last = highest.map_or(*last, |highest| (*last).max(highest));
+        highest = Some(*last);
     }
     PageRecords {
         records,
         gaps: Ranges::new(gaps),
         covered: Ranges::new(covered),
-        compacted: root.map_or(0, |root| root.compacted),
+        compacted: walked.compacted,
+        closed: Ranges::new(closed.collect()),
+        leaves,
+        ..PageRecords::default()
     }
 }
 
@@ -286,6 +328,7 @@ fn best_copies(mut copies: Vec<(Found<'_>, bool)>) -> (Vec<PageRecord<'_>>, Vec<
             is_in_tree: group.iter().any(|&(_, is_in_tree)| is_in_tree),
             is_suspect: matches!(best.trust, Trust::ZeroPage(_))
                 || rivals.any(|(other, _)| other.record != best.record),
+            origin: Origin::Pages,
             removal: Removal::None,
         };
         Some((record, group.len() as i64))

@@ -1,21 +1,18 @@
-//! Assembles the content of a new database: from an undamaged B+tree whose meta page is lost, or
-//! from the join of all pages with the WAL.
+//! Assembles the content of a new database: an undamaged B+tree whose meta page is lost, and the
+//! buckets other than `key`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::account::Account;
-use super::anchors::Anchors;
+use super::base::Base;
 use super::inspect::inspect_root;
-use super::join::{Inputs, join};
 use super::leaf::Trust;
-use super::leases::Leases;
 use super::recreated::is_recreated;
 use super::report::{Report, Unproved};
 use super::root::{Root, SmallBuckets};
-use super::scan::{PageRecords, Survey};
+use super::scan::Survey;
 use super::steps::Steps;
-use super::tree::{self, Ranges};
+use super::tree;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{BucketEdit, Edit, Edits, Map, Snapshot, Source};
 use crate::etcd::buckets::{
@@ -23,9 +20,7 @@ use crate::etcd::buckets::{
 };
 use crate::etcd::meta::{CONSISTENT_INDEX, FINISHED, SCHEDULED};
 use crate::etcd::mvcc::record::{Record, Revision};
-use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::read::Wal;
-use crate::etcd::wal::verify::Verifier;
 
 /// The number of roots, newest first, that are tried.
 const MAX_ROOTS: usize = 8;
@@ -185,71 +180,41 @@ impl<'a> Rebuilder<'a> {
         })
     }
 
-    /// Joins the records of all pages with the entries of `wal` up to the index `last`. The result
-    /// has the live keys and leases after that entry. The other buckets are as of their
-    /// `consistent_index`. `backup` supplies lost authentication buckets.
-    pub fn join(
+    /// Like [`small_buckets`](Self::small_buckets), but with the leases of `base`, and with all of
+    /// its buckets if the pages have no later ones.
+    pub(super) fn buckets_with(
         &self,
+        base: Option<&Base<'a>>,
         wal: &Wal<'a>,
-        last: u64,
-        backup: Option<&Snapshot>,
-    ) -> (Content<'a>, Report) {
-        let steps = Steps::read(wal, last);
-        let root = self.survey.roots.first();
-        let compacted = steps.compacted.max(root.map_or(0, |root| root.compacted));
-        let mut pages = self.survey.records(&self.file, root, compacted);
-        let starts_empty = wal.begins_with_cluster();
-        let anchors = Anchors::find(&steps, &pages.records, starts_empty);
-        drop_corrupted(&mut pages, wal, &steps, &anchors);
-        let mut report = Report::default();
-        let mut buckets = self.small_buckets(wal, &steps, backup, &mut report);
-        let cluster = buckets.cluster();
-        let mut by_key: Vec<_> = pages.records.iter().collect();
-        by_key.sort_by_key(|one| one.record.kv.key);
-        let inputs = Inputs {
-            pages: &pages,
-            by_key: &by_key,
-            steps: &steps,
-            anchors: &anchors.anchors,
-            starts_empty,
-            has_wal_end: wal.unread_up_to().is_none()
-                && self.applied() <= last
-                && wal.last_entry().is_some_and(|entry| entry.index <= last),
-            may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
-            may_have_auth: steps.switches_auth || cluster.auth,
-            leases: buckets.lease_ids(),
-        };
-        let joined = join(&inputs);
-        let account = Account {
-            inputs: &inputs,
-            anchors: &anchors,
-            joined: &joined,
-            compacted,
-            page_size: self.file.page_size(),
-        };
-        let mut leases = Leases::update(&mut buckets, &joined.lease_requests, &steps, starts_empty);
-        let records = account.live_records(&leases, &mut report);
-        records
-            .iter()
-            .for_each(|record| leases.require(record.kv.lease));
-        report.unproved.extend(leases.doubts());
-        if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
-            report.unproved.push(Unproved::AuthPages);
+        steps: &Steps<'a>,
+        auth: Option<&Snapshot>,
+        report: &mut Report,
+    ) -> SmallBuckets {
+        let mut own = Report::default();
+        let mut buckets = self.small_buckets(wal, steps, auth, &mut own);
+        let applied = buckets.cluster().consistent_index.unwrap_or(0);
+        let is_lost = |doubt: &Unproved| matches!(doubt, Unproved::LostBucket { .. });
+        match base {
+            Some(base) if applied < base.applied || own.unproved.iter().any(is_lost) => {
+                buckets = base.buckets.clone();
+                own = Report::default();
+                if !base.is_reached_by(wal) || wal.has_lost_after(base.applied) {
+                    let index = base.applied;
+                    own.unproved.push(Unproved::OldClusterState { index });
+                    own.has_lost_auth = !buckets.cluster().auth && steps.has_user();
+                }
+            }
+            Some(base) if !buckets.0.contains_key(LEASE_BUCKET) => {
+                let leases = base.buckets.0.get_key_value(LEASE_BUCKET);
+                (buckets.0).extend(leases.map(|(name, all)| (name.clone(), all.clone())));
+                let index = base.applied;
+                own.unproved.push(Unproved::OldClusterState { index });
+            }
+            _ => {}
         }
-        account.report_missing(&mut report);
-        account.conclude(&mut report);
-        let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
-        let missing = lengths.fold(0, i64::saturating_add);
-        let first = anchors.anchors.first();
-        report.lacks_database = root.is_none()
-            && !starts_empty
-            && first.is_none_or(|first| missing >= first.revision / 2);
-        let mut content = Content {
-            records,
-            ..Content::of_buckets(buckets)
-        };
-        content.mark_compacted(joined.revision);
-        (content, report)
+        report.unproved.append(&mut own.unproved);
+        report.has_lost_auth = own.has_lost_auth;
+        buckets
     }
 
     /// Returns the buckets other than `key`, from the newest root that has all of them but `lease`.
@@ -291,9 +256,7 @@ impl<'a> Rebuilder<'a> {
                 .unproved
                 .push(Unproved::OldClusterState { index: applied });
         }
-        // While authentication is enabled, every request carries the name of its user.
-        let mut requests = steps.steps.iter().filter_map(|step| step.encoded);
-        let has_user = requests.any(|encoded| Caller::read(encoded).suggests_auth());
+        let has_user = steps.has_user();
         let is_lost = |name: &[u8]| lost.iter().any(|lost| lost == name);
         let was_enabled = buckets.cluster().auth;
         report.has_lost_auth = if was_enabled {
@@ -302,8 +265,7 @@ impl<'a> Rebuilder<'a> {
             is_lost(AUTH_BUCKET) || !is_current && has_user
         };
         if let Some(backup) = backup.filter(|_| report.has_lost_auth) {
-            let old = Root::read(&RawFile::new(backup.map()), backup.meta().root);
-            let old = old.map(|root| root.small_buckets(&RawFile::new(backup.map())).0);
+            let old = SmallBuckets::read(backup);
             if let Some(old) = old.filter(|old| old.cluster().auth || !was_enabled && !has_user) {
                 let auth = old
                     .0
@@ -318,30 +280,4 @@ impl<'a> Rebuilder<'a> {
         meta.insert(CONSISTENT_INDEX.to_vec(), applied.to_be_bytes().to_vec());
         buckets
     }
-}
-
-/// Removes the records whose bytes the WAL shows to be damaged, and makes gaps of their revisions.
-fn drop_corrupted<'a>(
-    pages: &mut PageRecords<'a>,
-    wal: &Wal<'a>,
-    steps: &Steps<'a>,
-    anchors: &Anchors<'a>,
-) {
-    let mut verifier = Verifier::new(wal);
-    pages
-        .records
-        .iter()
-        .for_each(|one| verifier.add(one.record));
-    let changed = verifier.changed_values(wal, None);
-    let mut gaps = std::mem::take(&mut pages.gaps.0);
-    pages.records.retain(|one| {
-        let is_changed = changed
-            .binary_search_by_key(&one.record.key, |value| value.record)
-            .is_ok();
-        let is_corrupted = is_changed || anchors.rule_out(one, steps);
-        let revision = one.record.key.revision.main;
-        gaps.extend(is_corrupted.then_some((revision, revision)));
-        !is_corrupted
-    });
-    pages.gaps = Ranges::new(gaps);
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::etcd::wal::apply::permissions::Caller;
 use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, Request};
@@ -10,6 +11,8 @@ use crate::etcd::wal::request::{Operation, Put, Request};
 pub struct Step<'a> {
     /// The raft index of the last entry.
     pub index: u64,
+    /// The raft index of the last readable entry before the step.
+    pub after_entry: u64,
     /// The encoded `InternalRaftRequest`; `None` for unreadable entries.
     pub encoded: Option<&'a [u8]>,
     /// The most revisions that the step can create.
@@ -38,6 +41,8 @@ pub struct Steps<'a> {
     pub steps: Vec<Step<'a>>,
     /// The revision of the last compaction that was requested.
     pub compacted: i64,
+    /// The same, of the requests before the first unreadable step.
+    pub compacted_before_gap: i64,
     /// The WAL raises or disarms an alarm.
     pub changes_alarms: bool,
     /// The WAL changes users, roles or the authentication setting.
@@ -49,20 +54,35 @@ pub struct Steps<'a> {
     /// The puts of each key, sorted by value.
     puts: HashMap<&'a [u8], Vec<Attempt<'a>>>,
     granted: HashSet<i64>,
+    /// The raft index of the last entry that was read.
+    previous: Option<u64>,
 }
 
 impl<'a> Steps<'a> {
     /// Reads the entries of all runs, up to the index `last`.
     pub fn read(wal: &Wal<'a>, last: u64) -> Steps<'a> {
-        let mut all = Steps::default();
-        let mut previous = None;
+        Steps::default().extended(wal, last)
+    }
+
+    /// Reads the entries after the index `applied`, up to the index `last`.
+    pub fn after(wal: &Wal<'a>, applied: u64, last: u64) -> Steps<'a> {
+        let none = Steps {
+            previous: Some(applied),
+            ..Steps::default()
+        };
+        none.extended(wal, last)
+    }
+
+    fn extended(self, wal: &Wal<'a>, last: u64) -> Steps<'a> {
+        let mut all = self;
         // Entries before a snapshot from the leader may never have been committed.
         let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
-        let entries = wal
-            .all_entries()
-            .skip_while(|entry| entry.index <= superseded);
+        let skipped = superseded.max(all.previous.unwrap_or(0));
+        let entries = wal.all_entries().skip_while(|entry| entry.index <= skipped);
         for entry in entries.take_while(|entry| entry.index <= last) {
-            let missing = previous.map_or(0, |previous: u64| entry.index - previous - 1);
+            let missing = all
+                .previous
+                .map_or(0, |previous| entry.index - previous - 1);
             if missing > 0 {
                 all.push(
                     entry.index - 1,
@@ -70,10 +90,10 @@ impl<'a> Steps<'a> {
                     missing.try_into().unwrap_or(u32::MAX),
                 );
             }
-            previous = Some(entry.index);
             if let EntryData::Request(encoded) = entry.content {
                 all.add(entry.index, encoded);
             }
+            all.previous = Some(entry.index);
         }
         for puts in all.puts.values_mut() {
             puts.sort_unstable_by_key(Attempt::value);
@@ -85,7 +105,13 @@ impl<'a> Steps<'a> {
         let mut can_write = false;
         match Request::read(encoded).unwrap_or(Request::Other(0)) {
             Request::Other(_) => return self.push(index, None, 1),
-            Request::Compact(revision) => return self.compacted = self.compacted.max(revision),
+            Request::Compact(revision) => {
+                self.compacted = self.compacted.max(revision);
+                if self.unreadable.is_empty() {
+                    self.compacted_before_gap = self.compacted;
+                }
+                return;
+            }
             Request::Revoke(_) => can_write = true,
             Request::Grant { id, .. } => self.granted.extend([id]),
             Request::Checkpoint(_) => {}
@@ -120,10 +146,17 @@ impl<'a> Steps<'a> {
         }
         self.steps.push(Step {
             index,
+            after_entry: self.previous.unwrap_or(0),
             encoded,
             max_revisions,
             position: self.steps.last().map_or(0, after),
         });
+    }
+
+    /// Returns true if a request names its user, as all do while authentication is enabled.
+    pub fn has_user(&self) -> bool {
+        let mut requests = self.steps.iter().filter_map(|step| step.encoded);
+        requests.any(|encoded| Caller::read(encoded).suggests_auth())
     }
 
     /// Returns true if a step, readable or not, may grant the lease `id`.

@@ -2,7 +2,7 @@
 
 use super::leaf::{self, Found};
 use super::root::Root;
-use crate::bolt::raw::RawFile;
+use crate::bolt::raw::{Part, RawFile};
 use crate::etcd::mvcc::record::RecordKey;
 
 /// Inclusive ranges of main revisions, sorted and disjoint.
@@ -22,6 +22,12 @@ impl Ranges {
             touches
         });
         Ranges(ranges)
+    }
+
+    /// Returns these revisions and those of `range`.
+    #[must_use]
+    pub fn with(&self, range: (i64, i64)) -> Ranges {
+        Ranges::new(self.0.iter().copied().chain([range]).collect())
     }
 
     /// Returns true if a range has a revision in `first..=last`.
@@ -75,50 +81,62 @@ pub struct Leaf<'l, 'a> {
 pub fn walk<'a>(file: &RawFile<'a>, root: &Root<'a>, visit: &mut dyn FnMut(Leaf<'_, 'a>)) -> Tree {
     let (mut tree, mut records) = (Tree::default(), Vec::new());
     file.walk_bucket(&root.records, &mut |part| {
-        let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
-        let (from, to) = (bound(part.from), bound(part.to));
-        records.clear();
-        let mut is_whole = part
-            .leaf
-            .is_some_and(|page| leaf::read(&page, file.page_size(), &mut records));
-        let is_in_place = |found: &Found<'_>| {
-            tree.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
-        };
-        if !records.iter().all(is_in_place) {
-            records.clear();
-            is_whole = false;
-        }
-        for found in &records {
-            tree.add(found.record.key, root.compacted);
-        }
-        if !is_whole {
-            let first = records.last().map(|found| found.record.key).or(from);
-            let last = to.map(|to| to.revision.main - i64::from(to.revision.sub == 0));
-            let first = first.map_or(FIRST_REVISION, |first| first.revision.main);
-            tree.gaps.push((first, last.unwrap_or(i64::MAX)));
-            tree.damaged_pages.push(part.pgid);
-        }
-        tree.has_end = is_whole;
-        visit(Leaf {
-            pgid: part.pgid,
-            records: &records,
-            next: to.filter(|_| is_whole),
-        });
+        let (page_size, compacted) = (file.page_size(), root.compacted);
+        visit(tree.add_part(&part, page_size, compacted, &mut records));
         true
     });
     tree
 }
 
 impl Tree {
+    /// Reads the next part of a B+tree whose last compaction was at `compacted` into `records`.
+    pub fn add_part<'l, 'a>(
+        &mut self,
+        part: &Part<'a>,
+        page_size: usize,
+        compacted: i64,
+        records: &'l mut Vec<Found<'a>>,
+    ) -> Leaf<'l, 'a> {
+        let bound = |key: Option<&[u8]>| key.and_then(|key| RecordKey::from_bytes(key).ok());
+        let (from, to) = (bound(part.from), bound(part.to));
+        records.clear();
+        let mut is_whole = (part.leaf).is_some_and(|page| leaf::read(&page, page_size, records));
+        let is_in_place = |found: &Found<'_>| {
+            self.last < Some(found.record.key) && to.is_none_or(|to| found.record.key < to)
+        };
+        if !records.iter().all(is_in_place) {
+            records.clear();
+            is_whole = false;
+        }
+        for found in records.iter() {
+            self.add(found.record.key, compacted);
+        }
+        if !is_whole {
+            let first = records.last().map(|found| found.record.key).or(from);
+            let last = to.map(|to| to.revision.main - i64::from(to.revision.sub == 0));
+            let first = first.or(self.last);
+            let first = first.map_or(FIRST_REVISION, |first| first.revision.main);
+            self.gaps.push((first, last.unwrap_or(i64::MAX)));
+            self.damaged_pages.push(part.pgid);
+        }
+        self.has_end = is_whole;
+        Leaf {
+            pgid: part.pgid,
+            records,
+            next: to.filter(|_| is_whole),
+        }
+    }
+
     /// Notes the next record. After the last compaction every revision has its records.
     fn add(&mut self, key: RecordKey, compacted: i64) {
         let (last, now) = (
             self.last.map(|last| last.revision).unwrap_or_default(),
             key.revision,
         );
-        let expected_sub = match now.main == last.main {
-            true => last.sub.saturating_add(1),
-            false => 0,
+        let expected_sub = if now.main == last.main {
+            last.sub.saturating_add(1)
+        } else {
+            0
         };
         let first = last
             .main

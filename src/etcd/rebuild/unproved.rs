@@ -42,6 +42,27 @@ pub enum Unproved {
          that they are complete"
     )]
     FreePagesOnly,
+    /// An earlier version of a lost branch page has shown which leaves are in use.
+    #[error(
+        "a branch page of the B+tree is lost, and its earlier version cannot prove that the old \
+         keys are complete"
+    )]
+    EarlierBranch,
+    /// The state stops before a hole.
+    #[error("the write after revision {revision} is lost, so all later writes are left out")]
+    Hole {
+        /// The revision of the state.
+        revision: i64,
+    },
+    /// The WAL does not reach back to the snapshot that has supplied old records.
+    #[error(
+        "the WAL does not reach back to the snapshot's revision {revision}: keys that were written \
+         or deleted in between may have their state from the snapshot"
+    )]
+    OlderSnapshot {
+        /// The revision of the snapshot.
+        revision: i64,
+    },
     /// Values span overflow pages, which have no header that shows their age.
     #[error(
         "{} older than the WAL and longer than a page, so a stale overflow page in the middle \

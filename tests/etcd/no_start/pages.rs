@@ -3,9 +3,9 @@
 use std::fs;
 
 use boltfs::bolt::Map;
-use boltfs::etcd::rebuild::Rebuilder;
 use boltfs::etcd::rebuild::inspect::inspect;
 use boltfs::etcd::rebuild::report::Doubt;
+use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
 use super::Site;
@@ -70,7 +70,7 @@ fn arbitrary_damage_never_makes_a_rebuild_panic() {
         inspect(&map, rng.below(40) as u64, &wal, &|| {});
         let rebuilder = Rebuilder::new(&map, &wal, &|| {});
         rebuilder.undamaged_tree(&wal);
-        let (content, _) = rebuilder.join(&wal, u64::MAX, None);
+        let content = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).content;
         assert!(
             content
                 .records
@@ -98,7 +98,8 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
     }
     assert!(!is_undamaged(&database));
     let map = Map::from(database);
-    let (_, report) = Rebuilder::new(&map, &wal, &|| {}).join(&wal, u64::MAX, None);
+    let rebuilder = Rebuilder::new(&map, &wal, &|| {});
+    let report = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).report;
     assert!(
         report.doubtful.contains(&(b"/last".to_vec(), Doubt::Value)),
         "{report:?}"

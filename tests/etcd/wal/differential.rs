@@ -5,8 +5,8 @@ mod member;
 
 use boltfs::bolt::Map;
 use boltfs::etcd::mvcc::record::Record;
-use boltfs::etcd::rebuild::Rebuilder;
 use boltfs::etcd::rebuild::inspect::{Defect, inspect};
+use boltfs::etcd::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 
 use self::member::{Member, PAGE, State, read_wal, write_content};
 use super::history::clients::Words;
@@ -40,7 +40,9 @@ fn an_exact_rebuild_equals_the_replay() {
             }
             let map = Map::from(file);
             let rebuilder = Rebuilder::new(&map, &wal, &|| {});
-            let (content, report) = rebuilder.join(&wal, member.last_entry(), None);
+            let Rebuilt {
+                content, report, ..
+            } = rebuilder.join(&wal, JoinOptions::up_to(member.last_entry()));
             if report.is_exact() {
                 let rebuilt = State::of(&write_content(&content).snapshot());
                 assert_eq!(rebuilt, member.replayed, "{:?}", wal.range());

@@ -5,8 +5,8 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot, empty_database};
 use boltfs::codec::protobuf::{put_bytes, put_number};
 use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::mvcc::record::Record;
-use boltfs::etcd::rebuild::Rebuilder;
 use boltfs::etcd::rebuild::inspect::inspect;
+use boltfs::etcd::rebuild::{JoinOptions, Rebuilder, Rebuilt};
 use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
@@ -30,7 +30,9 @@ pub fn run(input: &[u8]) {
     }
     let rebuilder = Rebuilder::new(&map, &wal, &|| {});
     rebuilder.undamaged_tree(&wal);
-    let (content, report) = rebuilder.join(&wal, u64::MAX, None);
+    let Rebuilt {
+        content, report, ..
+    } = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX));
     let disk = MemDisk::new(empty_database(4096));
     log::write(&disk, &disk.snapshot(), content.edits());
     let index = Index::latest(&disk.snapshot()).expect("bucket `key` exists");

@@ -162,6 +162,7 @@ impl Planner<'_> {
         let progress = Progress::shown(&self.paths[member]);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let recovery = RecoveryOptions {
+            keep_later: false,
             inputs: &open::inputs(&from, options)?,
             include_uncommitted: options.wal.include_uncommitted,
             place: None,

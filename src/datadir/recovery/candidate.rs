@@ -1,0 +1,54 @@
+//! A state that one source gives, with its audit.
+
+use crate::bolt::{DbFile, Snapshot};
+use crate::datadir::input::Input;
+use crate::datadir::plan::Source;
+use crate::etcd::audit::{Audit, Evidence, LiveKeys};
+use crate::etcd::rebuild::report::Report;
+
+/// An audited state.
+pub struct Candidate {
+    pub source: Source,
+    pub file: DbFile,
+    pub snapshot: Snapshot,
+    pub keys: u64,
+    pub revision: i64,
+    pub checksum: u64,
+    pub report: Report,
+    pub audit: Audit,
+}
+
+impl Candidate {
+    /// Audits `snapshot`, whose live keys are `live`.
+    pub fn of(
+        source: Source,
+        file: &DbFile,
+        snapshot: &Snapshot,
+        live: &LiveKeys<'_>,
+        report: Report,
+        evidence: &Evidence<'_>,
+    ) -> Candidate {
+        Candidate {
+            source,
+            file: file.clone(),
+            snapshot: snapshot.clone(),
+            keys: live.count(),
+            revision: live.revision,
+            checksum: live.checksum(),
+            report,
+            audit: evidence.audit(live, snapshot),
+        }
+    }
+
+    /// Returns true if this state of an input is better than `own`. The state must lose nothing
+    /// that any input has. A restore by etcdutl reuses member IDs, so the directory must also know
+    /// one of the values of a snapshot, or have none.
+    pub fn replaces(&self, own: &Candidate, input: &Input) -> bool {
+        let is_related = input.member.is_some() || self.audit.confirmed > 0 || own.keys == 0;
+        let is_better = !own.audit.is_clean()
+            || !own.report.is_exact() && self.report.is_exact()
+            || own.source == Source::Pages && !own.report.is_exact();
+        let is_clean = self.audit.contradictions() == 0 && self.audit.renumbered == 0;
+        is_related && is_clean && is_better && self.revision >= own.revision
+    }
+}

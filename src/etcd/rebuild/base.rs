@@ -1,0 +1,106 @@
+//! Adds the records of a snapshot to those of the pages.
+//!
+//! A snapshot has every key that was live at its revision. So it supplies old records that no page
+//! has, corrects damaged values, and shows that every other old record was dead by then. It does
+//! not show later deletions: those need a tombstone, a request, or a leaf that lacks the record.
+
+use super::records::{Origin, PageRecord, PageRecords, Removal};
+use super::root::SmallBuckets;
+use super::steps::Steps;
+use super::tree::{FIRST_REVISION, Ranges};
+use crate::bolt::Snapshot;
+use crate::etcd::buckets::{KEY_BUCKET, bucket};
+use crate::etcd::meta::Cluster;
+use crate::etcd::mvcc::record::Record;
+use crate::etcd::wal::read::Wal;
+
+/// A snapshot is of another history unless this many records agree for each one that differs.
+const MATCHES_PER_CONFLICT: usize = 10;
+
+/// An undamaged, earlier state of the cluster.
+pub struct Base<'a> {
+    /// In revision order.
+    records: Vec<Record<'a>>,
+    pub buckets: SmallBuckets,
+    pub revision: i64,
+    pub compacted: i64,
+    /// The `consistent_index`.
+    pub applied: u64,
+}
+
+impl<'a> Base<'a> {
+    /// Reads `state`. Returns `None` if it is damaged.
+    pub fn read(state: &'a Snapshot) -> Option<Base<'a>> {
+        let elements = bucket(state, KEY_BUCKET).ok()??.iter();
+        let records = elements.map(|element| Record::read(&element.ok()?).ok());
+        let records: Vec<_> = records.collect::<Option<_>>()?;
+        let cluster = Cluster::read(state);
+        let last = records.last().map_or(0, |last| last.key.revision.main);
+        Some(Base {
+            buckets: SmallBuckets::read(state)?,
+            revision: cluster.compaction.revision().max(last),
+            compacted: cluster.compaction.lowest_shown().unwrap_or(0),
+            applied: cluster.consistent_index.unwrap_or(0),
+            records,
+        })
+    }
+
+    /// Returns true if `wal` begins no later than with the first entry after the snapshot.
+    pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
+        let first = wal.runs().next();
+        first.is_some_and(|(first, _)| first <= self.applied.saturating_add(1))
+    }
+
+    /// Returns true unless `pages` have other keys at the snapshot's revisions.
+    pub fn is_related_to(&self, pages: &PageRecords<'_>) -> bool {
+        let (mut matches, mut conflicts) = (0_usize, 0_usize);
+        for own in &self.records {
+            match pages.get(own.key.revision) {
+                Some(other) if other.record.kv.key == own.kv.key => matches += 1,
+                Some(_) => conflicts += 1,
+                None => {}
+            }
+        }
+        conflicts.saturating_mul(MATCHES_PER_CONFLICT) <= matches
+    }
+
+    /// Replaces the records of `pages` up to the snapshot's revision. No compaction went beyond
+    /// `compacted`. `steps` are those after the snapshot, if the WAL reaches back to it.
+    pub fn add_to(&self, pages: &mut PageRecords<'a>, compacted: i64, steps: Option<&Steps<'_>>) {
+        // If every later deletion has left a tombstone or a request, the snapshot takes the place
+        // of the old part of the B+tree. A request follows the revision that it compacts.
+        let is_tree = compacted <= self.revision
+            || steps.is_some_and(|steps| steps.compacted_before_gap >= compacted);
+        let add = |&record: &Record<'a>| {
+            let mut added = PageRecord {
+                record,
+                is_in_tree: is_tree,
+                is_suspect: false,
+                origin: Origin::Snapshot,
+                removal: Removal::None,
+            };
+            match pages.get(record.key.revision) {
+                _ if is_tree => {}
+                Some(copy) => {
+                    (added.is_in_tree, added.removal) = (copy.is_in_tree, copy.removal);
+                    added.origin = Origin::Both;
+                }
+                None if pages.is_removed(record.key) => added.removal = Removal::ByLeaf,
+                None => {}
+            }
+            added
+        };
+        let mut records = Vec::from_iter(self.records.iter().map(add));
+        let later = pages.records.iter();
+        records.extend(later.filter(|one| one.record.key.revision.main > self.revision));
+        pages.records = records;
+
+        let own = (FIRST_REVISION, self.revision);
+        pages.covered = pages.covered.with(own);
+        if is_tree {
+            let erased = (self.revision.saturating_add(1), compacted);
+            pages.gaps = pages.gaps.without(&Ranges::new(vec![own])).with(erased);
+            pages.compacted = self.compacted;
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Replaces lost branch pages of bucket `key` with their earlier versions from free pages.
+//!
+//! Every commit rewrites the branch pages from the top down to the last leaf, so a power failure
+//! often loses one of them, while the leaves below it have not been written for hours. An earlier
+//! version of the page points to the same leaves, and shows which of the file's leaves are in use.
+//!
+//! The result may be the B+tree of an earlier transaction. That is as good a start for a join,
+//! since each of its puts is followed by its tombstone, if the key was deleted. But the file does
+//! not prove that the pages belong together, so a state that relies on a graft is never exact.
+
+use std::collections::{HashMap, HashSet};
+
+use super::root::Root;
+use crate::bolt::bucket::BucketRef;
+use crate::bolt::raw::{Part, RawFile};
+use crate::etcd::mvcc::record::RecordKey;
+
+/// The keys and page IDs of the children of each branch page.
+pub type Branches = HashMap<u64, Vec<(RecordKey, u64)>>;
+
+/// No B+tree of etcd has more levels of branch pages.
+pub const MAX_LEVELS: usize = 8;
+
+/// The number of leaves that outweigh one lost child. An outdated page has many lost children.
+const LOST_CHILD_WEIGHT: i64 = 16;
+
+/// The pages that are reachable from one page.
+#[derive(Debug, Clone, Copy)]
+struct Subtree {
+    first: RecordKey,
+    /// The highest key of its branch pages.
+    reach: RecordKey,
+    leaves: i64,
+    /// The number of lost children, apart from the last one.
+    lost: i64,
+    /// The last child is lost. Each commit replaces that child, so this says nothing of the rest.
+    has_lost_end: bool,
+}
+
+impl Subtree {
+    fn leaf(first: RecordKey) -> Subtree {
+        Subtree {
+            first,
+            reach: first,
+            leaves: 1,
+            lost: 0,
+            has_lost_end: false,
+        }
+    }
+
+    fn score(&self) -> i64 {
+        let penalty = self.lost.saturating_mul(LOST_CHILD_WEIGHT);
+        self.leaves.saturating_sub(penalty)
+    }
+}
+
+/// The branch pages that can stand in for lost ones.
+pub struct Grafts<'f, 'a> {
+    file: &'f RawFile<'a>,
+    subtrees: HashMap<u64, Subtree>,
+    /// The unused branch pages by their first key, the best last.
+    by_first: HashMap<RecordKey, Vec<u64>>,
+    /// The last revision before the WAL. The WAL replaces later pages.
+    before_wal: i64,
+    /// The highest revision up to which a compaction can have removed records.
+    compacted: i64,
+    parts: Vec<Part<'a>>,
+    is_grafted: bool,
+}
+
+impl<'f, 'a> Grafts<'f, 'a> {
+    /// Rates `branches`. `leaves` has the first key of each leaf.
+    pub fn new(
+        file: &'f RawFile<'a>,
+        branches: &Branches,
+        leaves: impl Iterator<Item = (u64, RecordKey)>,
+        before_wal: i64,
+        compacted: i64,
+    ) -> Self {
+        let leaves = leaves.map(|(pgid, first)| (pgid, Subtree::leaf(first)));
+        let mut subtrees: HashMap<_, _> = leaves.collect();
+        // After round N, the subtrees of at most N levels are final. So a cycle ends, too.
+        for _ in 0..MAX_LEVELS {
+            let rate =
+                |(&pgid, children): (&u64, &Vec<_>)| Some((pgid, rate(children, &subtrees)?));
+            let rated = Vec::from_iter(branches.iter().filter_map(rate));
+            subtrees.extend(rated);
+        }
+        let rated = branches
+            .keys()
+            .filter_map(|id| Some((*id, subtrees.get(id)?)));
+        let mut rated = Vec::from_iter(rated.filter(|(_, subtree)| subtree.score() > 1));
+        rated.sort_unstable_by_key(|&(pgid, subtree)| (subtree.score(), subtree.reach, pgid));
+        let mut by_first: HashMap<_, Vec<_>> = HashMap::new();
+        for (pgid, subtree) in rated {
+            by_first.entry(subtree.first).or_default().push(pgid);
+        }
+        Grafts {
+            file,
+            subtrees,
+            by_first,
+            before_wal,
+            compacted,
+            parts: Vec::new(),
+            is_grafted: false,
+        }
+    }
+
+    /// Returns the parts of bucket `key` of `root`, in key order. Returns `None` if no page is
+    /// replaced.
+    pub fn parts(mut self, root: Option<&Root<'a>>) -> Option<Vec<Part<'a>>> {
+        let named = root.and_then(|root| BucketRef::read(&root.records, 0).ok());
+        let named = named.map(|bucket| bucket.root);
+        let mut seen = HashSet::new();
+        match self.better_top(named) {
+            Some(top) => self.graft(top, None, 0, &mut seen),
+            None => self.walk(named?, None, 0, &mut seen),
+        }
+        self.is_grafted.then_some(self.parts)
+    }
+
+    /// Returns the page that should replace the top page `named`. A top page that has not reached
+    /// the disk can hold a well-formed leaf or lower branch page of an earlier commit.
+    fn better_top(&self, named: Option<u64>) -> Option<u64> {
+        let best = self.by_first.values().filter_map(|pgids| pgids.last());
+        let best = best.filter_map(|pgid| Some((*pgid, self.subtrees.get(pgid)?)));
+        let (pgid, best) = best.max_by_key(|&(pgid, one)| (one.score(), one.reach, pgid))?;
+        let Some(own) = named.and_then(|named| self.subtrees.get(&named)) else {
+            return Some(pgid);
+        };
+        let is_recent = best.reach.revision.main >= own.reach.revision.main.min(self.before_wal);
+        let has_more = own.lost > 0 || best.first < own.first;
+        (is_recent && has_more && best.score() > own.score()).then_some(pgid)
+    }
+
+    /// Appends the parts below `pgid`, which hold the keys up to `to`.
+    fn walk(&mut self, pgid: u64, to: Option<&'a [u8]>, level: usize, seen: &mut HashSet<u64>) {
+        let mut parts = Vec::new();
+        self.file.walk(pgid, &mut |part| {
+            parts.push(part);
+            true
+        });
+        for mut part in parts {
+            // Pages that are shared would be read many times.
+            if part.leaf.is_some() && !seen.insert(part.pgid) {
+                part.leaf = None;
+            }
+            let to = part.to.or(to);
+            let is_lost = part.leaf.is_none() && level < MAX_LEVELS;
+            match is_lost.then(|| self.take(part.from, to)).flatten() {
+                Some(earlier) => self.graft(earlier, to, level + 1, seen),
+                None if part.leaf.is_none() => self.parts.push(Part { to, ..part }),
+                None => self.parts.push(part),
+            }
+        }
+    }
+
+    /// Like [`walk`](Self::walk), for an earlier version of a page. That lacks the later keys.
+    fn graft(&mut self, pgid: u64, to: Option<&'a [u8]>, level: usize, seen: &mut HashSet<u64>) {
+        self.is_grafted = true;
+        self.walk(pgid, to, level, seen);
+        self.parts.push(Part {
+            pgid,
+            leaf: None,
+            from: None,
+            to,
+        });
+    }
+
+    /// Takes the best page for the keys from `from` up to `to`.
+    fn take(&mut self, from: Option<&[u8]>, to: Option<&[u8]>) -> Option<u64> {
+        let from = RecordKey::from_bytes(from?).ok()?;
+        let to = to.and_then(|to| RecordKey::from_bytes(to).ok());
+        // Only a compaction rewrites a page of old revisions. The earlier version has puts whose
+        // tombstones the compaction has removed from the pages that follow.
+        let is_old = to.is_some_and(|to| to.revision.main <= self.compacted);
+        if is_old || from.revision.main > self.before_wal {
+            return None;
+        }
+        let candidates = self.by_first.get_mut(&from)?;
+        let fits = |pgid: &u64| {
+            let subtree = self.subtrees.get(pgid);
+            subtree.is_some_and(|subtree| to.is_none_or(|to| subtree.reach < to))
+        };
+        let best = candidates.iter().rposition(fits)?;
+        Some(candidates.remove(best))
+    }
+}
+
+/// Sums up the `subtrees` of the `children` of a branch page.
+fn rate(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Option<Subtree> {
+    let mut sum = Subtree {
+        leaves: 0,
+        ..Subtree::leaf(children.first()?.0)
+    };
+    for &(key, child) in children {
+        sum.lost = sum.lost.saturating_add(sum.has_lost_end.into());
+        let child = subtrees.get(&child).filter(|child| child.first == key);
+        sum.has_lost_end = child.is_none_or(|child| child.has_lost_end);
+        sum.reach = child.map_or(key, |child| child.reach);
+        if let Some(child) = child {
+            sum.leaves = sum.leaves.saturating_add(child.leaves);
+            sum.lost = sum.lost.saturating_add(child.lost);
+        }
+    }
+    Some(sum)
+}

@@ -1,0 +1,72 @@
+//! Finds the revisions that neither the WAL nor any page has, after the start of the WAL.
+//!
+//! A state that has writes from after such a *hole* never existed. The state before the first hole
+//! did, and its records are all there unless a compaction has gone beyond it.
+
+use super::join::Unseen;
+use super::records::{PageRecord, PageRecords};
+use super::tree::Ranges;
+
+/// Revisions without records or requests.
+#[derive(Debug, Clone, Copy)]
+pub struct Hole {
+    pub first: i64,
+    pub last: i64,
+    /// The raft index of the last readable entry before the hole.
+    pub after_entry: u64,
+}
+
+/// Returns the holes in the `unseen` periods up to the revision `end`, in order. No compaction went
+/// beyond `compacted`.
+pub fn find(pages: &PageRecords<'_>, unseen: &[Unseen], compacted: i64, end: i64) -> Vec<Hole> {
+    if unseen.is_empty() {
+        return Vec::new();
+    }
+    // Up to the last compaction a revision may have no record, so only the leaves can vouch for it.
+    let old = Ranges::new(vec![(0, compacted)]);
+    let old = old.without(&pages.gaps.without(&pages.covered));
+    let mut accounted = whole_revisions(pages, compacted);
+    accounted.extend(old.0);
+    let accounted = Ranges::new(accounted);
+
+    let mut holes = Vec::new();
+    for period in unseen {
+        let revisions = (period.revisions.min, period.revisions.max.min(end));
+        let lost = Ranges::new(vec![revisions]).without(&accounted);
+        holes.extend(lost.0.into_iter().map(|(first, last)| Hole {
+            first,
+            last,
+            after_entry: period.after_entry,
+        }));
+    }
+    holes
+}
+
+/// Returns the revisions after `compacted` of which the pages have all records, undamaged.
+fn whole_revisions(pages: &PageRecords<'_>, compacted: i64) -> Vec<(i64, i64)> {
+    let revision = |one: &PageRecord<'_>| one.record.key.revision;
+    let start = (pages.records).partition_point(|one| revision(one).main <= compacted);
+    let later = pages.records.get(start..).unwrap_or_default();
+    let mut groups = later
+        .chunk_by(|a, b| revision(a).main == revision(b).main)
+        .peekable();
+    let mut whole = Vec::new();
+    while let Some(group) = groups.next() {
+        let Some(last) = group.last() else {
+            continue;
+        };
+        let (main, sub) = (revision(last).main, revision(last).sub);
+        let has_all_so_far = usize::try_from(sub) == Ok(group.len() - 1);
+        // The records of a revision can continue in a leaf that is lost. Without a sign of that, a
+        // revision is taken to end before the next one, and a lone put to be a whole revision.
+        let next = groups.peek().and_then(|next| next.first());
+        let is_likely_end = next.is_some_and(|next| revision(next).main - 1 == main)
+            || sub == 0 && !last.record.key.is_tombstone;
+        let has_end = pages.closed.overlaps(main, main)
+            || is_likely_end && !pages.is_continued(revision(last));
+        if has_all_so_far && has_end && group.iter().all(|one| !one.is_suspect) {
+            whole.push((main, main));
+        }
+    }
+    whole
+}

@@ -1,0 +1,317 @@
+//! Joins the pages with the WAL, in up to three passes:
+//!
+//! 1. The files as they are. Only this pass is expected to give an exact state.
+//! 2. With lost branch pages replaced (`graft`), and with the records of a snapshot (`base`).
+//! 3. If revisions are lost in between (`holes`), only up to the first of them.
+
+use std::collections::HashMap;
+
+use super::account::Account;
+use super::anchors::Anchors;
+use super::base::Base;
+use super::holes::{self, Hole};
+use super::join::{Inputs, Start, Unseen, join};
+use super::leases::Leases;
+use super::records::PageRecords;
+use super::report::{Cut, Doubt, Fragment, Report, Unproved};
+use super::root::Root;
+use super::state::{Content, Rebuilder};
+use super::steps::Steps;
+use super::tree::Ranges;
+use crate::bolt::Snapshot;
+use crate::etcd::mvcc::record::Record;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::timeline::Interval;
+use crate::etcd::wal::verify::Verifier;
+
+/// The options of [`Rebuilder::join`].
+#[derive(Clone, Copy)]
+pub struct JoinOptions<'a> {
+    /// The raft index of the last entry to execute.
+    pub last: u64,
+    /// A snapshot that supplies lost authentication buckets.
+    pub auth: Option<&'a Snapshot>,
+    /// An earlier state of the same cluster, which supplies lost records.
+    pub base: Option<&'a Snapshot>,
+    /// Keep the writes after a hole, although the cluster never had that state.
+    pub keep_later: bool,
+}
+
+impl JoinOptions<'_> {
+    /// Returns the options for the entries up to `last`, without snapshots.
+    pub fn up_to(last: u64) -> Self {
+        JoinOptions {
+            last,
+            auth: None,
+            base: None,
+            keep_later: false,
+        }
+    }
+}
+
+/// The result of [`Rebuilder::join`].
+pub struct Rebuilt<'a> {
+    /// The live keys and leases. The other buckets are as of their `consistent_index`.
+    pub content: Content<'a>,
+    /// The origin of the keys, and the doubts.
+    pub report: Report,
+    /// The revision of the state.
+    pub revision: i64,
+    /// The raft index of the last entry that was executed.
+    pub last_entry: u64,
+    /// The likeliest revision after that entry. Later revisions come from pages alone.
+    pub wal_revision: i64,
+    /// The state has records of [`JoinOptions::base`].
+    pub has_base: bool,
+}
+
+/// The inputs that differ between the passes.
+#[derive(Clone, Copy)]
+struct Pass<'b, 'a> {
+    /// The raft index of the last entry to execute.
+    last: u64,
+    /// The last revision to take from pages.
+    until: i64,
+    /// Replace the lost branch pages of the revisions up to this one.
+    graft_until: Option<i64>,
+    base: Option<&'b Base<'a>>,
+}
+
+/// The result of one pass.
+struct Outcome<'a> {
+    rebuilt: Rebuilt<'a>,
+    holes: Vec<Hole>,
+    /// The highest revision that a compaction can have reached.
+    compacted: i64,
+    /// The last revision before the WAL.
+    before_wal: i64,
+    /// The highest revision that is known to have existed.
+    highest: i64,
+}
+
+impl<'a> Rebuilder<'a> {
+    /// Joins the records of all pages with the entries of `wal`.
+    pub fn join(&self, wal: &Wal<'a>, options: JoinOptions<'a>) -> Rebuilt<'a> {
+        let mut pass = Pass {
+            last: options.last,
+            until: i64::MAX,
+            graft_until: None,
+            base: None,
+        };
+        let mut all = self.run(wal, options, pass);
+        let report = &all.rebuilt.report;
+        if report.is_exact() {
+            return all.rebuilt;
+        }
+        let is_old = |(_, doubt): &(_, Doubt)| matches!(doubt, Doubt::FreePage | Doubt::LeftOut);
+        let lacks_tree = !report.missing.is_empty()
+            || report.unproved.contains(&Unproved::FreePagesOnly)
+            || report.doubtful.iter().any(is_old);
+        let base = options.base.and_then(Base::read);
+        let base = base.filter(|base| self.can_start_from(base, wal, options.last));
+        pass.graft_until = (lacks_tree && !wal.begins_with_cluster()).then_some(all.before_wal);
+        pass.base = base.as_ref();
+        if pass.graft_until.is_some() || pass.base.is_some() {
+            all = self.run(wal, options, pass);
+        }
+
+        let mut holes = all.holes.iter();
+        let first = holes.find(|hole| hole.first > all.compacted);
+        let is_wanted = !options.keep_later && !all.rebuilt.report.lacks_database;
+        let Some(first) = first.filter(|_| is_wanted) else {
+            return all.rebuilt;
+        };
+        (pass.last, pass.until) = (first.after_entry, first.first - 1);
+        let before = self.run(wal, options, pass).rebuilt;
+        // A state from long ago is of less use than a mixture that lacks a few writes.
+        if before.content.records.len() * 2 < all.rebuilt.content.records.len() {
+            return all.rebuilt;
+        }
+        with_cut(before, &all)
+    }
+
+    /// Returns true if `base` is of this history, and the directory has later writes.
+    fn can_start_from(&self, base: &Base<'a>, wal: &Wal<'a>, last: u64) -> bool {
+        let has_later_entries = wal.last_entry().is_some() && last > base.applied;
+        let pages = || self.survey.records(&self.file, None, 0);
+        (has_later_entries || self.last_revision() > base.revision) && base.is_related_to(&pages())
+    }
+
+    fn run(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
+        let continued = pass.base.filter(|base| base.is_reached_by(wal));
+        let (start, steps) = match continued {
+            Some(base) => (
+                Start::After(base.revision),
+                Steps::after(wal, base.applied, pass.last),
+            ),
+            None if wal.begins_with_cluster() => (Start::Empty, Steps::read(wal, pass.last)),
+            None => (Start::Unknown, Steps::read(wal, pass.last)),
+        };
+        let root = self.survey.roots.first();
+        let compacted = (steps.compacted)
+            .max(root.map_or(0, |root| root.compacted))
+            .max(pass.base.map_or(0, |base| base.compacted));
+        let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
+        let anchors = Anchors::find(&steps, &pages.records, start);
+        drop_corrupted(&mut pages, wal, &steps, &anchors);
+        let mut report = Report::default();
+        let mut buckets = self.buckets_with(pass.base, wal, &steps, options.auth, &mut report);
+        let cluster = buckets.cluster();
+        let mut by_key: Vec<_> = pages.records.iter().collect();
+        by_key.sort_by_key(|one| one.record.kv.key);
+        let inputs = Inputs {
+            pages: &pages,
+            by_key: &by_key,
+            steps: &steps,
+            anchors: &anchors.anchors,
+            start,
+            has_wal_end: wal.unread_up_to().is_none()
+                && self.applied() <= pass.last
+                && wal.last_entry().is_some_and(|end| end.index <= pass.last),
+            may_have_alarm: steps.changes_alarms || !cluster.alarms.is_empty(),
+            may_have_auth: steps.switches_auth || cluster.auth,
+            leases: buckets.lease_ids(),
+        };
+        let joined = join(&inputs);
+        let account = Account {
+            inputs: &inputs,
+            anchors: &anchors,
+            joined: &joined,
+            compacted,
+            page_size: self.file.page_size(),
+            has_other_leases: self.applied() > pass.last || joined.has_later_records,
+        };
+        let requests = &joined.lease_requests;
+        let mut leases = Leases::update(&mut buckets, requests, &steps, start == Start::Empty);
+        let records = account.live_records(&leases, &mut report);
+        for record in &records {
+            leases.require(record.kv.lease);
+        }
+        report.unproved.extend(leases.doubts());
+        if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
+            report.unproved.push(Unproved::AuthPages);
+        }
+        let holes = self.holes(&account, wal, pass);
+        account.report_missing(&holes, &mut report);
+        account.report_inputs(pass.base.filter(|_| continued.is_none()), &mut report);
+        account.conclude(&mut report);
+        report.lacks_database =
+            root.is_none() && pass.base.is_none() && account.lacks_most(&report);
+        let mut content = Content::of_buckets(buckets);
+        content.records = records;
+        content.mark_compacted(joined.revision);
+        Outcome {
+            holes,
+            compacted,
+            before_wal: joined.timeline.at(0).max,
+            highest: joined.revision.max(pages.highest()),
+            rebuilt: Rebuilt {
+                content,
+                report,
+                revision: joined.revision,
+                last_entry: pass.last,
+                wal_revision: joined.wal_revision,
+                has_base: pass.base.is_some(),
+            },
+        }
+    }
+
+    /// Returns the records of a pass. `steps` are those that continue its base.
+    fn pages_of(
+        &self,
+        pass: Pass<'_, 'a>,
+        compacted: i64,
+        steps: Option<&Steps<'a>>,
+    ) -> PageRecords<'a> {
+        let (survey, root) = (&self.survey, self.survey.roots.first());
+        let grafted = (pass.graft_until)
+            .and_then(|until| survey.grafted_records(&self.file, root, compacted, until));
+        let mut pages = grafted.unwrap_or_else(|| survey.records(&self.file, root, compacted));
+        if let Some(base) = pass.base {
+            base.add_to(&mut pages, compacted, steps);
+        }
+        (pages.records).retain(|one| one.record.key.revision.main <= pass.until);
+        if let Some(after) = pass.until.checked_add(1) {
+            pages.gaps = pages.gaps.with((after, i64::MAX));
+        }
+        pages
+    }
+
+    /// Returns the holes inside the WAL, and between its end and the last record.
+    fn holes(&self, account: &Account<'_, '_, 'a>, wal: &Wal<'a>, pass: Pass<'_, 'a>) -> Vec<Hole> {
+        let joined = account.joined;
+        // Without a WAL, only a root shows from which revision on no record was compacted.
+        let after = if wal.last_entry().is_some() {
+            joined.wal_revision
+        } else if self.survey.roots.is_empty() {
+            return Vec::new();
+        } else {
+            account.compacted.max(1)
+        };
+        let mut unseen = joined.unseen.clone();
+        unseen.extend((after < joined.revision).then_some(Unseen {
+            revisions: Interval::at_least(after.saturating_add(1)),
+            after_entry: pass.last,
+        }));
+        // All revisions of a base are accounted for, whether or not it has their records.
+        let old = (account.compacted).max(pass.base.map_or(0, |base| base.revision));
+        holes::find(account.inputs.pages, &unseen, old, joined.revision)
+    }
+}
+
+/// Adds to `before`, the state before the first hole of `all`, the writes that it leaves out.
+fn with_cut<'a>(mut before: Rebuilt<'a>, all: &Outcome<'a>) -> Rebuilt<'a> {
+    let by_key = |records: &[Record<'a>]| -> HashMap<_, _> {
+        records.iter().map(|one| (one.kv.key, one.kv)).collect()
+    };
+    let kept = by_key(&before.content.records);
+    let later = by_key(&all.rebuilt.content.records);
+    let written = later.values().filter(|kv| {
+        let own = kept.get(kv.key);
+        kv.mod_revision > before.revision && own.is_none_or(|own| own != *kv)
+    });
+    let written = written.map(|kv| (kv.key, Some(kv.mod_revision)));
+    let deleted = kept.keys().filter(|key| !later.contains_key(*key));
+    let mut changes = Vec::from_iter(written.chain(deleted.map(|&key| (key, None))));
+    changes.sort_unstable();
+    let fragments = changes.into_iter().map(|(key, revision)| Fragment {
+        key: key.to_vec(),
+        revision,
+    });
+    let holes = all.holes.iter().filter(|hole| hole.last > before.revision);
+    let holes = holes.map(|hole| (hole.first.max(before.revision + 1), hole.last));
+    before.report.cut = Some(Cut {
+        lost_writes: all.highest.saturating_sub(before.revision).max(1) as u64,
+        holes: Ranges::new(holes.collect()).0,
+        fragments: fragments.collect(),
+    });
+    let (doubts, revision) = (&mut before.report.unproved, before.revision);
+    doubts.push(Unproved::Hole { revision });
+    before
+}
+
+/// Removes the records whose bytes the WAL shows to be damaged, and makes gaps of their revisions.
+fn drop_corrupted<'a>(
+    pages: &mut PageRecords<'a>,
+    wal: &Wal<'a>,
+    steps: &Steps<'a>,
+    anchors: &Anchors<'a>,
+) {
+    let mut verifier = Verifier::new(wal);
+    pages
+        .records
+        .iter()
+        .for_each(|one| verifier.add(one.record));
+    let changed = verifier.changed_values(wal, None);
+    let mut gaps = std::mem::take(&mut pages.gaps.0);
+    pages.records.retain(|one| {
+        let is_changed = changed
+            .binary_search_by_key(&one.record.key, |value| value.record)
+            .is_ok();
+        let is_corrupted = is_changed || anchors.rule_out(one, steps);
+        let revision = one.record.key.revision.main;
+        gaps.extend(is_corrupted.then_some((revision, revision)));
+        !is_corrupted
+    });
+    pages.gaps = Ranges::new(gaps);
+}
