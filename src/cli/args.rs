@@ -172,7 +172,7 @@ pub struct Cli {
     ///
     /// ro, rw, allow_other, allow_root, etcd, k8s=FORM, encryption-config=FILE, wal-dir=DIR,
     /// names=hex, names=text, strict, force, uid=USER, gid=GROUP, umask=OCTAL, raw, salvage,
-    /// meta=N, backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
+    /// values=json, meta=N, backup=FILE, noexec, noprefetch. See MOUNT OPTIONS in the man page.
     #[arg(short = 'o', value_name = "OPTIONS", action = ArgAction::Append, hide_short_help = true)]
     pub options: Vec<OsString>,
 

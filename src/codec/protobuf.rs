@@ -5,6 +5,9 @@
 
 use crate::codec::varint;
 
+/// The highest field number that a tag can hold.
+pub const MAX_FIELD_NUMBER: u32 = (1 << 29) - 1;
+
 /// The content of a field, by wire type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload<'a> {
@@ -62,11 +65,10 @@ impl<'a> Fields<'a> {
     }
 
     fn read(&mut self) -> Result<Field<'a>, WireError> {
-        const HIGHEST: u64 = (1 << 29) - 1;
         let start = self.rest;
         let tag = self.varint()?;
         let number = tag >> 3;
-        if number == 0 || number > HIGHEST {
+        if number == 0 || number > MAX_FIELD_NUMBER.into() {
             return Err(WireError::Number(number));
         }
         let payload = match tag & 7 {
@@ -82,7 +84,7 @@ impl<'a> Fields<'a> {
         };
         let used = start.len().saturating_sub(self.rest.len());
         Ok(Field {
-            number: number as u32, // at most HIGHEST
+            number: number as u32, // at most MAX_FIELD_NUMBER
             payload,
             raw: start.get(..used).unwrap_or_default(),
         })
@@ -172,6 +174,17 @@ pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
 
 /// Appends a field that holds a double.
 pub fn put_double(out: &mut Vec<u8>, field: u32, value: f64) {
+    put_fixed64(out, field, value.to_bits());
+}
+
+/// Appends a field of eight bytes.
+pub fn put_fixed64(out: &mut Vec<u8>, field: u32, bits: u64) {
     varint::put(out, u64::from(field) << 3 | 1);
-    out.extend_from_slice(&value.to_bits().to_le_bytes());
+    out.extend_from_slice(&bits.to_le_bytes());
+}
+
+/// Appends a field of four bytes.
+pub fn put_fixed32(out: &mut Vec<u8>, field: u32, bits: u32) {
+    varint::put(out, u64::from(field) << 3 | 5);
+    out.extend_from_slice(&bits.to_le_bytes());
 }

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::control::policy::CommitPolicy;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::overlay::ViewOptions;
+use crate::overlay::{Values, ViewOptions};
 use crate::store::commit::destination::Destination;
 
 // Doc comments of these types would become the help of the commands.
@@ -20,6 +21,20 @@ pub struct ViewArgs {
     /// Show values as stored (do not indent JSON)
     #[arg(long)]
     pub raw: bool,
+
+    /// With json: show and edit protobuf, MessagePack and Go times as JSON
+    ///
+    /// JSON after a binary prefix is shown too. A protobuf message is an object by field number.
+    /// Saved JSON is encoded again: unchanged fields keep their bytes, and an edit that cannot be
+    /// encoded is refused. The default, binary, shows these values as they are stored.
+    #[arg(
+        long,
+        value_name = "FORM",
+        value_parser = values_parser(),
+        conflicts_with = "raw",
+        hide_short_help = true
+    )]
+    pub values: Option<Values>,
 
     #[command(flatten)]
     pub keys: KeyFileArgs,
@@ -32,6 +47,7 @@ impl ViewArgs {
     /// Adds these options to `view`.
     pub fn apply_to(&self, view: &mut ViewOptions) {
         view.raw |= self.raw;
+        view.values = self.values.unwrap_or(view.values);
         view.key_files.extend(self.keys.key_files.iter().cloned());
         let dir = self.wal.wal_dir.clone().or(view.wal.dir.take());
         view.wal = WalOptions {
@@ -46,6 +62,11 @@ impl ViewArgs {
         self.apply_to(&mut view);
         view
     }
+}
+
+fn values_parser() -> impl TypedValueParser<Value = Values> {
+    let names = [Values::Json, Values::Binary].map(Values::name);
+    PossibleValuesParser::new(names).map(|name| Values::of_name(&name).unwrap_or_default())
 }
 
 // The keys for encrypted Kubernetes objects.

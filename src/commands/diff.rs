@@ -12,8 +12,9 @@ use crate::ops::worktree::status;
 
 /// Show pending changes, or compare two databases
 ///
-/// Text values are compared line by line (JSON as a mount shows it). Short binary values are shown
-/// in hex, long ones by length and SHA-256. Exit status: 0 no differences, 1 differences, 2 error.
+/// Text values are compared line by line (JSON as a mount shows it), and binary values field by
+/// field if boltfs can decode them. Other values are shown in hex, or by length and SHA-256 if they
+/// are long. Exit status: 0 no differences, 1 differences, 2 error.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
@@ -46,8 +47,8 @@ impl DiffArgs {
         let (old, stat) = (&self.old, self.stat);
         match &self.new {
             Some(new) => run_diff_of(old, new, &self.view.view(), stat, self.lock.wait),
-            None if status::is_exported(old) => status::run_diff(old, stat),
-            None => mounted::run_diff(old, stat),
+            None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
+            None => mounted::run_diff(old, self.view.values, stat),
         }
     }
 }

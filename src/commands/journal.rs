@@ -109,6 +109,9 @@ impl JournalArgs {
         let Saved { whole, partial } = content::save(reader.again(), keyring, to)?;
         let count = |files| plural::count(files, "file");
         say(&format!("saved {} in {}", count(whole), to.maybe_quote()));
+        if reader.origin().values_json {
+            say(&"binary values are saved as JSON: store them with boltfs put --values json");
+        }
         if partial > 0 {
             log::warn!(
                 "the journal has only the changed bytes of {}: they are saved in {}, with zeros in \
@@ -163,7 +166,13 @@ impl Printer<'_> {
             return Ok(Some(1));
         };
         let origin = reader.origin();
-        let shown = if origin.raw { ", values as stored" } else { "" };
+        let shown = if origin.raw {
+            ", values as stored"
+        } else if origin.values_json {
+            ", with --values json"
+        } else {
+            ""
+        };
         let raised = match origin.bump {
             0 => String::new(),
             by => format!(", with --bump-revision {by} --mark-compacted"),

@@ -9,6 +9,7 @@ use crate::control::policy::CommitPolicy;
 use crate::control::report::{ControlRequest, Report};
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::status;
+use crate::overlay::Values;
 
 /// Refuses to unmount.
 ///
@@ -38,7 +39,7 @@ pub fn run_status(given: Option<&Path>, _as_json: bool) -> Result<u8> {
 ///
 /// # Errors
 /// Always.
-pub fn run_diff(given: &Path, _stat: bool) -> Result<u8> {
+pub fn run_diff(given: &Path, _values: Option<Values>, _stat: bool) -> Result<u8> {
     Err(no_mount_at(given))
 }
 

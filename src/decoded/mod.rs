@@ -8,9 +8,11 @@
 //! - `protobuf`, `msgpack`, `gob`: structured formats
 //! - `packed`: compressed values, and values encrypted by Vault
 //! - `broken`: detects structured values that an edit has corrupted
+//! - `editable`: the same formats as JSON that can be saved
 //! - `out`: the output buffer
 
 mod broken;
+pub mod editable;
 mod gob;
 mod msgpack;
 mod numbers;
@@ -22,10 +24,7 @@ use std::borrow::Cow;
 
 use crate::view::{json, text};
 pub use broken::{Broken, broken, is_emptied_message};
-use out::{MAX_DEPTH, Out, hex};
-
-/// Values longer than this many bytes are not decoded.
-const MAX_INPUT: usize = 4 << 20;
+use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
 
 /// Renders `value`: text as in a mount, binary data as its possible readings.
 pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
@@ -39,6 +38,24 @@ pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
         out.inside(|out| hex_lines(out, value));
     }
     Cow::Owned(out.into_bytes())
+}
+
+/// Renders a binary `value` that has fields or is compressed. Returns `None` for any other value.
+pub fn structure(value: &[u8]) -> Option<String> {
+    let mut out = Out::default();
+    if is_passed_through(value) {
+        return None;
+    }
+    if gob::is_structure(value)
+        || msgpack::is_structure(value)
+        || packed::decompress(value).is_some()
+    {
+        readings(&mut out, value, 0);
+    } else if protobuf::is_likely(value) || protobuf::has_text(value) {
+        protobuf::reading(&mut out, value, 0, inner);
+    }
+    let text = String::from_utf8(out.into_bytes()).ok();
+    text.filter(|text| !text.is_empty())
 }
 
 /// Returns the likeliest reading of a binary `key`, such as "a number: 14". Returns `None` for

@@ -7,12 +7,40 @@ use super::numbers;
 use super::out::{Inner, MAX_DEPTH, Out, hex};
 use crate::view::text::is_text;
 
+/// The extension type of a timestamp.
+pub(super) const TIMESTAMP: i8 = -1;
+
 /// A scalar, or the header of an array or map with its length.
-enum Item<'a> {
-    Plain(String),
+pub(super) enum Item<'a> {
+    Nil,
+    Bool(bool),
+    Integer(i128),
+    Float32(f32),
+    Float64(f64),
+    Extension { kind: i8, data: &'a [u8] },
     Bytes(&'a [u8]),
     Array(usize),
     Map(usize),
+}
+
+impl Item<'_> {
+    /// Formats a scalar other than a string.
+    fn plain(&self) -> Option<String> {
+        Some(match *self {
+            Item::Nil => "null".to_owned(),
+            Item::Bool(value) => value.to_string(),
+            Item::Integer(number) => {
+                u64::try_from(number).map_or_else(|_| number.to_string(), numbers::with_time)
+            }
+            Item::Float32(number) => number.to_string(),
+            Item::Float64(number) => number.to_string(),
+            Item::Extension { kind, data } => match numbers::msgpack_time(data) {
+                Some(time) if kind == TIMESTAMP => time.to_string(),
+                _ => format!("type {kind}: {}", hex(data)),
+            },
+            Item::Bytes(_) | Item::Array(_) | Item::Map(_) => return None,
+        })
+    }
 }
 
 /// Consumes a big-endian integer of `len` bytes.
@@ -38,28 +66,25 @@ fn bytes<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
 }
 
 /// Consumes one item.
-fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
-    let plain = |text: String| Some(Item::Plain(text));
+pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
+    let integer = |number: i128| Some(Item::Integer(number));
     let count = |len: Option<u64>| usize::try_from(len?).ok();
     match Marker::from_u8(number(rest, 1)? as u8) {
-        Marker::FixPos(n) => plain(n.to_string()),
-        Marker::FixNeg(n) => plain(n.to_string()),
-        Marker::Null => plain("null".to_owned()),
-        Marker::True => plain("true".to_owned()),
-        Marker::False => plain("false".to_owned()),
-        Marker::U8 => plain(number(rest, 1)?.to_string()),
-        Marker::U16 => plain(number(rest, 2)?.to_string()),
-        Marker::U32 => plain(number(rest, 4)?.to_string()),
-        Marker::U64 => plain(numbers::with_time(number(rest, 8)?)),
-        Marker::I8 => plain(signed(rest, 1)?.to_string()),
-        Marker::I16 => plain(signed(rest, 2)?.to_string()),
-        Marker::I32 => plain(signed(rest, 4)?.to_string()),
-        Marker::I64 => {
-            let number = signed(rest, 8)?;
-            plain(u64::try_from(number).map_or_else(|_| number.to_string(), numbers::with_time))
-        }
-        Marker::F32 => plain(f32::from_bits(number(rest, 4)? as u32).to_string()),
-        Marker::F64 => plain(f64::from_bits(number(rest, 8)?).to_string()),
+        Marker::FixPos(n) => integer(n.into()),
+        Marker::FixNeg(n) => integer(n.into()),
+        Marker::Null => Some(Item::Nil),
+        Marker::True => Some(Item::Bool(true)),
+        Marker::False => Some(Item::Bool(false)),
+        Marker::U8 => integer(number(rest, 1)?.into()),
+        Marker::U16 => integer(number(rest, 2)?.into()),
+        Marker::U32 => integer(number(rest, 4)?.into()),
+        Marker::U64 => integer(number(rest, 8)?.into()),
+        Marker::I8 => integer(signed(rest, 1)?.into()),
+        Marker::I16 => integer(signed(rest, 2)?.into()),
+        Marker::I32 => integer(signed(rest, 4)?.into()),
+        Marker::I64 => integer(signed(rest, 8)?.into()),
+        Marker::F32 => Some(Item::Float32(f32::from_bits(number(rest, 4)? as u32))),
+        Marker::F64 => Some(Item::Float64(f64::from_bits(number(rest, 8)?))),
         Marker::FixStr(len) => bytes(rest, len.into()),
         Marker::Str8 | Marker::Bin8 => number(rest, 1).and_then(|len| bytes(rest, len)),
         Marker::Str16 | Marker::Bin16 => number(rest, 2).and_then(|len| bytes(rest, len)),
@@ -83,17 +108,9 @@ fn next<'a>(rest: &mut &'a [u8]) -> Option<Item<'a>> {
 }
 
 fn extension<'a>(rest: &mut &'a [u8], len: u64) -> Option<Item<'a>> {
-    /// The extension type of a timestamp.
-    const TIME: i64 = -1;
-    let kind = signed(rest, 1)?;
-    let Item::Bytes(bytes) = bytes(rest, len)? else {
-        return None;
-    };
-    let time = numbers::msgpack_time(bytes).filter(|_| kind == TIME);
-    Some(Item::Plain(time.map_or_else(
-        || format!("type {kind}: {}", hex(bytes)),
-        |time| time.to_string(),
-    )))
+    let kind = i8::try_from(signed(rest, 1)?).ok()?;
+    let data = rest.split_off(..usize::try_from(len).ok()?)?;
+    Some(Item::Extension { kind, data })
 }
 
 /// Consumes a whole value of any depth. Returns `None` if it is malformed.
@@ -103,9 +120,9 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
     while left > 0 {
         left -= 1;
         left = left.checked_add(match next(rest)? {
-            Item::Plain(_) | Item::Bytes(_) => 0,
             Item::Array(len) => len,
             Item::Map(len) => len.checked_mul(2)?,
+            _ => 0,
         })?;
         if left > rest.len() {
             return None;
@@ -116,7 +133,7 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
 
 /// Returns the offset of the structure that fills the rest of `value`: a map whose first key is a
 /// string, or an array of such maps.
-fn start(value: &[u8]) -> Option<usize> {
+pub(super) fn start(value: &[u8]) -> Option<usize> {
     let begins = |mut rest: &[u8]| {
         let mut item = next(&mut rest);
         if let Some(Item::Array(1..)) = item {
@@ -163,7 +180,6 @@ fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner)
         return None;
     }
     match next(rest)? {
-        Item::Plain(text) => out.value(name, format_args!("{text}")),
         Item::Bytes(bytes) => match time(name, bytes) {
             Some(time) => out.value(name, format_args!("{time}")),
             None => inner(out, name, bytes, depth + 1),
@@ -177,12 +193,12 @@ fn item(out: &mut Out, name: &str, rest: &mut &[u8], depth: usize, inner: Inner)
             (0..len).try_for_each(|_| {
                 let key = match next(rest)? {
                     Item::Bytes(key) => String::from_utf8_lossy(key).escape_debug().to_string(),
-                    Item::Plain(key) => key,
-                    _ => return None,
+                    key => key.plain()?,
                 };
                 item(out, &key, rest, depth + 1, inner)
             })
         })?,
+        scalar => out.value(name, format_args!("{}", scalar.plain()?)),
     }
     Some(())
 }

@@ -7,7 +7,7 @@ use crate::codec::{hex, varint};
 use crate::view::binary_number::{ByteOrder, Layout, timestamp_unit};
 
 /// Seconds from Go's epoch, the year 1, to the Unix epoch.
-const YEAR_1_TO_1970: i64 = 62_135_596_800;
+pub(super) const YEAR_1_TO_1970: i64 = 62_135_596_800;
 
 /// Parses the output of Go's `time.Time.MarshalBinary`: version, seconds, nanoseconds, and the zone
 /// offset in minutes; version 2 adds the offset's seconds.

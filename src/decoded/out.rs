@@ -6,6 +6,9 @@ use std::ops::Range;
 
 use crate::codec::hex;
 
+/// Values longer than this many bytes are not decoded.
+pub(super) const MAX_INPUT: usize = 4 << 20;
+
 /// The output limit in bytes. Later lines are dropped.
 pub(super) const MAX_OUTPUT: usize = 4 << 20;
 

@@ -11,6 +11,9 @@ pub(super) const HEADER: usize = 48;
 pub(super) const RECORD: usize = 8;
 /// Header flag: values were shown as stored.
 const RAW: u8 = 1;
+/// Flag in the header's object format byte: binary values were shown as JSON. A boltfs that does
+/// not know the flag finds an unknown format there, and refuses the journal.
+const VALUES_JSON: u8 = 0x40;
 /// The code before an operation and its length, if more operations follow in the same record.
 const AND: u8 = 10;
 
@@ -173,6 +176,8 @@ pub struct Origin {
     pub raw: bool,
     /// The format in which Kubernetes objects were shown, as a number. It must match, like `raw`.
     pub objects: u8,
+    /// Binary values were shown as JSON. It must match, like `raw`.
+    pub values_json: bool,
     /// The revision bump of the next commit; 0 for none. At most [`MAX_BUMP`].
     pub bump: u64,
 }
@@ -188,6 +193,7 @@ impl Origin {
             checksum: meta.checksum(),
             raw,
             objects: 0,
+            values_json: false,
             bump: 0,
         }
     }
@@ -196,7 +202,7 @@ impl Origin {
         let mut b = [0; HEADER];
         b[..16].copy_from_slice(MAGIC);
         b[16] = if self.raw { RAW } else { 0 };
-        b[17] = self.objects;
+        b[17] = self.objects | if self.values_json { VALUES_JSON } else { 0 };
         b[18..24].copy_from_slice(&self.bump.to_le_bytes()[..6]);
         b[24..32].copy_from_slice(&self.txid.to_le_bytes());
         b[32..40].copy_from_slice(&self.checksum.to_le_bytes());
@@ -220,7 +226,8 @@ impl Origin {
             txid,
             checksum,
             raw: b[16] & RAW != 0,
-            objects: b[17],
+            objects: b[17] & !VALUES_JSON,
+            values_json: b[17] & VALUES_JSON != 0,
             bump,
         })
     }

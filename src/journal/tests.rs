@@ -140,6 +140,7 @@ const ORIGIN: Origin = Origin {
     checksum: 0x1234_5678_9abc_def0,
     raw: true,
     objects: 3,
+    values_json: true,
     bump: MAX_BUMP,
 };
 

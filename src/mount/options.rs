@@ -12,18 +12,19 @@ use crate::control::policy::CommitPolicy;
 use crate::host::mount::syscall::Allow;
 use crate::host::process::accounts::{group, user};
 use crate::keyspace::objects::ObjectFormat;
-use crate::overlay::ViewOptions;
+use crate::overlay::{Values, ViewOptions};
 use crate::view::name::Style;
 
 /// The list of boltfs's own options, for an error message.
 const OWN_OPTIONS: &str = "ro, rw, noexec, allow_other, allow_root, raw, etcd, k8s=FORM, strict, \
-                           force, noprefetch, salvage, names=hex|text, meta=N, backup=FILE, \
-                           encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, umask=MODE";
+                           force, noprefetch, salvage, names=hex|text, values=json, meta=N, \
+                           backup=FILE, encryption-config=FILE, wal-dir=DIR, uid=USER, gid=GROUP, \
+                           umask=MODE";
 
 /// The options of a mount after `-o`. A later one overrides an earlier one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MountOptions {
-    /// `ro`, `raw`, `etcd`, `k8s=`, `names=`, `uid=`, `gid=` and `umask=`.
+    /// `ro`, `raw`, `values=`, `etcd`, `k8s=`, `names=`, `uid=`, `gid=` and `umask=`.
     pub view: ViewOptions,
     /// `strict`, `force`.
     pub policy: CommitPolicy,
@@ -112,6 +113,10 @@ impl MountOptions {
             (b"allow_root", None) => self.allow = Allow::Root,
             (b"raw", None) => self.view.raw = true,
             (b"noraw", None) => self.view.raw = false,
+            (b"values", _) => {
+                let values = text().and_then(Values::of_name);
+                self.view.values = values.ok_or_else(|| wrong("give json or binary"))?;
+            }
             (b"etcd", None) => self.view.keys_only = true,
             (b"noetcd", None) => self.view.keys_only = false,
             (b"k8s", _) => {

@@ -1,29 +1,46 @@
 //! Converts between stored values and file content.
 //!
 //! [`view::text`](crate::view::text) has the rules for the values of buckets. In a key tree, the
-//! application's objects are also rendered as text.
+//! application's objects are also rendered as text. With `--values json`, binary values are
+//! rendered by [`editable`].
 
 use std::borrow::Cow;
 
 use super::key_tree::object_cache::ObjectCache;
-use crate::decoded::is_emptied_message;
-use crate::decoded::{broken, decoded};
+use crate::decoded::editable::{self, Outcome, Search};
+use crate::decoded::{broken, decoded, is_emptied_message};
 use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
+use crate::view::number;
 use crate::view::remark::{self, Remark};
-use crate::view::text::{self, Note, Stored};
+use crate::view::text::{self, Binary, Note, Stored};
 
 /// Like [`remarks`], for a key in a key tree.
-pub(super) fn remarks_on_key(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
-    match programs::review(old, new) {
-        true => Vec::new(), // the review of all changes covers this key
-        false => remarks(old, new, note),
+pub(super) fn remarks_on_key(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Remark> {
+    if programs::review(old, &new.bytes) {
+        return Vec::new(); // the review of all changes covers this key
+    }
+    remarks(old, new)
+}
+
+/// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`.
+pub(super) fn remarks(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Remark> {
+    match &new.binary {
+        None => remarks_on_bytes(old, &new.bytes, new.note),
+        Some(Binary::Refused(why)) => vec![Remark::Refused(why.clone())],
+        Some(Binary::EncodedAlike) => vec![Remark::EncodedAlike],
+        Some(Binary::Encoded) if new.bytes.is_empty() => vec![Remark::EmptiedMessage],
+        Some(Binary::Encoded) => Vec::from_iter(old.and_then(|old| rounded(old, &new.bytes))),
     }
 }
 
-/// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`. `note`
-/// describes how the content was converted to `new`.
-pub(super) fn remarks(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
+/// Returns the warning about a rounded number in the JSON inside a binary value.
+fn rounded(old: &[u8], new: &[u8]) -> Option<Remark> {
+    let (old, new) = (editable::shown(old)?, editable::shown(new)?);
+    number::rounded(&old, &new).map(|number| Remark::Rounded(number.to_owned()))
+}
+
+fn remarks_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
     let mut remarks = remark::on_value(old, new, note);
     let broken = old.and_then(|old| broken(old, new));
     remarks.extend(broken.map(|broken| Remark::NoLonger {
@@ -46,61 +63,57 @@ pub enum Form {
     Text,
     /// Objects in the given format, anything else as [`Form::Text`].
     Objects(ObjectFormat),
+    /// Binary values as JSON where that is lossless, anything else as [`Form::Text`] or, with a
+    /// format, as [`Form::Objects`].
+    Json(Option<ObjectFormat>),
     /// Text as it is, binary values decoded (a best guess). Read-only.
     Decoded,
 }
 
 impl Form {
     /// Returns the value to store for a file that holds `content` and whose key had the value
-    /// `previous`. `object_cache` caches encoded objects.
+    /// `previous`. `object_cache` caches encoded objects, and `search` finds the original of a
+    /// binary value that was copied as JSON.
     pub fn stored_of<'a>(
         self,
         content: Cow<'a, [u8]>,
         previous: Option<Cow<'a, [u8]>>,
         object_cache: &ObjectCache,
+        search: &Search<'_>,
     ) -> Stored<'a> {
-        let raw = match self {
-            Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => true,
-            Form::Text => false,
-            Form::Objects(_) => {
-                match (object_cache.save(&content, previous.as_deref()), previous) {
-                    (Some(Saved::Same), Some(previous)) => {
-                        return Stored {
-                            bytes: previous,
-                            note: Note::Unchanged,
-                        };
-                    }
-                    (Some(Saved::Changed(bytes)), _) => {
-                        return Stored {
-                            bytes: Cow::Owned(bytes),
-                            note: Note::AsWritten,
-                        };
-                    }
-                    // The reason for the refusal is reported with the warnings.
-                    (None, _) => {
-                        return Stored {
-                            bytes: content,
-                            note: Note::AsWritten,
-                        };
-                    }
-                    (Some(_), previous) => return text::stored_of(content, previous, false),
-                }
+        let saved = match self {
+            Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => {
+                return text::stored_of(content, previous, true);
+            }
+            Form::Text | Form::Json(None) => Some(Saved::AsWritten),
+            Form::Objects(_) | Form::Json(Some(_)) => {
+                object_cache.save(&content, previous.as_deref())
             }
         };
-        text::stored_of(content, previous, raw)
+        match (saved, previous) {
+            (Some(Saved::Same), Some(previous)) => Stored::new(previous, Note::Unchanged),
+            (Some(Saved::Changed(bytes)), _) => Stored::new(Cow::Owned(bytes), Note::AsWritten),
+            // The reason for the refusal is reported with the warnings.
+            (None, _) => Stored::new(content, Note::AsWritten),
+            (Some(_), previous) if matches!(self, Form::Json(_)) => {
+                stored_of_json(content, previous, search)
+            }
+            (Some(_), previous) => text::stored_of(content, previous, false),
+        }
     }
 
     /// Renders `value` as file content.
     pub fn shown(self, value: &[u8]) -> Cow<'_, [u8]> {
-        match self {
-            Form::Raw | Form::Objects(ObjectFormat::Raw) => Cow::Borrowed(value),
-            Form::Text => text::shown(value, false),
-            Form::Decoded => decoded(value),
-            Form::Objects(objects) => match programs::shown(value, objects) {
-                Some(text) => Cow::Owned(text),
-                None => text::shown(value, false),
-            },
-        }
+        let rendered = match self {
+            Form::Raw | Form::Objects(ObjectFormat::Raw) => return Cow::Borrowed(value),
+            Form::Decoded => return decoded(value),
+            Form::Text => None,
+            Form::Objects(objects) => programs::shown(value, objects),
+            Form::Json(objects) => objects
+                .and_then(|objects| programs::shown(value, objects))
+                .or_else(|| editable::shown(value)),
+        };
+        rendered.map_or_else(|| text::shown(value, false), Cow::Owned)
     }
 
     /// Returns the rendered length of `value` in bytes.
@@ -108,7 +121,36 @@ impl Form {
         match self {
             Form::Raw => value.len() as u64,
             Form::Text => text::shown_len(value, false),
-            Form::Objects(_) | Form::Decoded => self.shown(value).len() as u64,
+            Form::Objects(_) | Form::Json(_) | Form::Decoded => self.shown(value).len() as u64,
         }
+    }
+
+    /// Returns true if the length of a file is known only once its value is rendered.
+    pub fn is_costly(self) -> bool {
+        !matches!(self, Form::Raw | Form::Text)
+    }
+}
+
+/// Returns the value to store for `content` that may be the JSON of a binary value.
+fn stored_of_json<'a>(
+    content: Cow<'a, [u8]>,
+    previous: Option<Cow<'a, [u8]>>,
+    search: &Search<'_>,
+) -> Stored<'a> {
+    let (bytes, binary) = match editable::save(&content, previous.as_deref(), search) {
+        Outcome::Other => return text::stored_of(content, previous, false),
+        Outcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
+        Outcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
+        Outcome::Refused(why) => (content, Binary::Refused(why)),
+    };
+    let note = if previous.as_ref() == Some(&bytes) {
+        Note::Unchanged
+    } else {
+        Note::AsWritten
+    };
+    Stored {
+        bytes,
+        note,
+        binary: Some(binary),
     }
 }

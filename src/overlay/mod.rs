@@ -44,6 +44,6 @@ pub use key_tree::key_changes::appended;
 pub use key_tree::object_cache::ObjectCache;
 pub use merged::{Found, Merged, Position};
 pub use naming::Naming;
-pub use options::{Owner, ViewOptions};
+pub use options::{Owner, Values, ViewOptions};
 pub use staged::content::Content;
 pub use staged::{Attrs, Entry, Key, Kind, Node, Staged};

@@ -16,6 +16,8 @@ use std::sync::Arc;
 pub struct ViewOptions {
     /// Show and store values without translation.
     pub raw: bool,
+    /// The form of binary values. `raw` overrides it.
+    pub values: Values,
     /// The format of the objects in a key tree.
     pub objects: ObjectFormat,
     /// The cluster's encryption configuration files.
@@ -41,11 +43,28 @@ pub struct ViewOptions {
 impl ViewOptions {
     /// Returns the form of the value of `ino`, or of the values in the directory `ino`.
     pub fn form(&self, ino: Ino) -> Form {
-        match (self.raw, ino.is_in_tree()) {
-            (true, _) => Form::Raw,
-            (false, false) => Form::Text,
-            (false, true) => Form::Objects(self.objects),
+        if !ino.is_in_tree() {
+            return self.form_in_buckets();
         }
+        match self.form_in_buckets() {
+            Form::Raw => Form::Raw,
+            Form::Json(_) if self.objects != ObjectFormat::Raw => Form::Json(Some(self.objects)),
+            _ => Form::Objects(self.objects),
+        }
+    }
+
+    /// Returns the form of the values that are not in a key tree.
+    pub fn form_in_buckets(&self) -> Form {
+        match self.values {
+            _ if self.raw => Form::Raw,
+            Values::Binary => Form::Text,
+            Values::Json => Form::Json(None),
+        }
+    }
+
+    /// Returns true if binary values are shown and edited as JSON.
+    pub fn shows_json(&self) -> bool {
+        matches!(self.form_in_buckets(), Form::Json(_))
     }
 
     /// Returns the keyring for decrypting objects; `None` if values are shown as stored.
@@ -54,6 +73,32 @@ impl ViewOptions {
             true => None,
             false => self.keyring.clone(),
         }
+    }
+}
+
+/// The form of binary values: `--values`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Values {
+    /// As they are stored.
+    #[default]
+    Binary,
+    /// Protobuf, MessagePack, Go times and prefixed JSON as JSON.
+    Json,
+}
+
+impl Values {
+    /// Returns the name in `--values NAME`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Values::Binary => "binary",
+            Values::Json => "json",
+        }
+    }
+
+    /// Parses the name in `--values NAME`.
+    pub fn of_name(name: &str) -> Option<Values> {
+        let mut all = [Values::Binary, Values::Json].into_iter();
+        all.find(|values| values.name() == name)
     }
 }
 

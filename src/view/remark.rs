@@ -45,6 +45,8 @@ pub enum Remark {
     EndsInNewline,
     /// Content that looks like a copy from the mount is stored as compact JSON.
     StoredCompact,
+    /// JSON without an earlier binary value is encoded like the values with the same fields.
+    EncodedAlike,
     /// A new key with `{}` or `[]` and a newline is stored without the newline.
     EmptyJsonTrimmed,
     /// A new etcd key is stored without the lease that it, or the key it was copied from, had.
@@ -152,6 +154,7 @@ impl Remark {
             | Remark::LineEndsKept
             | Remark::EndsInNewline
             | Remark::StoredCompact
+            | Remark::EncodedAlike
             | Remark::EmptyJsonTrimmed
             | Remark::OnlyLineEnds
             | Remark::OnlyEscapes => Class::Note,
@@ -175,6 +178,7 @@ impl Remark {
             Remark::NewlineLeftOff | Remark::EmptyJsonTrimmed => "final newline left off",
             Remark::EndsInNewline => "ends in a newline",
             Remark::StoredCompact => "stored as compact JSON",
+            Remark::EncodedAlike => "encoded like similar values",
             Remark::LeaseLeftOff => "without its lease",
             Remark::LeaseEnded => "its lease has ended",
             Remark::OnlyLineEnds | Remark::BinaryLineEnds => "only line ends differ",
@@ -229,6 +233,7 @@ impl Remark {
                 "ends in a newline; if you did not mean it, write the value with printf"
             }
             Remark::StoredCompact => "indented JSON under a new key is stored compact",
+            Remark::EncodedAlike => "is stored in the binary format of values with the same fields",
             Remark::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
             Remark::LeaseLeftOff => {
                 "is stored without its lease, so it does not expire; `cp -a` keeps the lease"
@@ -266,10 +271,14 @@ fn bytes(width: usize) -> String {
 }
 
 fn no_longer(format: &str, place: &str, lengths: Option<[usize; 2]>) -> String {
+    let editor = match format {
+        "gob" => "its application",
+        _ => "--values json",
+    };
     let why = lengths.map_or(String::new(), |[stored, now]| {
         format!(
             ", which is {now} bytes long, but its length prefix says {stored}; keep the \
-             length, or edit the value with its application"
+             length, or edit the value with {editor}"
         )
     });
     format!("is no longer valid {format}: the error is at {place}{why}")

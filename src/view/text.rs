@@ -46,6 +46,30 @@ pub struct Stored<'a> {
     pub bytes: Cow<'a, [u8]>,
     /// The rule by which the bytes were derived from the content.
     pub note: Note,
+    /// Set if the content is the JSON of a binary value, to which the rules here do not apply.
+    pub binary: Option<Binary>,
+}
+
+impl<'a> Stored<'a> {
+    /// Creates a value whose content is not the JSON of a binary value.
+    pub fn new(bytes: Cow<'a, [u8]>, note: Note) -> Stored<'a> {
+        Stored {
+            bytes,
+            note,
+            binary: None,
+        }
+    }
+}
+
+/// The result of encoding the JSON of a binary value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Binary {
+    /// The value has the encoding of the value that it was edited or copied from.
+    Encoded,
+    /// The value has the encoding of all stored values with the same fields.
+    EncodedAlike,
+    /// The content cannot be encoded, for this reason. A forced commit stores it as written.
+    Refused(String),
 }
 
 /// The rule by which a value was derived from saved content.
@@ -76,23 +100,14 @@ pub enum Note {
 ///
 /// See the module for the rules. With `raw` nothing is translated.
 pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>, raw: bool) -> Stored<'a> {
-    let as_written = |note| Stored {
-        bytes: Cow::Borrowed(content),
-        note,
-    };
+    let as_written = |note| Stored::new(Cow::Borrowed(content), note);
     let Some(previous) = previous else {
         return match compacted(content) {
-            Some(value) if !raw => Stored {
-                bytes: Cow::Owned(value),
-                note: Note::JsonCompacted,
-            },
+            Some(value) if !raw => Stored::new(Cow::Owned(value), Note::JsonCompacted),
             _ => as_written(Note::AsWritten),
         };
     };
-    let unchanged = Stored {
-        bytes: Cow::Borrowed(previous),
-        note: Note::Unchanged,
-    };
+    let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
     if content == previous {
         return unchanged;
     }
@@ -102,16 +117,13 @@ pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>, raw: bool) -> S
     match in_form_of(previous, content) {
         None => stored_plain(content, previous),
         Some((text, form)) => {
-            let Stored { bytes, note } = stored_plain(&text, previous);
+            let Stored { bytes, note, .. } = stored_plain(&text, previous);
             let note = match note {
                 Note::Unchanged => return unchanged,
                 Note::NoLongerJson => note,
                 _ => form,
             };
-            Stored {
-                bytes: Cow::Owned(bytes.into_owned()),
-                note,
-            }
+            Stored::new(Cow::Owned(bytes.into_owned()), note)
         }
     }
 }
@@ -135,14 +147,8 @@ fn in_form_of(previous: &[u8], content: &[u8]) -> Option<(Vec<u8>, Note)> {
 
 /// Like [`stored`], for content that has the encoding and line endings of `previous`.
 fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
-    let as_written = |note| Stored {
-        bytes: Cow::Borrowed(content),
-        note,
-    };
-    let unchanged = Stored {
-        bytes: Cow::Borrowed(previous),
-        note: Note::Unchanged,
-    };
+    let as_written = |note| Stored::new(Cow::Borrowed(content), note);
+    let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
     if content == previous {
         return unchanged;
     }
@@ -150,10 +156,7 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
         // Unedited indented text collapses to the previous value.
         return match json::collapse(content, shown.style) {
             Some(value) if value == previous => unchanged,
-            Some(value) => Stored {
-                bytes: Cow::Owned(value),
-                note: Note::JsonStyleKept,
-            },
+            Some(value) => Stored::new(Cow::Owned(value), Note::JsonStyleKept),
             None => as_written(Note::NoLongerJson),
         };
     }
@@ -161,10 +164,7 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
         return unchanged;
     }
     match without_newline(content, previous) {
-        Some(value) => Stored {
-            bytes: Cow::Borrowed(value),
-            note: Note::NewlineLeftOff,
-        },
+        Some(value) => Stored::new(Cow::Borrowed(value), Note::NewlineLeftOff),
         None => as_written(Note::AsWritten),
     }
 }
@@ -175,7 +175,7 @@ pub fn stored_of<'a>(
     previous: Option<Cow<'a, [u8]>>,
     raw: bool,
 ) -> Stored<'a> {
-    let Stored { bytes, note } = stored(&content, previous.as_deref(), raw);
+    let Stored { bytes, note, .. } = stored(&content, previous.as_deref(), raw);
     let len = bytes.len();
     let made = match bytes {
         Cow::Owned(made) => Some(made),
@@ -192,7 +192,7 @@ pub fn stored_of<'a>(
             }
         },
     };
-    Stored { bytes, note }
+    Stored::new(bytes, note)
 }
 
 /// Returns the length of [`shown`] in bytes, without allocating.

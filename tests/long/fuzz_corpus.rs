@@ -91,6 +91,11 @@ fn decoded() {
     replay("decoded", targets::decoded::run);
 }
 
+#[test]
+fn values() {
+    replay("values", targets::values::run);
+}
+
 // Proves K3.
 #[test]
 fn etcd() {

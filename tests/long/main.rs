@@ -7,6 +7,7 @@ mod common;
 #[allow(dead_code, clippy::duplicate_mod)]
 mod targets;
 
+mod binary_values;
 mod buckets;
 mod chaos;
 mod command_costs;

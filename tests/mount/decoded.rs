@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::common::case::Case;
 
 /// A database that another program has made.
-fn case(name: &str) -> Case {
+pub fn case(name: &str) -> Case {
     Case::with(|db| {
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/programs");
         let packed = fs::File::open(fixtures.join(format!("{name}.db.gz"))).expect("a fixture");

@@ -121,6 +121,13 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     ),
     (
         "docs/use.md",
+        "boltfs --values json vault.db mnt",
+        After("gzip -dc \"${SAMPLE%/*}/../tests/fixtures/programs/vault.db.gz\" >vault.db"),
+        "boltfs cat vault.db config/latest_config |
+         cmp - <(printf '\\b\\1\\22\\31\\22\\7vault-1\\32\\016127.0.0.1:8201')",
+    ),
+    (
+        "docs/use.md",
         "boltfs export db files",
         Sample,
         "boltfs cat db 'members/*' | grep 10.0.0.13",

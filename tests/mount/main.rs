@@ -4,6 +4,7 @@
 mod common;
 
 mod access;
+mod binary_values;
 mod command_mode;
 mod commands;
 mod damaging_edits;

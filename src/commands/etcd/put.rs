@@ -75,6 +75,7 @@ impl PutArgs {
             database: self.file.database,
             view: ViewArgs {
                 raw: false,
+                values: None,
                 keys: self.encryption,
                 wal: self.file.wal,
             },

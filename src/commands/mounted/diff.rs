@@ -10,13 +10,14 @@ use super::connect;
 use crate::control::change;
 use crate::host::failure::{Failure, Result};
 use crate::ops::diff::Printer;
+use crate::overlay::{Values, ViewOptions};
 
-/// Prints the pending changes of the mount at `given`; with `stat`, only their sizes. Returns the
-/// exit status.
+/// Prints the pending changes of the mount at `given`; with `stat`, only their sizes. `values`
+/// overrides the option of the mount. Returns the exit status.
 ///
 /// # Errors
 /// No database is mounted there, or the mount daemon does not answer.
-pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
+pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let mount = connect::mount_at(given, "diff")?;
     let point = mount.point.maybe_quote();
     let otherwise = || {
@@ -32,8 +33,14 @@ pub fn run_diff(given: &Path, stat: bool) -> Result<u8> {
         let what = format!("the process that serves {point} did not send all pending changes: {e}");
         Failure::new(what, otherwise())
     };
-    let raw = client.status(0).map_err(cannot)?["info"]["raw"] == true;
-    let mut printer = Printer::new(raw, stat);
+    let info = &client.status(0).map_err(cannot)?["info"];
+    let mounted = info["values"].as_str().and_then(Values::of_name);
+    let view = ViewOptions {
+        raw: info["raw"] == true,
+        values: values.or(mounted).unwrap_or_default(),
+        ..ViewOptions::default()
+    };
+    let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
         let change = change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
         match printer.show(&change, sides) {

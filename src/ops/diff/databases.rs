@@ -17,7 +17,7 @@ use crate::ops::direct::Source;
 use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
 use crate::ops::direct::value::content;
-use crate::overlay::ViewOptions;
+use crate::overlay::{Values, ViewOptions};
 use crate::programs;
 use crate::store::database;
 use crate::store::open_store::Store;
@@ -47,9 +47,8 @@ pub fn run_diff_of(
             force: false,
             database,
             view: ViewOptions {
-                raw: true,
                 wal,
-                ..view.clone()
+                ..as_stored(view)
             },
             wait,
         };
@@ -64,7 +63,7 @@ pub fn run_diff_of(
         )
     };
     let [old, new] = stores.each_ref().map(Store::vfs);
-    let mut printer = Printer::new(view.raw, stat);
+    let mut printer = Printer::new(view.form_in_buckets(), stat);
     let progress = Progress::shown(stores[1].path());
     let mut compared = counter(&progress, &new);
     let trees = stores.each_ref().map(|store| as_objects(store, view));
@@ -97,6 +96,16 @@ pub fn run_diff_of(
     }
     drop(progress::erase());
     printer.end()
+}
+
+/// Returns the view in which values are compared. JSON does not show every byte, so only the
+/// printer renders the values that differ.
+fn as_stored(view: &ViewOptions) -> ViewOptions {
+    ViewOptions {
+        raw: true,
+        values: Values::Binary,
+        ..view.clone()
+    }
 }
 
 /// Returns a function that adds up the compared bytes of `vfs`, and reports them to `progress`. The

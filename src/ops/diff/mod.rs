@@ -1,11 +1,13 @@
 //! `boltfs diff`: prints the differences between two states of a database.
 
 pub mod databases;
+mod fields;
+mod lines;
 pub mod list;
 mod stat;
 mod unified;
 
-pub use unified::compare;
+pub use lines::compare;
 
 use std::io::{self, BufWriter, StdoutLock, Write};
 
@@ -13,7 +15,7 @@ use crate::control::change::{self, ShownChange};
 use crate::control::change_values::ChangeValue;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
-use crate::overlay::Change;
+use crate::overlay::{Change, Form};
 use stat::Stat;
 use unified::Diff;
 
@@ -33,13 +35,12 @@ pub struct Printer {
 }
 
 impl Printer {
-    /// Creates a printer that shows values as a mount does or, with `raw`, as stored. With `stat`
-    /// it prints only a summary.
-    pub fn new(raw: bool, stat: bool) -> Printer {
+    /// Creates a printer that shows values in `form`. With `stat` it prints only a summary.
+    pub fn new(form: Form, stat: bool) -> Printer {
         Printer {
             diff: Diff {
                 out: BufWriter::new(io::stdout().lock()),
-                raw,
+                form,
                 colours: wants_colours(),
             },
             stat: stat.then(Stat::default),
@@ -63,7 +64,7 @@ impl Printer {
     pub fn show(&mut self, change: &ShownChange, sides: [Option<ChangeValue<'_>>; 2]) -> bool {
         self.is_different = true;
         if let Some(stat) = &mut self.stat {
-            stat.add(change, &sides, self.diff.raw);
+            stat.add(change, &sides, self.diff.form);
         } else if self.failed.is_none() {
             self.failed = self.diff.show(change, sides).err();
         }

@@ -4,9 +4,11 @@ use std::fmt;
 
 use similar::ChangeTag;
 
-use super::unified::{compare, lines, text_of};
+use super::lines::{compare, lines};
+use super::unified::text_of;
 use crate::control::change::ShownChange;
 use crate::control::change_values::ChangeValue;
+use crate::overlay::Form;
 use crate::view::plural::count;
 
 /// The column of paths is at most this wide, in characters.
@@ -23,9 +25,9 @@ pub struct Stat {
 
 impl Stat {
     /// Counts a change with its old and its new value.
-    pub fn add(&mut self, change: &ShownChange, sides: &[Option<ChangeValue<'_>>; 2], raw: bool) {
+    pub fn add(&mut self, change: &ShownChange, sides: &[Option<ChangeValue<'_>>; 2], form: Form) {
         let words = match (&change.from, &change.sequence) {
-            _ if !change.bucket => self.lines(sides, raw).unwrap_or_else(|| lengths(sides)),
+            _ if !change.bucket => self.lines(sides, form).unwrap_or_else(|| lengths(sides)),
             (Some(from), _) => format!("moved from {from}"),
             (None, Some([old, new])) if change.kind == "changed" => {
                 format!("sequence {old} → {new}")
@@ -36,9 +38,9 @@ impl Stat {
     }
 
     /// Counts and describes the added and removed lines, if both values are text.
-    fn lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], raw: bool) -> Option<String> {
+    fn lines(&mut self, sides: &[Option<ChangeValue<'_>>; 2], form: Form) -> Option<String> {
         let [old, new] = sides.each_ref().map(|side| match side {
-            Some(side) => text_of(side, raw),
+            Some(side) => text_of(side, form),
             None => Some(String::new()),
         });
         let (old, new) = (old?, new?);
@@ -107,15 +109,19 @@ mod tests {
         stat.add(
             &change("changed", "b/k"),
             &[side(b"a\nb\n"), side(b"a\nc\nd\n")],
-            false,
+            Form::Text,
         );
         stat.add(
             &change("changed", "b/json"),
             &[side(b"{\"a\":1}"), side(b"{\"a\":2}")],
-            false,
+            Form::Text,
         );
-        stat.add(&change("deleted", "b/binary"), &[side(b"\0"), None], false);
-        stat.add(&change("added", "new/"), &[None, None], false);
+        stat.add(
+            &change("deleted", "b/binary"),
+            &[side(b"\0"), None],
+            Form::Text,
+        );
+        stat.add(&change("added", "new/"), &[None, None], Form::Text);
         let wanted = " b/k      | +2 -1\n b/json   | +1 -1\n b/binary | 1 byte deleted\n new/     \
                       | bucket added\n 4 changes, 3 lines added, 2 lines removed\n";
         assert_eq!(stat.to_string(), wanted);

@@ -1,25 +1,23 @@
 //! Writes changes as a unified diff of the files that a mount shows.
 //!
-//! Text is compared by lines, so that `patch` can apply the output. Other values are shown in hex,
-//! as `xxd` does, or by length and hash if they are long.
+//! Text is compared by lines, so that `patch` can apply the output. Binary values are compared by
+//! their fields if they can be decoded, in lines that `patch` ignores. Other values are shown in
+//! hex, as `xxd` does, or by length and hash if they are long.
 
-use std::borrow::Cow;
 use std::io::{self, Write};
-use std::time::Duration;
 
-use similar::{ChangeTag, TextDiff};
+use similar::ChangeTag;
 
+use super::fields::{self, Changed};
+use super::lines::{compare, lines};
 use crate::control::change::ShownChange;
 use crate::control::change_values::ChangeValue;
+use crate::overlay::Form;
 use crate::view::plural::count;
-use crate::view::text;
 use crate::view::visible::visible;
 
 /// Length of the longest value that is shown in hex, in bytes.
 const MAX_HEX: usize = 256;
-
-/// How long the exact comparison of two values may take. After that it becomes coarser.
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Parts of the output, each with its colour.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,8 +32,8 @@ enum Part {
 /// A writer of unified diffs.
 pub struct Diff<W> {
     pub out: W,
-    /// Values are shown as stored.
-    pub raw: bool,
+    /// The form in which values are shown.
+    pub form: Form,
     pub colours: bool,
 }
 
@@ -59,7 +57,7 @@ impl<W: Write> Diff<W> {
             return self.bucket(change);
         }
         let [old, new] = sides;
-        let texts = [&old, &new].map(|side| side.as_ref().map(|side| text_of(side, self.raw)));
+        let texts = [&old, &new].map(|side| side.as_ref().map(|side| text_of(side, self.form)));
         match texts {
             [None, None] => Ok(()),
             [Some(None), _] | [_, Some(None)] => self.bytes(change, "differ", &old, &new),
@@ -112,12 +110,28 @@ impl<W: Write> Diff<W> {
             (None, None) => return Ok(()),
         };
         self.line(Part::Header, &text)?;
+        if let Some(changed) = self.changed_fields([old, new]) {
+            return changed.iter().try_for_each(|field| match field {
+                Changed::Removed(line) => self.line(Part::Removed, &format!("-{}", visible(line))),
+                Changed::Added(line) => self.line(Part::Added, &format!("+{}", visible(line))),
+            });
+        }
         for (side, sign, part) in [(old, '-', Part::Removed), (new, '+', Part::Added)] {
             for line in side.as_ref().and_then(short).into_iter().flat_map(hex) {
                 self.line(part, &format!("{sign}{line}"))?;
             }
         }
         Ok(())
+    }
+
+    /// Returns the fields in which two values differ, if they can be decoded.
+    fn changed_fields(&self, sides: [&Option<ChangeValue<'_>>; 2]) -> Option<Vec<Changed>> {
+        let [old, new] = sides.map(|side| match side {
+            Some(ChangeValue::Whole(bytes)) => Some(Some(&**bytes)),
+            Some(ChangeValue::Long { .. }) => None,
+            None => Some(None),
+        });
+        (self.form != Form::Raw).then(|| fields::changed([old?, new?]))?
     }
 
     fn header(&mut self, path: &str, old: bool, new: bool) -> io::Result<()> {
@@ -172,27 +186,16 @@ impl<W: Write> Diff<W> {
     }
 }
 
-/// Returns a value as a mount shows it (with `raw`, as stored), if that is text.
-pub fn text_of(side: &ChangeValue<'_>, raw: bool) -> Option<String> {
+/// Returns a value in `form`, if that is text.
+pub fn text_of(side: &ChangeValue<'_>, form: Form) -> Option<String> {
     let ChangeValue::Whole(bytes) = side else {
         return None;
     };
-    let shown = match text::shown(bytes, raw) {
-        Cow::Owned(text) => text,
-        Cow::Borrowed(bytes) => bytes.to_vec(),
-    };
-    let text = String::from_utf8(shown).ok()?;
+    let text = String::from_utf8(form.shown(bytes).into_owned()).ok()?;
     // Log files may contain colours and form feeds. Any other control character means that these
     // bytes are text only by chance.
     let odd = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c' | '\x1b');
     (!text.contains(odd)).then_some(text)
-}
-
-/// Compares two texts by their lines.
-pub fn compare<'t>(old: &[&'t str], new: &[&'t str]) -> TextDiff<'t, 't, str> {
-    TextDiff::configure()
-        .timeout(COMPARE_TIMEOUT)
-        .diff_slices(old, new)
 }
 
 /// Returns the bytes of a value that is short enough to be shown in hex.
@@ -234,14 +237,10 @@ fn hex(bytes: &[u8]) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the lines of a text, each with its line end.
-pub fn lines(text: &str) -> Vec<&str> {
-    text.split_inclusive('\n').collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ops::diff::lines::COMPARE_TIMEOUT;
 
     fn change(kind: &str, path: &str) -> ShownChange {
         ShownChange {
@@ -263,7 +262,8 @@ mod tests {
         colours: bool,
     ) -> String {
         let out = Vec::new();
-        let mut diff = Diff { out, raw, colours };
+        let form = if raw { Form::Raw } else { Form::Text };
+        let mut diff = Diff { out, form, colours };
         diff.show(change, values.map(|value| value.map(ChangeValue::of)))
             .unwrap();
         String::from_utf8(diff.out).unwrap()

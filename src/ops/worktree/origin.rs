@@ -3,6 +3,9 @@
 //!
 //! Format 1 has no `format`, `base` and `written`. There the last transaction of the base copy is
 //! the valid one, and the meta page alone identifies the exported state of the database.
+//!
+//! Format 3 is written only for `--values json`. It has `values` in place of `raw`, which earlier
+//! versions require: they refuse the directory instead of storing its JSON as text.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -17,12 +20,14 @@ use serde_json::{Value, json};
 use super::metadata_dir::{MetadataDir, ORIGIN};
 use crate::host::failure::{Failure, Result};
 use crate::ops::direct::Source;
-use crate::overlay::ViewOptions;
+use crate::overlay::{Values, ViewOptions};
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
 
 /// The format version that is written.
 const FORMAT: u64 = 2;
+/// The format version that is written if binary values are shown as JSON.
+const FORMAT_WITH_VALUES: u64 = 3;
 
 /// The exported state of a database, and the view options of the export.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -171,12 +176,17 @@ impl Origin {
 
     fn to_json(&self) -> Value {
         let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
+        let (format, option, setting) = if self.view.shows_json() {
+            (FORMAT_WITH_VALUES, "values", json!(self.view.values.name()))
+        } else {
+            (FORMAT, "raw", json!(self.view.raw))
+        };
         json!({
-            "format": FORMAT,
+            "format": format,
             "database": path_to_json(&self.database),
             "txid": self.txid,
             "meta": format!("{:016x}", self.checksum),
-            "raw": self.view.raw,
+            option: setting,
             "etcd": self.view.keys_only,
             "encryption-config": Vec::from_iter(key_files),
             "buckets": self.buckets,
@@ -187,12 +197,20 @@ impl Origin {
     }
 
     fn from_json(value: &Value) -> Option<Origin> {
+        let format = value["format"].as_u64().unwrap_or(1);
+        let values = match value["values"].as_str() {
+            _ if format > FORMAT_WITH_VALUES => return None,
+            Some(name) => Values::of_name(name)?,
+            None => Values::Binary,
+        };
+        let raw = values == Values::Binary && value["raw"].as_bool()?;
         Some(Origin {
             database: path_from_json(&value["database"])?,
             txid: value["txid"].as_u64()?,
             checksum: u64::from_str_radix(value["meta"].as_str()?, 16).ok()?,
             view: ViewOptions {
-                raw: value["raw"].as_bool()?,
+                raw,
+                values,
                 keys_only: value["etcd"].as_bool()?,
                 key_files: paths(&value["encryption-config"]),
                 ..ViewOptions::default()
@@ -206,7 +224,7 @@ impl Origin {
             is_behind: value["behind"].as_bool().unwrap_or(false),
             base: value["base"].as_u64(),
             written: value["written"].as_str().and_then(|text| text.parse().ok()),
-            is_first_format: value["format"].as_u64().unwrap_or(1) == 1,
+            is_first_format: format == 1,
         })
     }
 }

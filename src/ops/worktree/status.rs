@@ -15,7 +15,7 @@ use crate::host::terminal::stdout::print;
 use crate::ops::diff::Printer;
 use crate::ops::diff::list;
 use crate::ops::direct::refused;
-use crate::overlay::Selection;
+use crate::overlay::{Selection, Values};
 
 /// Returns true if `boltfs export` has created `directory`. A boltfs mount is not accessed, since
 /// its mount daemon may not answer.
@@ -76,14 +76,17 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     Ok(0)
 }
 
-/// Prints the changes in an exported `directory` as a unified diff. Returns the exit status.
+/// Prints the changes in an exported `directory` as a unified diff; `values` overrides the option
+/// of the export. Returns the exit status.
 ///
 /// # Errors
 /// As [`run_status`].
-pub fn run_diff(directory: &Path, stat: bool) -> Result<u8> {
+pub fn run_diff(directory: &Path, values: Option<Values>, stat: bool) -> Result<u8> {
     let exported = Worktree::open(directory)?;
     exported.stage()?;
-    let mut printer = Printer::new(exported.origin.view.raw, stat);
+    let mut view = exported.origin.view.clone();
+    view.values = values.unwrap_or(view.values);
+    let mut printer = Printer::new(view.form_in_buckets(), stat);
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
         printer.change(&change);
     });

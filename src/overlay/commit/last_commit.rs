@@ -7,8 +7,10 @@
 //! The writer does not overwrite that snapshot's pages during the next commit, or while
 //! [`Committed::pages`] is held. Values are copied, since the map may lose bytes at any time.
 
+use super::patterns::Patterns;
 use crate::bolt::writer::Committed;
 use crate::bolt::{BucketRef, Disk, Error, OpenOptions, PageSet, Result, Snapshot};
+use crate::decoded::editable::{Lookup, Query};
 use crate::keyspace::tree::{Appended, Earlier};
 use crate::overlay::base::Base;
 use crate::overlay::ino::Ino;
@@ -33,6 +35,7 @@ pub struct LastCommit {
     /// Where the directories that were looked up are in the committed state; `None` if it does not
     /// have the directory.
     buckets: Mutex<HashMap<Ino, Option<BucketRef>>>,
+    patterns: Patterns,
 }
 
 /// The state of a key after the last commit.
@@ -91,6 +94,7 @@ impl LastCommit {
                 _pages: Arc::clone(committed.pages()),
             },
             buckets: Mutex::default(),
+            patterns: Patterns::default(),
         })
     }
 
@@ -111,6 +115,7 @@ impl LastCommit {
             state: self.state.clone(),
             appended: self.appended.clone(),
             buckets: Mutex::default(),
+            patterns: Patterns::default(),
         }
     }
 
@@ -213,6 +218,27 @@ impl LastCommit {
             texts.peek()?;
             Some(texts.any(|e| e.value.ends_with(b"\n")))
         })
+    }
+
+    /// Searches the database for the binary value that the JSON at `key` of `dir` came from.
+    /// Files show the mounted values until they are written to, so these count after a commit too.
+    pub fn find_pattern(
+        &self,
+        base: &Base,
+        dir: Ino,
+        key: &[u8],
+        query: Query<'_>,
+    ) -> Lookup<Vec<u8>> {
+        let mounted = base.snapshot();
+        match (base.latest_tree(), &self.state) {
+            (Some((_, tree)), _) if dir.is_in_tree() => {
+                self.patterns.in_key_tree(tree, mounted, key, query)
+            }
+            (_, State::Written { snapshot, .. }) => {
+                self.patterns.in_buckets(&[mounted, snapshot], key, query)
+            }
+            _ => self.patterns.in_buckets(&[mounted], key, query),
+        }
     }
 
     fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {

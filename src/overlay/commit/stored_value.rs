@@ -7,14 +7,17 @@
 //!    copied back from `.boltfs/base` to its original path after a commit gets the original value.
 //! 3. The rules of `view::text` convert any other content, following the style of an earlier value:
 //!    the database's value at this key; or the one at the same path, if the bucket was removed and
-//!    recreated; or the file's value before it was moved.
+//!    recreated; or the file's value before it was moved. JSON that stands for a binary value is
+//!    encoded over that earlier value, or over the value that it was copied from (`patterns`).
 //!
 //! "The database" is the state after this mount's last commit, or the mounted state before the
 //! first commit.
 
 use super::last_commit::{CommittedValue, LastCommit, find_bucket, find_value};
 use crate::bolt::{BucketRef, Element, Error, Result};
+use crate::decoded::editable::{self, Query};
 use crate::overlay::base::BaseDir;
+use crate::overlay::form::Form;
 use crate::overlay::ino::Ino;
 use crate::overlay::key_tree::object_cache::ObjectCache;
 use crate::overlay::merged::Merged;
@@ -236,7 +239,22 @@ impl<'a> StagedDir<'a> {
             return Ok(unchanged(Cow::Owned(value)));
         }
         // Rule 3.
-        Ok(form.stored_of(content, self.value_before(file)?, self.rules.object_cache))
+        let previous = match self.shown_as_json(file, form)? {
+            Some(own) => Some(own),
+            None => self.value_before(file)?,
+        };
+        let search = |query: Query<'_>| last.find_pattern(tree.base, self.dir, file.key, query);
+        Ok(form.stored_of(content, previous, self.rules.object_cache, &search))
+    }
+
+    /// Returns the file's own value if it is binary and shown as JSON. The file keeps that encoding
+    /// when it is moved over another key and edited there.
+    fn shown_as_json(&self, file: &File<'_, 'a>, form: Form) -> Result<Option<Cow<'a, [u8]>>> {
+        if !matches!(form, Form::Json(_)) || file.base_of_file == file.base_at_key {
+            return Ok(None);
+        }
+        let own = self.value_of_file(file)?;
+        Ok(own.filter(|own| editable::shown(own).is_some()))
     }
 
     /// Returns the value whose style the content of a file follows: the key's value in the database
@@ -341,8 +359,5 @@ struct File<'k, 'a> {
 
 /// Wraps an unchanged value of the database.
 fn unchanged(value: Cow<'_, [u8]>) -> Stored<'_> {
-    Stored {
-        bytes: value,
-        note: Note::Unchanged,
-    }
+    Stored::new(value, Note::Unchanged)
 }

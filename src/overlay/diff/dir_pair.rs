@@ -255,8 +255,8 @@ impl<'b> KeyPair<'_, 'b> {
             // A bucket with the same keys may hold values of another kind.
             return Vec::from_iter(on_numbers(&was.bytes, &new.bytes));
         }
-        let mut found = remarks(Some(&was.bytes), &new.bytes, new.note);
-        found.retain(Remark::is_damage);
+        let mut found = remarks(Some(&was.bytes), new);
+        found.retain(|remark| remark.is_damage() && !remark.is_refusal());
         found
     }
 
@@ -309,9 +309,9 @@ impl<'b> KeyPair<'_, 'b> {
         };
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
-            let mut found = remarks(old, &new.bytes, new.note);
+            let mut found = remarks(old, new);
             if matches!(self.in_original, StoredEntry::Value(_)) {
-                found.retain(|remark| !remark.is_damage());
+                found.retain(|remark| !remark.is_damage() || remark.is_refusal());
                 found.extend(self.damage_to_original(new));
             }
             pending.remarks.extend(found);

@@ -34,10 +34,7 @@ pub(in crate::overlay) fn finish_objects<'a>(
         match keys.finish(snapshot, key, &value.stored.bytes, before) {
             Finished::AsWritten => {}
             Finished::Value(bytes) => {
-                value.stored = Stored {
-                    bytes: Cow::Owned(bytes),
-                    note: Note::AsWritten,
-                };
+                value.stored = Stored::new(Cow::Owned(bytes), Note::AsWritten);
             }
             Finished::Removed => value.is_gone = true,
         }

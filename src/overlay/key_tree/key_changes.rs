@@ -197,8 +197,8 @@ impl KeyChange<'_> {
         view: &ViewOptions,
         reviewed: &[Remark],
     ) -> Vec<Remark> {
-        let (new, value) = match (self.new, value) {
-            (Some(new), Some(value)) => (new, value),
+        let value = match (self.new, value) {
+            (Some(_), Some(value)) => value,
             (None, Some(_)) => return vec![Remark::Doubtful(RELEASED.to_owned())],
             _ => return Vec::new(),
         };
@@ -217,7 +217,7 @@ impl KeyChange<'_> {
                 return [&[remark], reviewed].concat();
             }
         }
-        let mut remarks = remarks_on_key(self.old, new, value.stored.note);
+        let mut remarks = remarks_on_key(self.old, &value.stored);
         remarks.extend(value.remark.iter().chain(reviewed).cloned());
         remarks
     }

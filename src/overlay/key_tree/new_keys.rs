@@ -66,10 +66,7 @@ pub(in crate::overlay) fn complete<'a>(
             && !is_raw
             && value.stored.note != Note::Unchanged
         {
-            value.stored = Stored {
-                bytes: Cow::Borrowed(stored),
-                note: Note::Unchanged,
-            };
+            value.stored = Stored::new(Cow::Borrowed(stored), Note::Unchanged);
         }
         let had_lease = record.is_some_and(|record| record.lease != 0);
         if value.lease != 0 && !tree.has_lease(value.lease) {

@@ -64,8 +64,10 @@ impl Store {
     }
 
     fn refusal_of_unusable(&self, moment: &StagedSnapshot) -> Option<Failure> {
-        // Only a known application has such edits, so other databases need no inspection.
-        programs::of(self.vfs.snapshot())?;
+        // Only a known application and --values json have such edits. Others need no inspection.
+        if !self.vfs.options().view.shows_json() {
+            programs::of(self.vfs.snapshot())?;
+        }
         // After an error, the commit reports the corruption and its location.
         let found = self.collect(moment, Remark::is_refusal).ok()?;
         (found.damaged() > 0).then(|| {

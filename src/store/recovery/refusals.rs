@@ -139,20 +139,20 @@ pub fn not_replayed(path: &Path, number: u64, e: &vfs::Error) -> Failure {
     )
 }
 
-/// Reports that the edits and this mount differ in `--raw`: the same content would be stored
-/// differently.
-pub fn raw_differs(path: &Path, raw: bool) -> Failure {
+/// Reports that the edits and this mount differ in `option`, so that the same content would be
+/// stored differently. `was_given`: the earlier mount had the option.
+pub fn option_differs(path: &Path, option: &str, was_given: bool) -> Failure {
     let journal = path.maybe_quote();
-    let (with, change) = if raw {
+    let (with, change) = if was_given {
         ("with", "Add")
     } else {
         ("without", "Omit")
     };
     Failure::new(
         format!(
-            "the edits in {journal} were made {with} --raw, and would be misread in this mount"
+            "the edits in {journal} were made {with} {option}, and would be misread in this mount"
         ),
-        format!("{change} --raw to recover them; --discard drops them."),
+        format!("{change} {option} to recover them; --discard drops them."),
     )
 }
 

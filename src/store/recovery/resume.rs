@@ -133,7 +133,14 @@ pub fn recover_partial(
 fn adopt_origin(store: &Store, path: &Path, origin: Origin) -> Result<()> {
     let (vfs, journal) = (store.vfs(), path.maybe_quote());
     if origin.raw != vfs.options().view.raw {
-        return Err(refusals::raw_differs(path, origin.raw));
+        return Err(refusals::option_differs(path, "--raw", origin.raw));
+    }
+    if origin.values_json != vfs.options().view.shows_json() {
+        return Err(refusals::option_differs(
+            path,
+            "--values json",
+            origin.values_json,
+        ));
     }
     let objects = origin.objects;
     if objects & ENCRYPTS != vfs.encrypts_mark() {

@@ -44,7 +44,7 @@ impl TextCache {
         {
             return text.len() as u64;
         }
-        if !matches!(form, Form::Objects(_) | Form::Decoded) {
+        if !form.is_costly() {
             return form.shown_len(element.value);
         }
         let key = (form, element.value_offset);
@@ -74,12 +74,8 @@ impl TextCache {
         {
             return reply(cut(&text, offset, size));
         }
-        let listed = match form {
-            Form::Objects(_) | Form::Decoded => {
-                self.listing_cache.take((form, element.value_offset))
-            }
-            _ => None,
-        };
+        let take = || self.listing_cache.take((form, element.value_offset));
+        let listed = form.is_costly().then(take).flatten();
         match listed.map_or_else(|| form.shown(value), Cow::Owned) {
             Cow::Borrowed(bytes) => reply(cut(bytes, offset, size)),
             Cow::Owned(text) => {

@@ -199,6 +199,7 @@ impl Vfs {
             "pid": std::process::id(),
             "read_only": self.options.view.read_only,
             "raw": self.options.view.raw,
+            "values": self.options.view.values.name(),
             "journal": self.journal_path().map(|path| path.display().to_string()),
             "pending": self.pending_count()?,
             "committed": committed,

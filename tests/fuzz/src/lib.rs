@@ -18,4 +18,5 @@ pub mod names;
 pub mod reader;
 pub mod rebuild;
 pub mod sealed;
+pub mod values;
 pub mod wal_damage;

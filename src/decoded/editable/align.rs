@@ -1,0 +1,208 @@
+//! Finds the stored part whose encoding a list item or a map member follows.
+//!
+//! The position does not tell: after an insertion, the stored item at the same index is another
+//! one. So items are matched by content, and then by similarity.
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use super::part::{Entry, Part, bytes_of, is_long_integer};
+use super::time::is_time;
+use crate::k8s::node::{Member, Node, Value};
+
+/// The number of candidates, and of members of each, that a search for a similar part looks at.
+const WINDOW: usize = 32;
+
+/// The type of a JSON value, including the strings that stand for something other than text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Kind {
+    Null,
+    Bool,
+    Number,
+    Text,
+    Hex,
+    Time,
+    List,
+    Map,
+}
+
+impl Kind {
+    pub fn of(node: &Node) -> Kind {
+        match &node.value {
+            Value::Null => Kind::Null,
+            Value::Bool(_) => Kind::Bool,
+            Value::Number(_) => Kind::Number,
+            Value::Text(text) if is_long_integer(text) => Kind::Number,
+            Value::Text(text) if bytes_of(text).is_some() => Kind::Hex,
+            Value::Text(text) if is_time(text) => Kind::Time,
+            Value::Text(_) | Value::Plain(_) => Kind::Text,
+            Value::List(_) => Kind::List,
+            Value::Map(_) => Kind::Map,
+        }
+    }
+}
+
+/// Returns a hash that is the same in every run.
+pub fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Hashes the content of `node`, regardless of the order of members and the spelling of numbers.
+pub fn digest(node: &Node) -> u64 {
+    match &node.value {
+        Value::Null => 0,
+        Value::Bool(value) => hash(value),
+        Value::Number(number) => hash(number.parse().map(f64::to_bits).ok()),
+        Value::Text(text) | Value::Plain(text) => hash(text),
+        Value::List(items) => hash((Kind::List, Vec::from_iter(items.iter().map(digest)))),
+        Value::Map(members) => hash_members(members, digest),
+    }
+}
+
+/// Hashes the names and kinds in `node`, regardless of scalar values and the lengths of lists.
+pub fn shape(node: &Node) -> u64 {
+    match &node.value {
+        Value::List(items) => hash((Kind::List, BTreeSet::from_iter(items.iter().map(shape)))),
+        Value::Map(members) => hash_members(members, shape),
+        _ => hash(Kind::of(node)),
+    }
+}
+
+fn hash_members(members: &[Member], of: fn(&Node) -> u64) -> u64 {
+    let each = members.iter().map(|one| hash((&one.name, of(&one.node))));
+    hash((Kind::Map, BTreeSet::from_iter(each)))
+}
+
+/// Returns the names of the members of a map, or of the first item of a list.
+pub fn names(node: &Node) -> impl Iterator<Item = &str> {
+    let map = node.items_at(&[]).first().unwrap_or(node);
+    let members = map.members().unwrap_or_default();
+    members.iter().map(|member| &*member.name)
+}
+
+/// Returns true if `new` may be an edit of `old`: it has the same kind, and at least half of the
+/// names of the one with fewer names are in both.
+pub fn is_akin(old: &Node, new: &Node) -> bool {
+    let [a, b] = [old, new].map(|node| names(node).take(WINDOW).collect::<HashSet<_>>());
+    Kind::of(old) == Kind::of(new) && 2 * a.intersection(&b).count() >= a.len().min(b.len())
+}
+
+/// Scores how much `new` resembles `old`; 0 if their kinds differ.
+fn similarity(old: &Node, new: &Node) -> usize {
+    if Kind::of(old) != Kind::of(new) {
+        return 0;
+    }
+    let [old, new] = [old, new].map(|node| node.members().unwrap_or_default());
+    let score = |new: &Member| {
+        let old = old.iter().take(WINDOW).find(|old| old.name == new.name)?;
+        let is_equal = match (&old.node.value, &new.node.value) {
+            (Value::List(_) | Value::Map(_), _) => false,
+            (old, new) => old == new,
+        };
+        let is_same_kind = Kind::of(&old.node) == Kind::of(&new.node);
+        Some(usize::from(is_same_kind) + usize::from(is_equal))
+    };
+    1 + new.iter().take(WINDOW).filter_map(score).sum::<usize>()
+}
+
+/// Returns the first of the `candidates` in `old` that resemble `new` most.
+fn most_similar(
+    old: &[Node],
+    candidates: impl Iterator<Item = usize>,
+    new: &Node,
+) -> Option<usize> {
+    let scored = candidates.filter_map(|index| Some((similarity(old.get(index)?, new), index)));
+    let best = scored.min_by_key(|&(score, _)| std::cmp::Reverse(score));
+    best.map(|(_, index)| index)
+}
+
+/// Returns the indexes of a list of `len` items that are near `index`.
+fn near(index: usize, len: usize) -> impl Iterator<Item = usize> {
+    let start = index.min(len).saturating_sub(WINDOW / 2);
+    (start..len).take(WINDOW)
+}
+
+/// Returns the pattern of each `new` item: an equal stored item, or else the most similar one,
+/// preferably one that is gone. There is none only if `old` is empty.
+pub fn items<'p, 'a>(old: &'p [Part<'a>], new: &[Node]) -> Vec<Option<&'p Part<'a>>> {
+    let nodes: Vec<Node> = old.iter().map(Part::node).collect();
+    let mut by_digest: HashMap<u64, VecDeque<usize>> = HashMap::new();
+    for (index, node) in nodes.iter().enumerate() {
+        by_digest.entry(digest(node)).or_default().push_back(index);
+    }
+    let mut gone: BTreeSet<usize> = (0..old.len()).collect();
+    let equal = new.iter().map(|node| {
+        // Equal items are used in turn, since their bytes may differ.
+        let indexes = by_digest.get_mut(&digest(node))?;
+        let index = *indexes.front()?;
+        indexes.rotate_left(1);
+        gone.remove(&index);
+        Some(index)
+    });
+    let equal: Vec<_> = equal.collect();
+    let mut patterns = Vec::new();
+    for (position, (node, equal)) in new.iter().zip(equal).enumerate() {
+        let index = equal.or_else(|| {
+            let candidates = gone.iter().copied().take(WINDOW);
+            let index = most_similar(&nodes, candidates.chain(near(position, old.len())), node)?;
+            gone.remove(&index);
+            Some(index)
+        });
+        patterns.push(index.and_then(|index| old.get(index)));
+    }
+    patterns
+}
+
+/// A member of an edited map.
+pub struct Aligned<'p, 'a, 'n> {
+    pub member: &'n Member,
+    /// The stored bytes of the name, if the map had this member.
+    pub key: Option<&'a [u8]>,
+    /// The stored value of this member or, for a new name, of a member like it.
+    pub pattern: Option<&'p Part<'a>>,
+}
+
+/// Pairs the `new` members with the stored ones. If the names are the same, the result has the
+/// stored order, so that `jq --sort-keys` changes nothing.
+pub fn members<'p, 'a, 'n>(old: &'p [Entry<'a>], new: &'n [Member]) -> Vec<Aligned<'p, 'a, 'n>> {
+    let positions: HashMap<&str, usize> = old.iter().map(|old| &*old.name).zip(0..).collect();
+    let position = |member: &Member| positions.get(&*member.name).copied();
+    let mut ordered: Vec<&Member> = new.iter().collect();
+    let mut nodes = Vec::new();
+    if new.iter().all(|member| position(member).is_some()) {
+        ordered.sort_by_key(|member| position(member));
+    } else {
+        nodes.extend(old.iter().map(|old| old.part.node()));
+    }
+    let kept: HashSet<usize> = new.iter().filter_map(position).collect();
+    let gone = (0..old.len()).filter(|index| !kept.contains(index));
+    let gone: Vec<usize> = gone.take(WINDOW).collect();
+    let mut aligned = Vec::new();
+    for (index, member) in ordered.into_iter().enumerate() {
+        let own = position(member).and_then(|position| old.get(position));
+        let like = || {
+            let siblings = near(index, old.len()).filter(|_| tells_encoding(&member.node));
+            let candidates = gone.iter().copied().chain(siblings);
+            let best = most_similar(&nodes, candidates, &member.node)?;
+            old.get(best).filter(|_| {
+                nodes
+                    .get(best)
+                    .is_some_and(|old| is_akin(old, &member.node))
+            })
+        };
+        aligned.push(Aligned {
+            member,
+            key: own.map(|own| own.key),
+            pattern: own.or_else(like).map(|entry| &entry.part),
+        });
+    }
+    aligned
+}
+
+/// Returns true if a sibling that looks like `node` is evidence of its encoding. Two numbers or two
+/// texts in one map need not have anything in common.
+fn tells_encoding(node: &Node) -> bool {
+    matches!(Kind::of(node), Kind::Hex | Kind::Time) || names(node).next().is_some()
+}

@@ -1,0 +1,198 @@
+//! An index of the values of a database, which finds the pattern for JSON that has none at its key.
+//!
+//! `cp` reads a binary value as JSON and writes JSON, so the copy has to be recognized by its
+//! content. The index holds hashes. A collision can only yield an unsuitable pattern, never other
+//! content: the JSON is always encoded over the value that was found.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::align::{Kind, digest, hash, names, shape};
+use super::part::{Part, View};
+use super::read;
+use crate::decoded::out::MAX_INPUT;
+use crate::k8s::format::json;
+use crate::k8s::node::Node;
+
+/// Saved JSON whose pattern is wanted.
+#[derive(Clone, Copy)]
+pub struct Query<'a>(pub(super) &'a Node);
+
+/// The knowledge of a database about some JSON. `P` is a value, or its place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Lookup<P> {
+    /// This binary value is shown as that JSON.
+    Copy(P),
+    /// This binary value has the same fields, and all such values have its encoding.
+    Alike(P),
+    /// The JSON resembles binary values, but their encodings differ or their fields do.
+    Binary,
+    /// The JSON resembles values that are stored as JSON.
+    Plain,
+    /// The JSON resembles no value.
+    Unknown,
+}
+
+/// A hash by which values are found.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Clue {
+    /// Of the JSON, perhaps with the key.
+    Content(u64),
+    /// Of the names and kinds of the fields, perhaps with the key.
+    Shape(u64),
+}
+
+impl Clue {
+    /// Returns the clues to `node` at `key`, the strongest first. The key tells equal values apart
+    /// when a bucket is copied.
+    fn all(key: &[u8], node: &Node) -> [Clue; 4] {
+        let (content, shape) = (digest(node), shape(node));
+        [
+            Clue::Content(hash((key, content))),
+            Clue::Content(content),
+            Clue::Shape(hash((key, shape))),
+            Clue::Shape(shape),
+        ]
+    }
+}
+
+/// The values that have one clue.
+enum Holders<P> {
+    /// Binary values, all with this hash of their bytes (for content) or encodings (for a shape).
+    Binary { first: P, identity: u64 },
+    /// Values that are stored as JSON.
+    Plain,
+    /// Values that are stored in different ways.
+    Mixed,
+}
+
+impl<P> Holders<P> {
+    fn agrees_with(&self, other: &Holders<P>) -> bool {
+        match (self, other) {
+            (Holders::Binary { identity: a, .. }, Holders::Binary { identity: b, .. }) => a == b,
+            (Holders::Plain, Holders::Plain) => true,
+            _ => false,
+        }
+    }
+}
+
+/// The index. `P` is the place of a value.
+pub struct Catalog<P> {
+    holders: HashMap<Clue, Holders<P>>,
+    /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
+    binary_names: HashSet<u64>,
+    plain_names: HashSet<u64>,
+}
+
+impl<P> Default for Catalog<P> {
+    fn default() -> Catalog<P> {
+        Catalog {
+            holders: HashMap::new(),
+            binary_names: HashSet::new(),
+            plain_names: HashSet::new(),
+        }
+    }
+}
+
+impl<P: Clone> Catalog<P> {
+    /// Adds the `value` of `key`, which is at `place`.
+    pub fn add(&mut self, key: &[u8], value: &[u8], place: P) {
+        if let Some(part) = read::value(value) {
+            let (node, bytes, encodings) = (part.node(), hash(value), encodings(&part));
+            self.binary_names.extend(names(&node).map(hash));
+            for clue in Clue::all(key, &node) {
+                let identity = match clue {
+                    Clue::Content(_) => bytes,
+                    Clue::Shape(_) => encodings,
+                };
+                let first = place.clone();
+                self.insert(clue, Holders::Binary { first, identity });
+            }
+        } else if let Some(node) = plain_json(value) {
+            self.plain_names.extend(names(&node).map(hash));
+            for clue in Clue::all(key, &node) {
+                self.insert(clue, Holders::Plain);
+            }
+        }
+    }
+
+    fn insert(&mut self, clue: Clue, new: Holders<P>) {
+        match self.holders.get_mut(&clue) {
+            Some(known) if known.agrees_with(&new) => {}
+            Some(known) => *known = Holders::Mixed,
+            None => drop(self.holders.insert(clue, new)),
+        }
+    }
+
+    /// Looks up the JSON that is saved at `key`. `fetch` returns the value at a place.
+    pub fn lookup<V>(
+        &self,
+        key: &[u8],
+        query: Query<'_>,
+        fetch: impl Fn(&P) -> Option<V>,
+    ) -> Lookup<V> {
+        let Query(node) = query;
+        let mut clues = Clue::all(key, node).into_iter();
+        match clues.find_map(|clue| self.holders.get_key_value(&clue)) {
+            Some((Clue::Content(_), Holders::Binary { first, .. })) => {
+                fetch(first).map_or(Lookup::Binary, Lookup::Copy)
+            }
+            Some((Clue::Shape(_), Holders::Binary { first, .. })) => {
+                fetch(first).map_or(Lookup::Binary, Lookup::Alike)
+            }
+            Some((_, Holders::Plain)) => Lookup::Plain,
+            Some((_, Holders::Mixed)) => Lookup::Binary,
+            None => self.by_names(node),
+        }
+    }
+
+    /// Classifies JSON by the values that have most of its names.
+    fn by_names<V>(&self, node: &Node) -> Lookup<V> {
+        let [binary, plain] = [&self.binary_names, &self.plain_names].map(|known| {
+            names(node)
+                .filter(|name| known.contains(&hash(name)))
+                .count()
+        });
+        if plain > binary {
+            Lookup::Plain
+        } else if binary > 0 || is_numbered(node) || Kind::of(node) == Kind::Time {
+            Lookup::Binary
+        } else {
+            Lookup::Unknown
+        }
+    }
+}
+
+/// Parses a value that is stored as JSON, if a binary value could be shown like it.
+fn plain_json(value: &[u8]) -> Option<Node> {
+    let is_candidate = matches!(value.first(), Some(b'{' | b'[' | b'"'));
+    if !is_candidate || value.len() > MAX_INPUT {
+        return None;
+    }
+    let node = json::read(str::from_utf8(value).ok()?).ok()?;
+    may_be_binary(&node).then_some(node)
+}
+
+/// Returns true if `node` has the outline of a binary value that is shown as JSON.
+pub fn may_be_binary(node: &Node) -> bool {
+    matches!(Kind::of(node), Kind::Map | Kind::List | Kind::Time)
+}
+
+/// Returns true if `node` is an object whose names are numbers, as for a protobuf message.
+pub fn is_numbered(node: &Node) -> bool {
+    let has_members = node.members().is_some_and(|members| !members.is_empty());
+    has_members && names(node).all(|name| name.parse::<u32>().is_ok())
+}
+
+/// Hashes everything about `part` that its JSON does not show: the encodings and the prefixes.
+fn encodings(part: &Part<'_>) -> u64 {
+    let inside: BTreeSet<u64> = match &part.view {
+        View::Scalar(_) => BTreeSet::new(),
+        View::Inner(inner) => BTreeSet::from([encodings(inner)]),
+        View::List(items) => items.iter().map(encodings).collect(),
+        View::Map(entries) => entries
+            .iter()
+            .map(|entry| hash((&entry.name, encodings(&entry.part))))
+            .collect(),
+    };
+    hash((part.encoding, part.prefix(), inside))
+}

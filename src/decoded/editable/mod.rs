@@ -1,0 +1,167 @@
+//! Binary values as editable JSON (`--values json`): protobuf, MessagePack, Go times, and JSON
+//! after a prefix.
+//!
+//! The JSON has no type marks. A saved text is laid over a stored value, its *pattern*: an
+//! unchanged part keeps its bytes, and a changed part keeps its encoding.
+//!
+//! Invariant: a value is shown as JSON only if encoding that JSON over it gives the same bytes.
+//!
+//! - `part`: a value as a tree of byte ranges; `read` builds it
+//! - `encode`: lays JSON over that tree; `align` finds the patterns of new items and members;
+//!   `pack` and `time` write scalars
+//! - `catalog`: finds a pattern for JSON that has none at its key, such as a copy
+//! - `fields`: the tree as one line for each field, for `boltfs diff`
+
+mod align;
+mod catalog;
+mod encode;
+mod fields;
+mod pack;
+mod part;
+mod read;
+mod time;
+
+use crate::k8s::display::{self, Form};
+use crate::k8s::format::json;
+use crate::k8s::node::{Member, Node, Value};
+use crate::k8s::text_encoding;
+use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
+use crate::view::text::is_text;
+pub use catalog::{Catalog, Lookup, Query};
+pub use fields::{FieldLine, fields};
+use part::Part;
+
+/// The longest JSON that is shown or encoded, in bytes.
+const MAX_TEXT: usize = 32 << 20;
+
+/// The refusal of JSON that stands for a binary value, but has no pattern.
+const NO_PATTERN: &str = "this JSON looks like a binary value, but no stored value shows how to \
+     encode it: copy such a value to this key, commit, and then edit it. To copy from another \
+     database, or to store JSON as text, omit --values json";
+
+/// Renders a binary `value` as indented JSON. Returns `None` for any other value, and past 4 MiB
+/// or 250,000 fields.
+pub fn shown(value: &[u8]) -> Option<Vec<u8>> {
+    let part = read::value(value)?;
+    let mut text = display::write(&part.node(), Form::Json);
+    if !text.ends_with(b"\n") {
+        text.push(b'\n');
+    }
+    let again = encode::value(&part, &parse(&text).ok()?).ok()?;
+    (again == value).then_some(text)
+}
+
+/// The meaning of saved content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    /// The content is JSON for these bytes.
+    Encoded(Vec<u8>),
+    /// The content is JSON for these bytes, if it has the encoding that all stored values with the
+    /// same fields have.
+    EncodedAlike(Vec<u8>),
+    /// The content is meant as a binary value, and cannot be encoded for this reason.
+    Refused(String),
+    /// The content does not stand for a binary value.
+    Other,
+}
+
+/// A search in the [`Catalog`] of the database. The first one reads every value.
+pub type Search<'f> = dyn Fn(Query<'_>) -> Lookup<Vec<u8>> + 'f;
+
+/// Interprets `content` that was saved over `previous`, which is `None` for a new key.
+pub fn save(content: &[u8], previous: Option<&[u8]>, search: &Search<'_>) -> Outcome {
+    // A binary value was copied from outside of the mount.
+    if previous == Some(content) || read::value(content).is_some() {
+        return Outcome::Other;
+    }
+    let pattern = previous.and_then(read::value);
+    let node = match parse(content) {
+        Ok(node) => node,
+        Err(_) if is_binary(content) => return Outcome::Other,
+        Err(e) if pattern.is_some() || is_broken_copy(content, search) => {
+            return Outcome::Refused(e.to_string());
+        }
+        Err(_) => return Outcome::Other,
+    };
+    // An earlier commit may have removed the only text by which a message is recognized.
+    let message = || read::message(previous?).filter(|_| catalog::is_numbered(&node));
+    match pattern.or_else(message) {
+        Some(pattern) => over_pattern(&pattern, &node, search),
+        None => without_pattern(content, &node, previous, search),
+    }
+}
+
+fn over_pattern(pattern: &Part<'_>, node: &Node, search: &Search<'_>) -> Outcome {
+    // JSON with other fields may be another value that was copied over this one, with an encoding
+    // of its own.
+    if align::shape(&pattern.node()) != align::shape(node)
+        && let Lookup::Copy(original) = search(Query(node))
+        && let Some(original) = read::value(&original).filter(|part| part.is_same(node))
+    {
+        return Outcome::Encoded(original.raw.to_vec());
+    }
+    encoded(pattern, node, Outcome::Encoded)
+}
+
+fn without_pattern(
+    content: &[u8],
+    node: &Node,
+    previous: Option<&[u8]>,
+    search: &Search<'_>,
+) -> Outcome {
+    let replaced = previous.and_then(|previous| parse(previous).ok());
+    let is_edit_of_json = |old: &Node| align::is_akin(old, node);
+    if !catalog::may_be_binary(node) || replaced.as_ref().is_some_and(is_edit_of_json) {
+        return Outcome::Other;
+    }
+    let refused = || Outcome::Refused(NO_PATTERN.to_owned());
+    let over = |pattern: &[u8], outcome| {
+        read::value(pattern).map_or_else(refused, |pattern| encoded(&pattern, node, outcome))
+    };
+    match search(Query(node)) {
+        Lookup::Copy(original) => over(&original, Outcome::Encoded),
+        Lookup::Alike(similar) => over(&similar, Outcome::EncodedAlike),
+        Lookup::Binary => refused(),
+        Lookup::Unknown if replaced.is_none() && is_as_shown(content, node) => refused(),
+        Lookup::Unknown | Lookup::Plain => Outcome::Other,
+    }
+}
+
+fn encoded(pattern: &Part<'_>, node: &Node, outcome: fn(Vec<u8>) -> Outcome) -> Outcome {
+    encode::value(pattern, node).map_or_else(|e| Outcome::Refused(e.to_string()), outcome)
+}
+
+/// Parses a saved file, which may be UTF-16 or have a byte order mark.
+fn parse(content: &[u8]) -> Result<Node, ValidationError> {
+    let refuse = |why| Err(FieldPath::Object.refuse(0, Reason::Form(why)));
+    if content.len() > MAX_TEXT {
+        return refuse("the JSON of a binary value can have at most 32 MiB");
+    }
+    if content.trim_ascii().is_empty() {
+        return refuse("the file is empty; expected the JSON of a binary value");
+    }
+    json::read(&text_encoding::of(content)?)
+}
+
+/// Returns true if `content` is neither text nor an attempt at JSON in another character set.
+fn is_binary(content: &[u8]) -> bool {
+    let begins_like_json = matches!(content.trim_ascii_start(), [b'{' | b'[', rest @ ..]
+        if rest.first().is_some_and(|next| next.is_ascii_whitespace() || *next == b'"'));
+    !begins_like_json && !text_encoding::of(content).is_ok_and(|text| is_text(text.as_bytes()))
+}
+
+/// Returns true if `content`, which is not valid JSON, begins as the JSON of a binary value does.
+fn is_broken_copy(content: &[u8], search: &Search<'_>) -> bool {
+    let rest = content.strip_prefix(b"{\n  \"");
+    let name = rest.and_then(|rest| rest.split(|&byte| byte == b'"').next());
+    name.is_some_and(|name| {
+        let first = Member::new(String::from_utf8_lossy(name), Node::new(Value::Null));
+        let found = search(Query(&Node::new(Value::Map(vec![first]))));
+        !matches!(found, Lookup::Plain | Lookup::Unknown)
+    })
+}
+
+/// Returns true if `content` is laid out as a mount shows it, and so may come from another mount.
+fn is_as_shown(content: &[u8], node: &Node) -> bool {
+    display::write(node, Form::Json) == content
+}

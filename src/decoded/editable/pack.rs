@@ -1,0 +1,122 @@
+//! Writes the scalars and headers of MessagePack, each in its shortest form.
+
+use rmp::Marker;
+
+use super::part::{Encoding, Part, View};
+
+/// The version of MessagePack that the reader of a value knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// Without `str8` and `bin`, as HashiCorp's codec writes it.
+    Old,
+    New,
+}
+
+impl Dialect {
+    /// Returns [`Dialect::New`] only if the stored item proves that its reader knows it.
+    pub fn of(item: &Part<'_>) -> Dialect {
+        let is_new = |item: &Part<'_>| Dialect::of(item) == Dialect::New;
+        let has_new = match &item.view {
+            View::List(items) => items.iter().any(is_new),
+            View::Map(entries) => entries
+                .iter()
+                .any(|entry| is_str8(entry.key) || is_new(&entry.part)),
+            View::Scalar(_) | View::Inner(_) => item.encoding == Encoding::Bin || is_str8(item.raw),
+        };
+        if has_new { Dialect::New } else { Dialect::Old }
+    }
+}
+
+fn is_str8(item: &[u8]) -> bool {
+    item.first() == Some(&Marker::Str8.to_u8())
+}
+
+/// The markers that precede a length of 8, 16 and 32 bits.
+type Markers = [Option<Marker>; 3];
+
+/// Appends a header with the length `len`. The limit on the length of the JSON keeps it in 32 bits.
+fn header(out: &mut Vec<u8>, markers: Markers, len: usize) {
+    let bytes = (len as u64).to_be_bytes();
+    for (marker, width) in markers.into_iter().zip([1, 2, 4]) {
+        let (high, low) = bytes.split_at(8 - width);
+        if let Some(marker) = marker.filter(|_| high.iter().all(|&byte| byte == 0)) {
+            out.push(marker.to_u8());
+            out.extend(low);
+            return;
+        }
+    }
+}
+
+pub fn array(out: &mut Vec<u8>, len: usize) {
+    match u8::try_from(len) {
+        Ok(len @ ..16) => out.push(Marker::FixArray(len).to_u8()),
+        _ => header(
+            out,
+            [None, Some(Marker::Array16), Some(Marker::Array32)],
+            len,
+        ),
+    }
+}
+
+pub fn map(out: &mut Vec<u8>, len: usize) {
+    match u8::try_from(len) {
+        Ok(len @ ..16) => out.push(Marker::FixMap(len).to_u8()),
+        _ => header(out, [None, Some(Marker::Map16), Some(Marker::Map32)], len),
+    }
+}
+
+pub fn string(out: &mut Vec<u8>, bytes: &[u8], dialect: Dialect) {
+    let str8 = (dialect == Dialect::New).then_some(Marker::Str8);
+    let markers = [str8, Some(Marker::Str16), Some(Marker::Str32)];
+    match u8::try_from(bytes.len()) {
+        Ok(len @ ..32) => out.push(Marker::FixStr(len).to_u8()),
+        _ => header(out, markers, bytes.len()),
+    }
+    out.extend(bytes);
+}
+
+pub fn bin(out: &mut Vec<u8>, bytes: &[u8]) {
+    let markers = [Marker::Bin8, Marker::Bin16, Marker::Bin32].map(Some);
+    header(out, markers, bytes.len());
+    out.extend(bytes);
+}
+
+pub fn extension(out: &mut Vec<u8>, kind: i8, data: &[u8]) {
+    let markers = [Marker::Ext8, Marker::Ext16, Marker::Ext32].map(Some);
+    match data.len() {
+        1 => out.push(Marker::FixExt1.to_u8()),
+        2 => out.push(Marker::FixExt2.to_u8()),
+        4 => out.push(Marker::FixExt4.to_u8()),
+        8 => out.push(Marker::FixExt8.to_u8()),
+        16 => out.push(Marker::FixExt16.to_u8()),
+        len => header(out, markers, len),
+    }
+    out.push(kind.cast_unsigned());
+    out.extend(data);
+}
+
+/// Appends an integer between `i64::MIN` and `u64::MAX`. It stays in the signed family if the item
+/// `stored`, which it replaces, was.
+pub fn integer(out: &mut Vec<u8>, number: i128, stored: &[u8]) {
+    use Marker::{FixNeg, I8, I16, I32, I64, U8, U16, U32, U64};
+    let bytes = number.to_be_bytes();
+    let low = |width: usize| bytes.split_at(bytes.len() - width).1;
+    if (-32..128).contains(&number) {
+        return out.extend(low(1));
+    }
+    let marker = stored.first().copied().map(Marker::from_u8);
+    let was_signed = matches!(marker, Some(FixNeg(_) | I8 | I16 | I32 | I64));
+    let is_signed = number < 0 || (was_signed && i64::try_from(number).is_ok());
+    let markers = if is_signed {
+        [I8, I16, I32, I64]
+    } else {
+        [U8, U16, U32, U64]
+    };
+    for (marker, width) in markers.into_iter().zip([1, 2, 4, 8]) {
+        let value_bits = 8 * width - usize::from(is_signed);
+        if matches!(number >> value_bits, 0 | -1) {
+            out.push(marker.to_u8());
+            return out.extend(low(width));
+        }
+    }
+}

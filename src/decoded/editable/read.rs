@@ -1,0 +1,360 @@
+//! Recognizes the format of a value, and parses it into [`Part`]s.
+//!
+//! The format of each byte string is chosen once, without backtracking, and nesting is limited. So
+//! the time is linear in the length of the value.
+
+use std::collections::HashSet;
+
+use rmp::Marker;
+use serde_core::de::IgnoredAny;
+
+use super::part::{Encoding, Entry, Part, View, binary, integer};
+use super::time;
+use crate::codec::protobuf::{Field, Fields, Payload};
+use crate::codec::varint;
+use crate::decoded::msgpack::{self, Item};
+use crate::decoded::out::MAX_INPUT;
+use crate::decoded::{numbers, protobuf};
+use crate::k8s::node::Value;
+use crate::view::json;
+use crate::view::text::is_text;
+
+/// The deepest nesting of lists, maps and messages. Anything deeper is shown as one string.
+const MAX_DEPTH: usize = 40;
+/// The largest number of fields and items in a value. Each takes some 200 bytes of memory.
+const MAX_PARTS: usize = 250_000;
+
+/// Parses a binary value that can be shown as JSON.
+pub fn value(value: &[u8]) -> Option<Part<'_>> {
+    let format = Format::of(value, Place::Value).filter(|format| *format != Format::Json)?;
+    whole(value, format)
+}
+
+/// Parses a binary value as a protobuf message, even if it has no text to confirm that.
+pub fn message(value: &[u8]) -> Option<Part<'_>> {
+    let is_message = protobuf::is_message(value) && !is_text(value);
+    whole(value, is_message.then_some(Format::Message)?)
+}
+
+fn whole(value: &[u8], format: Format) -> Option<Part<'_>> {
+    let mut reader = Reader { left: MAX_PARTS };
+    let part = reader.structure(value, format, 0)?;
+    (reader.left > 0).then_some(part)
+}
+
+/// The place of a byte string.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// The value of a key.
+    Value,
+    /// A field of a protobuf message.
+    Field,
+    /// A string in MessagePack, such as the data of a raft entry.
+    Item,
+}
+
+/// The format of a byte string that is more than text or opaque bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    GoTime,
+    Json,
+    MessagePack,
+    Message,
+    /// JSON after a prefix of this length.
+    PrefixedJson(usize),
+    /// MessagePack after a type byte.
+    TypedMessagePack,
+    /// A protobuf message after a type byte.
+    TypedMessage,
+}
+
+impl Format {
+    fn of(bytes: &[u8], place: Place) -> Option<Format> {
+        if bytes.len() > MAX_INPUT {
+            return None;
+        }
+        if json::inspect(bytes).is_some() {
+            return Some(Format::Json);
+        }
+        // This comes before prefixes: the bytes before JSON in a message include its length.
+        if protobuf::has_text(bytes) {
+            return Some(Format::Message);
+        }
+        if is_text(bytes) {
+            return None;
+        }
+        if time::show_go(bytes).is_some() {
+            return Some(Format::GoTime);
+        }
+        match msgpack::start(bytes) {
+            Some(0) => return Some(Format::MessagePack),
+            Some(_) => return Some(Format::TypedMessagePack),
+            None => {}
+        }
+        let after = |len: usize| bytes.get(len..);
+        let has_json = |len: &usize| after(*len).and_then(json::inspect).is_some();
+        if let Some(len) = [1, 8].into_iter().find(has_json) {
+            return Some(Format::PrefixedJson(len));
+        }
+        match place {
+            Place::Field if protobuf::is_likely(bytes) => Some(Format::Message),
+            Place::Item if after(1).is_some_and(protobuf::has_text) => Some(Format::TypedMessage),
+            _ => None,
+        }
+    }
+}
+
+struct Reader {
+    /// The number of parts that may still be created. At 0 the value is not shown.
+    left: usize,
+}
+
+impl Reader {
+    /// Accounts for one part at `depth`. Returns `None` past a limit.
+    fn count(&mut self, depth: usize) -> Option<()> {
+        self.left = self.left.checked_sub(1)?;
+        (depth <= MAX_DEPTH).then_some(())
+    }
+
+    /// Parses the content of a string or bytes field.
+    fn content<'a>(&mut self, bytes: &'a [u8], place: Place, depth: usize) -> Part<'a> {
+        let format = Format::of(bytes, place);
+        let structure = format.and_then(|format| self.structure(bytes, format, depth));
+        structure.unwrap_or_else(|| {
+            if is_text(bytes) {
+                let text = String::from_utf8_lossy(bytes).into_owned();
+                Part::scalar(bytes, Encoding::Text, Value::Text(text))
+            } else {
+                Part::scalar(bytes, Encoding::Binary, binary(bytes))
+            }
+        })
+    }
+
+    fn structure<'a>(&mut self, raw: &'a [u8], format: Format, depth: usize) -> Option<Part<'a>> {
+        let mut prefixed = |len: usize, format| {
+            let rest = self.structure(raw.get(len..)?, format, depth)?;
+            Some(Part::around(raw, Encoding::Prefixed, rest))
+        };
+        match format {
+            Format::PrefixedJson(len) => prefixed(len, Format::Json),
+            Format::TypedMessagePack => prefixed(1, Format::MessagePack),
+            Format::TypedMessage => prefixed(1, Format::Message),
+            Format::GoTime => {
+                let time = Value::Text(time::show_go(raw)?);
+                Some(Part::scalar(raw, Encoding::GoTime, time))
+            }
+            Format::Json => {
+                let root = self.json(&mut &raw[..], depth)?;
+                Some(Part::around(raw, Encoding::Json, root))
+            }
+            Format::MessagePack => {
+                let root = self.item(&mut &raw[..], depth)?;
+                Some(Part::around(raw, Encoding::MessagePack, root))
+            }
+            Format::Message => self.message(raw, depth),
+        }
+    }
+
+    /// Parses a message as encoders write it: with the shortest varints, and with the fields of one
+    /// number side by side.
+    fn message<'a>(&mut self, raw: &'a [u8], depth: usize) -> Option<Part<'a>> {
+        let mut fields = Fields::new(raw).peekable();
+        let (mut entries, mut rest) = (Vec::new(), raw);
+        while let Some(first) = fields.next() {
+            let first = first.ok()?;
+            let mut items = vec![self.field(&first, depth + 1)?];
+            while let Some(Ok(next)) =
+                fields.next_if(|next| next.is_ok_and(|next| next.number == first.number))
+            {
+                items.push(self.field(&next, depth + 1)?);
+            }
+            let all = rest.split_off(..items.iter().map(|item| item.raw.len()).sum::<usize>())?;
+            let part = match <[Part<'a>; 1]>::try_from(items) {
+                Ok([only]) => only,
+                Err(items) => Part {
+                    raw: all,
+                    encoding: Encoding::Repeated,
+                    view: View::List(items),
+                },
+            };
+            entries.push(Entry {
+                name: first.number.to_string(),
+                key: &[],
+                part,
+            });
+        }
+        Some(Part {
+            raw,
+            encoding: Encoding::Message,
+            view: map(entries)?,
+        })
+    }
+
+    fn field<'a>(&mut self, field: &Field<'a>, depth: usize) -> Option<Part<'a>> {
+        self.count(depth)?;
+        let raw = field.raw;
+        let fixed = |encoding, bytes: &[u8]| Part::scalar(raw, encoding, binary(bytes));
+        let (len, part) = match field.payload {
+            Payload::Varint(number) => {
+                let shown = integer(number.cast_signed().into());
+                (
+                    varint_len(number),
+                    Part::scalar(raw, Encoding::Varint, shown),
+                )
+            }
+            Payload::Fixed32(bits) => (4, fixed(Encoding::Fixed32, &bits.to_le_bytes())),
+            Payload::Fixed64(bits) => (8, fixed(Encoding::Fixed64, &bits.to_le_bytes())),
+            Payload::Bytes(bytes) => {
+                let content = self.content(bytes, Place::Field, depth);
+                let len = varint_len(bytes.len() as u64) + bytes.len();
+                (len, Part::around(raw, Encoding::Delimited, content))
+            }
+        };
+        (varint_len(u64::from(field.number) << 3) + len == raw.len()).then_some(part)
+    }
+
+    /// Consumes one item of MessagePack.
+    fn item<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count(depth)?;
+        let start = *rest;
+        let scalar = |encoding, value| (encoding, View::Scalar(value));
+        let (encoding, view) = match msgpack::next(rest)? {
+            Item::Nil => scalar(Encoding::Nil, Value::Null),
+            Item::Bool(value) => scalar(Encoding::Bool, Value::Bool(value)),
+            Item::Integer(number) => scalar(Encoding::Integer, integer(number)),
+            Item::Float32(number) => scalar(Encoding::Float32, float(format!("{number:?}"))),
+            Item::Float64(number) => scalar(Encoding::Float64, float(format!("{number:?}"))),
+            Item::Extension { kind, data } => match numbers::msgpack_time(data) {
+                Some(time) if kind == msgpack::TIMESTAMP => {
+                    scalar(Encoding::Timestamp, Value::Text(time.to_string()))
+                }
+                _ => scalar(Encoding::Extension, binary(data)),
+            },
+            Item::Bytes(bytes) => {
+                let encoding = match Marker::from_u8(*start.first()?) {
+                    Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => Encoding::Bin,
+                    _ => Encoding::Str,
+                };
+                let content = self.content(bytes, Place::Item, depth + 1);
+                (encoding, View::Inner(Box::new(content)))
+            }
+            Item::Array(len) => {
+                let items = (0..len).map(|_| self.item(rest, depth + 1));
+                (Encoding::Array, View::List(items.collect::<Option<_>>()?))
+            }
+            Item::Map(len) => {
+                let entries = (0..len).map(|_| self.entry(rest, depth + 1));
+                (Encoding::Map, map(entries.collect::<Option<_>>()?)?)
+            }
+        };
+        Some(Part {
+            raw: consumed(start, rest),
+            encoding,
+            view,
+        })
+    }
+
+    /// Consumes a key and its value. The key must be text or an integer.
+    fn entry<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Entry<'a>> {
+        let start = *rest;
+        let name = match msgpack::next(rest)? {
+            Item::Bytes(name) => str::from_utf8(name).ok()?.to_owned(),
+            Item::Integer(number) => number.to_string(),
+            _ => return None,
+        };
+        Some(Entry {
+            name,
+            key: consumed(start, rest),
+            part: self.item(rest, depth)?,
+        })
+    }
+
+    /// Consumes one value of JSON, which is known to be valid.
+    fn json<'a>(&mut self, rest: &mut &'a [u8], depth: usize) -> Option<Part<'a>> {
+        self.count(depth)?;
+        let start = *rest;
+        let view = match start.first()? {
+            b'[' => {
+                let mut items = Vec::new();
+                while has_next(rest)? {
+                    items.push(self.json(rest, depth + 1)?);
+                }
+                View::List(items)
+            }
+            b'{' => {
+                let mut entries = Vec::new();
+                while has_next(rest)? {
+                    let key = json_scalar(rest)?;
+                    *rest = rest.strip_prefix(b":")?.trim_ascii_start();
+                    entries.push(Entry {
+                        name: serde_json::from_slice(key).ok()?,
+                        key,
+                        part: self.json(rest, depth + 1)?,
+                    });
+                }
+                map(entries)?
+            }
+            _ => View::Scalar(match json_scalar(rest)? {
+                b"null" => Value::Null,
+                b"true" => Value::Bool(true),
+                b"false" => Value::Bool(false),
+                quoted @ [b'"', ..] => Value::Text(serde_json::from_slice(quoted).ok()?),
+                number => Value::Number(str::from_utf8(number).ok()?.to_owned()),
+            }),
+        };
+        Some(Part {
+            raw: consumed(start, rest),
+            encoding: Encoding::JsonItem,
+            view,
+        })
+    }
+}
+
+/// Consumes the bracket or comma before the next item of a JSON array or object. At the end,
+/// consumes the closing bracket and returns false.
+fn has_next(rest: &mut &[u8]) -> Option<bool> {
+    if let [b'[' | b'{' | b',', after @ ..] = *rest {
+        *rest = after.trim_ascii_start();
+    }
+    if matches!(rest.first()?, b']' | b'}') {
+        rest.split_off_first();
+        return Some(false);
+    }
+    Some(true)
+}
+
+/// Consumes a JSON string, number or literal, and returns its text.
+fn json_scalar<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut values = serde_json::Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+    values.next()?.ok()?;
+    let len = values.byte_offset();
+    rest.split_off(..len)
+}
+
+/// Returns the view of a map; `None` if a name occurs twice, which JSON cannot show.
+fn map(entries: Vec<Entry<'_>>) -> Option<View<'_>> {
+    let names: HashSet<&str> = entries.iter().map(|entry| &*entry.name).collect();
+    (names.len() == entries.len()).then_some(View::Map(entries))
+}
+
+/// Returns a formatted float as JSON, which has no numbers for NaN and infinity.
+fn float(text: String) -> Value {
+    if text.ends_with(|last: char| last.is_ascii_digit()) {
+        Value::Number(text)
+    } else {
+        Value::Text(text)
+    }
+}
+
+/// Returns the bytes of `start` that precede its tail `rest`.
+fn consumed<'a>(start: &'a [u8], rest: &[u8]) -> &'a [u8] {
+    let len = start.len().saturating_sub(rest.len());
+    start.get(..len).unwrap_or_default()
+}
+
+/// Returns the length of the shortest varint for `number`, in bytes.
+fn varint_len(number: u64) -> usize {
+    let mut bytes = Vec::with_capacity(varint::LONGEST);
+    varint::put(&mut bytes, number);
+    bytes.len()
+}

@@ -1,0 +1,47 @@
+//! Compares binary values by their decoded fields.
+
+use similar::ChangeTag;
+
+use super::lines::compare;
+use crate::decoded::editable::{FieldLine, fields};
+use crate::decoded::structure;
+
+/// A field that only one of two values has.
+pub enum Changed {
+    Removed(String),
+    Added(String),
+}
+
+/// A function that lists the fields of a value, if it knows the format.
+type Decoder = fn(&[u8]) -> Option<Vec<FieldLine>>;
+
+/// Returns the fields that differ between the old and the new value, either of which may be
+/// missing. Returns `None` if a value cannot be decoded, or if no field shows the difference.
+pub fn changed(values: [Option<&[u8]>; 2]) -> Option<Vec<Changed>> {
+    let decoders: [Decoder; 2] = [fields, decoded_lines];
+    decoders.into_iter().find_map(|decode| {
+        let [old, new] = values.map(|value| value.map_or(Some(Vec::new()), decode));
+        Some(differences(&old?, &new?)).filter(|changed| !changed.is_empty())
+    })
+}
+
+/// Returns the lines of `.boltfs/decoded`, for the formats that cannot be shown as JSON.
+fn decoded_lines(value: &[u8]) -> Option<Vec<FieldLine>> {
+    let line = |text: &str| FieldLine {
+        text: text.to_owned(),
+        identity: text.to_owned(),
+    };
+    Some(structure(value)?.lines().map(line).collect())
+}
+
+fn differences(old: &[FieldLine], new: &[FieldLine]) -> Vec<Changed> {
+    let [a, b] = [old, new].map(|lines| Vec::from_iter(lines.iter().map(|line| &*line.identity)));
+    let text = |lines: &[FieldLine], index: Option<usize>| Some(lines.get(index?)?.text.clone());
+    let diff = compare(&a, &b);
+    let changed = diff.iter_all_changes().filter_map(|line| match line.tag() {
+        ChangeTag::Equal => None,
+        ChangeTag::Delete => text(old, line.old_index()).map(Changed::Removed),
+        ChangeTag::Insert => text(new, line.new_index()).map(Changed::Added),
+    });
+    changed.collect()
+}

@@ -1,0 +1,44 @@
+//! A value that is shown as JSON encodes to its own bytes. Any edit of that JSON is encoded or
+//! refused, and never stored as text.
+//!
+//! The input is an edit (offset, length, replacement) and then the value.
+
+use boltfs::decoded::editable::{Catalog, Outcome, fields, save, shown};
+use boltfs::view::text::is_text;
+
+use super::input::Input;
+
+pub fn run(input: &[u8]) {
+    let mut input = Input::new(input);
+    let (offset, removed, len) = (input.u16(), input.byte(), input.byte());
+    let inserted = input.take(len.into());
+    let value = input.rest();
+    let _ = fields(value);
+    let Some(text) = shown(value) else {
+        return;
+    };
+    let mut catalog = Catalog::default();
+    catalog.add(b"key", value, ());
+    let saved = |content: &[u8], previous: Option<&[u8]>| {
+        save(content, previous, &|node| {
+            catalog.lookup(b"copy", node, |()| Some(value.to_vec()))
+        })
+    };
+    assert_eq!(saved(&text, Some(value)), Outcome::Encoded(value.to_vec()));
+    assert_eq!(saved(&text, None), Outcome::Encoded(value.to_vec()));
+
+    let (start, rest) = text.split_at(offset % text.len());
+    let end = rest.get(removed.into()..).unwrap_or_default();
+    let edited = [start, inserted, end].concat();
+    saved(&edited, None);
+    match saved(&edited, Some(value)) {
+        Outcome::Encoded(bytes) => {
+            if let Some(again) = shown(&bytes) {
+                assert_eq!(saved(&again, Some(&bytes)), Outcome::Encoded(bytes));
+            }
+        }
+        Outcome::Refused(why) => assert!(!why.is_empty()),
+        Outcome::Other => assert!(!is_text(&edited) || shown(&edited).is_some()),
+        Outcome::EncodedAlike(_) => panic!("the key has a pattern of its own"),
+    }
+}

@@ -1,0 +1,235 @@
+//! Mounts and commands with `--values json`, on the databases of real programs.
+
+use std::fs;
+
+use crate::common::case::Case;
+use crate::decoded::case;
+
+/// Vault's `config/latest_config`, and the same with the node ID "vault-1".
+const OLD: &[u8] = b"\x08\x01\x12\x15\x12\x03one\x1a\x0e127.0.0.1:8201";
+const NEW: &[u8] = b"\x08\x01\x12\x19\x12\x07vault-1\x1a\x0e127.0.0.1:8201";
+
+/// Returns the value that bbolt reads at `key` of the bucket `config`.
+fn config(case: &Case, key: &str) -> Option<Vec<u8>> {
+    let content = case.content();
+    let value = content.value(&[b"config".to_vec()], key.as_bytes());
+    value.map(<[u8]>::to_vec)
+}
+
+// Proves V19.
+#[test]
+fn every_way_to_edit_stores_protobuf() {
+    let ways = [
+        "boltfs --values json --strict db mnt; sed -i s/one/vault-1/ mnt/$k; boltfs umount mnt",
+        "boltfs -o values=json db mnt; jq -S '.\"2\".\"2\" = \"vault-1\"' mnt/$k >mnt/config/t
+         mv mnt/config/t mnt/$k; boltfs umount mnt",
+        "boltfs --values json db mnt; sed -i s/one/x/ mnt/$k; boltfs commit mnt
+         sed 's/\"x\"/\"vault-1\"/' mnt/$k >t; cp t mnt/$k; boltfs umount mnt",
+        "boltfs cat --values json db $k | sed s/one/vault-1/ | boltfs put --values json db $k",
+        "boltfs export --values json db files; sed -i s/one/x/ files/$k; boltfs apply files
+         sed -i 's/\"x\"/\"vault-1\"/' files/$k; boltfs apply files",
+        "boltfs export --values json db files; sed -i s/one/vault-1/ files/$k
+         printf 1 | boltfs put db config/other; boltfs apply --merge files",
+    ];
+    for way in ways {
+        let case = case("vault");
+        let lines = format!("k=config/latest_config\n{way}");
+        case.sh(&lines).expect_success();
+        assert_eq!(config(&case, "latest_config").unwrap(), NEW, "{way}");
+    }
+}
+
+// Proves V18, V21.
+#[test]
+fn rewriting_and_copying_all_values_changes_no_byte() {
+    for (program, bucket, word) in [
+        ("consul", "logs", "10.0.0.7"),
+        ("containerd", "v1", "2026-12-17T"),
+        ("docker", "libnetwork", "\"Count\": 1"),
+        ("vault", "config", "\"one\""),
+    ] {
+        let case = case(program);
+        let before = case.content();
+        case.sh(&format!(
+            "boltfs --values json --strict db mnt; grep -rq '{word}' mnt/{bucket}
+             find mnt/{bucket} -type f -printf '%s ' -exec wc -c {{}} \\; |
+                 awk '$1 != $2 {{exit 1}}'
+             cp -r mnt/{bucket} mnt/copy
+             for file in $(grep -rl '{word}' mnt/{bucket}); do jq -S . $file >t; cp t $file; done
+             boltfs umount mnt"
+        ))
+        .expect_success();
+        let after = case.content();
+        let original = before.bucket(&[bucket.into()]).unwrap();
+        for name in [bucket, "copy"] {
+            original.assert_same(after.bucket(&[name.into()]).unwrap(), program);
+        }
+    }
+}
+
+// Proves V21.
+#[test]
+fn a_copied_or_moved_file_stays_binary() {
+    let ways = [
+        ("cp $k $new", OLD),
+        ("mv $k $new", OLD),
+        ("cp $k $new; sed -i s/one/vault-1/ $new", NEW),
+        ("mv $k $new; sed -i s/one/vault-1/ $new", NEW),
+    ];
+    for (way, wanted) in ways {
+        for (start, end) in [
+            (
+                "boltfs --values json --strict db mnt; cd mnt",
+                "boltfs umount mnt",
+            ),
+            (
+                "boltfs export --values json db files; cd files",
+                "boltfs apply files",
+            ),
+        ] {
+            let case = case("vault");
+            let lines =
+                format!("k=config/latest_config new=config/new; {start}; {way}; cd ..; {end}");
+            case.sh(&lines).expect_success();
+            assert_eq!(config(&case, "new").unwrap(), wanted, "{lines}");
+        }
+    }
+    // A copy over another value has its own encoding, and plain JSON stays plain.
+    let case = case("vault");
+    case.sh("printf '\\201\\241k\\001' | boltfs put db config/packed
+         printf '{\"a\":1}' | boltfs put db config/plain
+         boltfs --values json db mnt; cd mnt/config; cp latest_config packed; cp plain copy
+         printf '{\"b\":2}' >new; cd ../..; boltfs umount mnt")
+        .expect_success();
+    assert_eq!(config(&case, "packed").unwrap(), OLD);
+    assert_eq!(config(&case, "copy").unwrap(), b"{\"a\":1}");
+    assert_eq!(config(&case, "new").unwrap(), b"{\"b\":2}");
+}
+
+// Proves V20, V21.
+#[test]
+fn json_that_cannot_be_encoded_is_not_committed() {
+    let field = "2.2: expected a string";
+    let unknown = "no stored value shows how to encode it";
+    let edits = [
+        ("sed -i 's/\"one\"/1/' $k", field),
+        (": >$k", "the file is empty"),
+        ("sed 's/\"one\"/one/' $k >config/new", "this is not JSON"),
+        ("jq '.\"3\" = 1' $k >config/new", unknown),
+        // A copy of a bucket, whose other edits are judged against the original.
+        (
+            "cp -r config copy; sed -i 's/\"one\"/[1]/' copy/latest_config",
+            unknown,
+        ),
+        // As a copy from the mount of another database.
+        ("jq -n '{Index: 7}' >config/new", unknown),
+    ];
+    for (edit, said) in edits {
+        let case = case("vault");
+        let before = fs::read(case.db()).unwrap();
+        let output = case.sh(&format!(
+            "k=config/latest_config; boltfs --values json db mnt; (cd mnt; {edit})
+             not boltfs umount mnt 2>said; grep -F '{said}' said; boltfs umount --discard mnt
+             boltfs export --values json db files; (cd files; {edit})
+             not boltfs apply files 2>said; grep -F '{said}' said"
+        ));
+        output.expect_success();
+        assert!(fs::read(case.db()).unwrap() == before, "{edit}");
+    }
+    let case = case("vault");
+    case.sh("printf '{\"1\":[[]]}' >json
+         not boltfs put --values json db config/latest_config json
+         boltfs put --values json --force db config/latest_config json")
+        .expect_success();
+    assert_eq!(config(&case, "latest_config").unwrap(), b"{\"1\":[[]]}");
+}
+
+// Proves V19.
+#[test]
+fn a_number_that_is_rounded_inside_a_binary_value_is_damage() {
+    Case::new()
+        .sh("printf '\\001{\"id\":9007199254740993}' | boltfs put db b/k
+             boltfs --values json db mnt; sed -i s/993/992/ mnt/b/k
+             grep 'number 9007199254740993 was rounded' mnt/.boltfs/pending
+             boltfs umount --discard mnt")
+        .expect_success();
+}
+
+// Proves V22.
+#[test]
+fn a_journal_is_recovered_only_with_the_option_that_it_was_written_with() {
+    for recover in ["--recover", "--recover-partial"] {
+        let case = case("vault");
+        case.sh(&format!(
+            "boltfs --values json db mnt; sed -i s/one/vault-1/ mnt/config/latest_config
+             kill -9 $(jq .pid mnt/.boltfs/info); flock db true; not boltfs umount mnt
+             boltfs journal db.boltfs-journal >said; grep 'with --values json' said
+             not boltfs {recover} db mnt 2>said; grep 'Add --values json' said
+             boltfs {recover} --values json db mnt; boltfs umount mnt"
+        ))
+        .expect_success();
+        assert_eq!(config(&case, "latest_config").unwrap(), NEW);
+    }
+}
+
+/// Earlier versions read an export only if its origin has `raw`.
+// Proves V22.
+#[test]
+fn only_an_export_with_the_option_has_the_new_format() {
+    case("vault")
+        .sh(
+            "boltfs export db old; jq -e '.format == 2 and .raw == false' old/.boltfs/origin
+             boltfs export --values json db new
+             jq -e '.format == 3 and (has(\"raw\") | not)' new/.boltfs/origin",
+        )
+        .expect_success();
+}
+
+// Proves V18.
+#[test]
+fn the_keys_of_etcd_are_shown_and_edited_too() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    let case = Case::with(|db| {
+        fs::copy(sample, db).unwrap();
+    });
+    case.sh(
+        "printf '\\010\\001\\022\\003one' | boltfs put db .etcd/app/a
+         boltfs --values json db mnt; cd mnt/.etcd
+         grep -x 'kind: ConfigMap' registry/configmaps/shop/app
+         cp app/a app/b; sed -i s/one/three/ app/a; cd ../..; boltfs umount mnt
+         boltfs cat db .etcd/app/a .etcd/app/b |
+             cmp - <(printf '\\b\\1\\22\\5three\\b\\1\\22\\3one')
+         not boltfs put --values json db .etcd/app/a <(printf '{\"2\":1}')",
+    )
+    .expect_success();
+}
+
+// Proves V23.
+#[test]
+fn diff_shows_the_fields_that_changed() {
+    let case = case("vault");
+    fs::write(case.join("new"), NEW).unwrap();
+    let output = case.sh("cp db old; boltfs put db config/latest_config new
+         not boltfs diff old db; not boltfs diff --values json old db
+         boltfs diff --raw old db | grep -c '^.0000' || true");
+    assert_eq!(
+        output.expect_success().text(),
+        "Values a/config/latest_config and b/config/latest_config differ: 25 bytes; 29 bytes\n\
+         -2.2: \"one\"\n+2.2: \"vault-1\"\n\
+         --- a/config/latest_config\n+++ b/config/latest_config\n@@ -1,7 +1,7 @@\n {\n   \
+         \"1\": 1,\n   \"2\": {\n-    \"2\": \"one\",\n+    \"2\": \"vault-1\",\n     \
+         \"3\": \"127.0.0.1:8201\"\n   }\n }\n4\n"
+    );
+    // A prefix, which JSON does not show, and a format that cannot be edited.
+    let output = case.sh(
+        "printf '\\001{}' | boltfs put db config/k; printf a | gzip | boltfs put db config/z
+         cp db old; printf '\\003{}' | boltfs put db config/k
+         boltfs diff --values json old db | grep '^[-+]' || true
+         boltfs db mnt; printf b | gzip >mnt/config/z; boltfs diff mnt | grep '^[-+]' || true
+         boltfs umount --discard mnt",
+    );
+    assert_eq!(
+        output.expect_success().text(),
+        "-$prefix: \"0x01\"\n+$prefix: \"0x03\"\n-  a\n+  b\n"
+    );
+}

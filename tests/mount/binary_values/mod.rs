@@ -1,0 +1,5 @@
+//! `--values json`: binary values as JSON that can be edited.
+
+mod commands;
+mod formats;
+mod model;

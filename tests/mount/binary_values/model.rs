@@ -1,0 +1,234 @@
+//! Random values and edits. An encoder of the test's own says which bytes each edit must give.
+
+use boltfs::decoded::editable::{Lookup, Outcome, save, shown};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::common::rng::{Rng, seeded};
+use crate::common::tree::to_hex;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Protobuf,
+    /// Without `str8` and `bin`.
+    OldMessagePack,
+}
+
+#[derive(Debug, Clone)]
+enum Model {
+    Unsigned(i64),
+    Negative(i64),
+    Text(String),
+    Bytes(Vec<u8>),
+    Time(Timestamp),
+    /// At least two items of one type, which is not a list.
+    List(Vec<Model>),
+    /// Ascending numbers. Number 1 is text, by which the format is recognized.
+    Map(Vec<(u64, Model)>),
+}
+
+fn text(rng: &mut Rng) -> Model {
+    let len = *rng.pick(&[3, 5, 31, 32, 127, 128, 300]);
+    let letters = ['a', 'Z', ' ', '"', '\\', '<', 'é', '😀'];
+    Model::Text((0..len).map(|_| *rng.pick(&letters)).collect())
+}
+
+fn random_map(rng: &mut Rng, depth: usize) -> Model {
+    let mut fields = vec![(1, text(rng))];
+    for index in 1..rng.range(1, 6) as u64 {
+        let one = match rng.below(if depth < 3 { 7 } else { 5 }) {
+            0 => Model::Unsigned(0),
+            1 => Model::Negative(-1),
+            2 => Model::Text(String::new()),
+            3 => Model::Bytes(Vec::new()),
+            4 => Model::Time(Timestamp::UNIX_EPOCH),
+            _ => random_map(rng, depth + 1),
+        };
+        let field = if rng.one_in(3) {
+            Model::List((0..rng.range(2, 5)).map(|_| one.like(rng)).collect())
+        } else {
+            one.like(rng)
+        };
+        fields.push((index * 7, field));
+    }
+    Model::Map(fields)
+}
+
+fn varint(mut number: u64) -> Vec<u8> {
+    let mut out = Vec::new();
+    while number > 127 {
+        out.push(number as u8 | 128);
+        number >>= 7;
+    }
+    out.push(number as u8);
+    out
+}
+
+impl Model {
+    /// Returns a value of the same type with other content.
+    fn like(&self, rng: &mut Rng) -> Model {
+        let magnitude = (rng.next() >> rng.range(1, 63)) as i64;
+        match self {
+            Model::Unsigned(_) => Model::Unsigned(magnitude),
+            Model::Negative(_) => Model::Negative(-1 - magnitude),
+            Model::Text(_) => text(rng),
+            Model::Bytes(_) => {
+                let len = rng.below(40);
+                Model::Bytes([vec![0xff; 4], rng.bytes(len)].concat())
+            }
+            Model::Time(_) => {
+                let seconds = rng.below(1 << 33) as i64 - (1 << 32);
+                Model::Time(Timestamp::new(seconds, rng.below(1_000_000_000) as i32).unwrap())
+            }
+            Model::List(items) => Model::List(items.iter().map(|item| item.like(rng)).collect()),
+            Model::Map(fields) => {
+                let like = |(number, field): &(u64, Model)| (*number, field.like(rng));
+                Model::Map(fields.iter().map(like).collect())
+            }
+        }
+    }
+
+    /// Changes a scalar, inserts, removes or moves a list item, or adds or removes a field.
+    fn edit(&mut self, rng: &mut Rng) {
+        match self {
+            Model::List(items) => {
+                let at = rng.below(items.len());
+                match rng.below(4) {
+                    0 => items.insert(at, items[0].like(rng)),
+                    1 if items.len() > 2 => drop(items.remove(at)),
+                    2 => items.rotate_left(at),
+                    _ => items[at] = items[at].like(rng),
+                }
+            }
+            Model::Map(fields) => {
+                let at = rng.below(fields.len());
+                match rng.below(6) {
+                    0 => fields.push((fields[fields.len() - 1].0 + 1, text(rng))),
+                    1 if at > 0 => drop(fields.remove(at)),
+                    _ => fields[at].1.edit(rng),
+                }
+            }
+            scalar => *scalar = scalar.like(rng),
+        }
+    }
+
+    fn json(&self, format: Format) -> Value {
+        match self {
+            Model::Unsigned(n) | Model::Negative(n) if n.unsigned_abs() > 1 << 53 => {
+                json!(n.to_string())
+            }
+            Model::Unsigned(n) | Model::Negative(n) => json!(n),
+            Model::Text(text) => json!(text),
+            Model::Bytes(bytes) => json!(format!("0x{}", to_hex(bytes))),
+            Model::Time(time) => json!(time.to_string()),
+            Model::List(items) => items.iter().map(|item| item.json(format)).collect(),
+            Model::Map(fields) => fields
+                .iter()
+                .map(|(number, field)| (name(*number, format), field.json(format)))
+                .collect(),
+        }
+    }
+
+    /// Returns the bytes of a whole value, or the content of a string.
+    fn bytes(&self, format: Format) -> Vec<u8> {
+        let mut out = Vec::new();
+        match self {
+            Model::Text(text) => out.extend(text.as_bytes()),
+            Model::Bytes(bytes) => out.extend(bytes),
+            Model::Time(time) => {
+                let nanos = time.as_nanosecond() + 62_135_596_800_000_000_000;
+                out.push(1);
+                out.extend(((nanos / 1_000_000_000) as i64).to_be_bytes());
+                out.extend(((nanos % 1_000_000_000) as i32).to_be_bytes());
+                out.extend([0xff, 0xff]);
+            }
+            Model::Map(fields) if format == Format::Protobuf => {
+                for (number, field) in fields {
+                    field.protobuf(*number, &mut out);
+                }
+            }
+            _ => self.msgpack(&mut out),
+        }
+        out
+    }
+
+    fn protobuf(&self, number: u64, out: &mut Vec<u8>) {
+        match self {
+            Model::Unsigned(n) | Model::Negative(n) => {
+                out.extend([varint(number << 3), varint(*n as u64)].concat());
+            }
+            Model::List(items) => items.iter().for_each(|item| item.protobuf(number, out)),
+            _ => {
+                let bytes = self.bytes(Format::Protobuf);
+                out.extend([varint(number << 3 | 2), varint(bytes.len() as u64), bytes].concat());
+            }
+        }
+    }
+
+    fn msgpack(&self, out: &mut Vec<u8>) {
+        let format = Format::OldMessagePack;
+        match self {
+            Model::Unsigned(n) | Model::Negative(n) => {
+                rmp::encode::write_sint(out, *n).unwrap();
+            }
+            Model::List(items) => {
+                rmp::encode::write_array_len(out, items.len() as u32).unwrap();
+                items.iter().for_each(|item| item.msgpack(out));
+            }
+            Model::Map(fields) => {
+                rmp::encode::write_map_len(out, fields.len() as u32).unwrap();
+                for (number, field) in fields {
+                    Model::Text(name(*number, format)).msgpack(out);
+                    field.msgpack(out);
+                }
+            }
+            _ => {
+                let bytes = self.bytes(format);
+                match bytes.len() as u16 {
+                    len @ ..32 => out.push(0xa0 | len as u8),
+                    len => out.extend([0xda, (len >> 8) as u8, len as u8]),
+                }
+                out.extend(bytes);
+            }
+        }
+    }
+}
+
+fn name(number: u64, format: Format) -> String {
+    match format {
+        Format::Protobuf => number.to_string(),
+        Format::OldMessagePack => format!("Field{number}"),
+    }
+}
+
+// Proves V18, V19.
+#[test]
+fn an_edit_gives_the_bytes_that_an_encoder_writes_for_the_edited_value() {
+    seeded(1000, |_, rng| {
+        let format = *rng.pick(&[Format::Protobuf, Format::OldMessagePack]);
+        let mut model = random_map(rng, 0);
+        for _ in 0..3 {
+            let stored = model.bytes(format);
+            let text = shown(&stored).expect("the value is shown as JSON");
+            let read: Value = serde_json::from_slice(&text).unwrap();
+            assert_eq!(read, model.json(format));
+            model.edit(rng);
+            let edited = model.json(format).to_string();
+            let saved = save(edited.as_bytes(), Some(&stored), &|_| Lookup::Unknown);
+            assert_eq!(saved, Outcome::Encoded(model.bytes(format)), "{edited}");
+        }
+    });
+}
+
+// Proves V18.
+#[test]
+fn random_bytes_are_almost_never_taken_for_a_structure() {
+    let mut count = 0;
+    seeded(200, |_, rng| {
+        for _ in 0..100 {
+            let len = rng.range(8, 64);
+            count += usize::from(shown(&rng.bytes(len)).is_some());
+        }
+    });
+    assert!(count <= 3, "{count} of 20,000");
+}
