@@ -88,6 +88,8 @@ pub enum Remark {
     },
     /// The application could not read the result, for this reason.
     Refused(String),
+    /// The application could read the result, but would misread it, for this reason.
+    Misread(String),
     /// The application could read the result, but may do something unintended, for this reason.
     Doubtful(String),
 }
@@ -147,7 +149,8 @@ impl Remark {
             | Remark::AboveSequence { .. }
             | Remark::UnlikeIds { .. }
             | Remark::NoLongerNumber { .. }
-            | Remark::Refused(_) => Class::Damage,
+            | Remark::Refused(_)
+            | Remark::Misread(_) => Class::Damage,
             Remark::LeaseLeftOff | Remark::LeaseEnded | Remark::Doubtful(_) => Class::Caution,
             Remark::NewlineLeftOff
             | Remark::EncodingKept
@@ -196,7 +199,7 @@ impl Remark {
                 return format!("no longer a binary number of {}", bytes(layout.width)).into();
             }
             Remark::Refused(why) => return format!("cannot be read: {why}").into(),
-            Remark::Doubtful(why) => return why.clone().into(),
+            Remark::Misread(why) | Remark::Doubtful(why) => return why.clone().into(),
         })
     }
 
@@ -259,7 +262,7 @@ impl Remark {
             Remark::NoLongerNumber { layout, typed } => {
                 return no_longer_number(*layout, typed.as_deref()).into();
             }
-            Remark::Refused(why) | Remark::Doubtful(why) => {
+            Remark::Refused(why) | Remark::Misread(why) | Remark::Doubtful(why) => {
                 return why.clone().into();
             }
         })

@@ -8,7 +8,7 @@ use super::originals;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::bolt::{Bucket, Element, Result, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
-use crate::etcd::cluster::validation;
+use crate::etcd::cluster::validation::{self, Concern};
 use crate::etcd::mvcc::append;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::mvcc::record::KeyValue;
@@ -273,9 +273,11 @@ impl Tree for EtcdTree {
         let mut remarks: HashMap<_, Vec<_>> = HashMap::new();
         for found in validation::review(snapshot, &self.index, &changes.collect()) {
             let why = found.concern.to_string();
-            let remark = match found.concern.is_fatal() {
-                true => Remark::Refused(why),
-                false => Remark::Doubtful(why),
+            let remark = match found.concern {
+                concern if concern.is_fatal() => Remark::Refused(why),
+                // The cluster would serve the object, but confuse it with another one.
+                Concern::Lost(_) | Concern::Allocated { .. } => Remark::Misread(why),
+                _ => Remark::Doubtful(why),
             };
             remarks.entry(found.key).or_default().push(remark);
         }

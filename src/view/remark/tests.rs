@@ -44,11 +44,13 @@ fn line_ends_that_an_editor_has_made_alike() {
 
 #[test]
 fn what_happened_to_the_content() {
-    let one = |note| on_value(Some(b"{}"), b"x", note);
+    let one = |note| on_value(Some(b"y"), b"x", note);
     assert_eq!(one(Note::NoLongerJson), [Remark::NoLongerJson]);
     assert_eq!(one(Note::NewlineLeftOff), [Remark::NewlineLeftOff]);
     assert_eq!(one(Note::JsonCompacted), [Remark::StoredCompact]);
     assert_eq!(one(Note::JsonStyleKept), []);
+    let both = on_value(Some(b"{ \"a\":1 }"), b"x", Note::NewlineLeftOff);
+    assert_eq!(both, [Remark::NewlineLeftOff, Remark::NoLongerJson]);
 }
 
 // Proves V6.

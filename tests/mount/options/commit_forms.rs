@@ -152,6 +152,19 @@ fn strict_refuses_damage_and_commits_notes() {
     }
 }
 
+// Proves T34.
+#[test]
+fn strict_refuses_an_object_that_loses_its_uid() {
+    let bench = Bench::new();
+    let key = ".etcd/registry/example.com/databases/shop/orders";
+    let form = "boltfs cat --raw db $KEY | jq -c 'del(.metadata.uid)' >value
+        boltfs put --raw $OPTIONS db $KEY value";
+    let output = bench.run(form, "--strict", key, "");
+    bench.assert_refused(form, &output);
+    assert!(output.stderr.contains("metadata.uid"), "{output}");
+    bench.assert_undone_by(form, &bench.run(form, "", key, ""));
+}
+
 // Proves T42.
 #[test]
 fn force_commits_what_is_refused() {
