@@ -22,6 +22,8 @@ pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Members
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let snapshot =
         snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
+    // A WAL that etcd has started anew does not record the snapshot that is left of the old one.
+    let snapshot = snapshot.filter(|one| first > 1 || wal.has_snapshot(one.index, one.term));
     let stored = snapshot.and_then(|s| Some((Membership::of_v2_store(s.v2_store)?, s.index)));
     let bootstrap = || (first == 1).then(|| (Membership::default(), 0));
     let (mut members, start) = stored.or_else(bootstrap).filter(|_| index <= last)?;
