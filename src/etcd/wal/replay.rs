@@ -178,6 +178,7 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> Cluste
     let applied = cluster.consistent_index.unwrap_or(0);
     let mut state = Applier::new(base, &index, &cluster);
     let mut end = (applied, cluster.term.unwrap_or(0));
+    let mut left_out = Vec::new();
     for entry in wal
         .all_entries()
         .filter(|entry| entry.index > applied && entry.index <= last)
@@ -195,7 +196,14 @@ pub fn replay_cluster_state(base: &Snapshot, wal: &Wal<'_>, last: u64) -> Cluste
             ),
         };
         if is_cluster_state && let Err(e) = state.apply(&entry) {
-            log::warn!("{e}. The entry was left out");
+            left_out.push(e);
+        }
+    }
+    match &left_out[..] {
+        [] => {}
+        [only] => log::warn!("{only}. The entry was left out"),
+        [first, rest @ ..] => {
+            log::warn!("{first}. The entry and {} more were left out", rest.len())
         }
     }
     raft::correct(&mut state.members, wal, end.0, state.minor);
