@@ -2,6 +2,7 @@
 //! them.
 
 pub mod raft;
+pub mod traces;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,135 @@
+//! The members of a cluster whose bucket `members` is lost, from the traces in other files.
+//!
+//! A list of members is in each raft snapshot, each copy of the database, and each old page that
+//! held the bucket. The WAL has the later changes, and a member publishes its name at every start.
+//! A list counts only if it has the member ID of the WAL, so that of another cluster is never used.
+
+use super::Membership;
+use crate::etcd::meta::{Cluster, Member};
+use crate::etcd::wal::entry::EntryData;
+use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::Request;
+use crate::etcd::wal::snap::RaftSnapshot;
+
+/// The smallest page size. A record that crosses a multiple of it is not found.
+const PAGE: usize = 4096;
+
+/// The files that may list the members.
+pub struct Traces<'a> {
+    /// The content of the `.snap` files.
+    pub snap_files: &'a [Vec<u8>],
+    /// Backups, other members, and databases that the leader has sent.
+    pub databases: &'a [Cluster],
+    /// The bytes of the damaged database.
+    pub pages: &'a [u8],
+}
+
+/// A list of members after the raft entry `index`; 0 if the entry is unknown.
+#[derive(Default)]
+struct Listed {
+    index: u64,
+    members: Membership,
+}
+
+/// Returns true if `members` has the name and the peer URL of the member `own`, or of any member
+/// if that ID is lost (0).
+pub fn identifies<'m>(members: impl IntoIterator<Item = &'m Member>, own: u64) -> bool {
+    members.into_iter().any(|member| {
+        (own == 0 || member.id == own) && !member.name.is_empty() && !member.peer_urls.is_empty()
+    })
+}
+
+impl Traces<'_> {
+    /// Returns the members at the end of `wal`, if a file has the name and the peer URL of the
+    /// WAL's member. `state` is the recovered state, which lacks them.
+    pub fn members(&self, state: &Cluster, wal: &Wal<'_>) -> Option<Vec<Member>> {
+        let own = wal.metadata.member;
+        if state.removed.contains(&own) {
+            return None;
+        }
+        let mut lists = Vec::from_iter(self.snap_files.iter().filter_map(|file| {
+            let snapshot = RaftSnapshot::read(file)?;
+            Some(Listed {
+                index: snapshot.index,
+                members: Membership::of_v2_store(snapshot.v2_store)?,
+            })
+        }));
+        lists.extend(self.databases.iter().map(Listed::of_database));
+        lists.sort_by_key(|list| std::cmp::Reverse(list.index));
+        lists.extend(Listed::of_pages(self.pages, own));
+        // A state without any name has only the members that the WAL adds, and may lack others.
+        let is_whole = identifies(&state.members, 0);
+        let place = if is_whole { 0 } else { lists.len() };
+        lists.insert(place, Listed::of_database(state));
+        lists.push(Listed::default());
+
+        let has_own = |members: &Membership| members.iter().any(|m| own == 0 || m.id == own);
+        let mut members = lists.iter().map(|list| list.continued(wal)).find(has_own)?;
+        // The newest name of each member is set last.
+        for list in lists.iter().rev() {
+            members.copy_attributes(&list.members);
+        }
+        publish_names(&mut members, wal);
+        identifies(members.iter(), own).then(|| members.iter().cloned().collect())
+    }
+}
+
+impl Listed {
+    fn of_database(cluster: &Cluster) -> Listed {
+        Listed {
+            index: cluster.consistent_index.unwrap_or(0),
+            members: Membership::of_database(cluster),
+        }
+    }
+
+    /// Reads the members on a page that has the record of the member `own`. The age of a page is
+    /// unknown, so the longest list is taken: a repair then asks before it splits a cluster.
+    fn of_pages(database: &[u8], own: u64) -> Option<Listed> {
+        let on_pages = database.chunks(PAGE).map(|page| {
+            let records = page.split(|&byte| byte == b'{').filter_map(member_record);
+            Vec::from_iter(records)
+        });
+        let with_own = on_pages.filter(|members| members.iter().any(|member| member.id == own));
+        let members = with_own.max_by_key(|members| (identifies(members, own), members.len()))?;
+        Some(Listed::of_database(&Cluster {
+            members,
+            ..Cluster::default()
+        }))
+    }
+
+    /// Returns the members after all later ConfChange entries, also those behind a gap.
+    fn continued(&self, wal: &Wal<'_>) -> Membership {
+        let mut members = self.members.clone();
+        for entry in wal.all_entries().filter(|entry| entry.index > self.index) {
+            if let EntryData::ConfChange(data) = entry.content {
+                members.change(data, None);
+            }
+        }
+        members
+    }
+}
+
+/// Parses a value of bucket `members`, `{"id":1,"peerURLs":[…],…}`, from the bytes after its brace.
+fn member_record(bytes: &[u8]) -> Option<Member> {
+    let rest = bytes.strip_prefix(b"\"id\":")?;
+    let (digits, rest) = rest.split_at(rest.iter().position(|&byte| byte == b',')?);
+    let id = std::str::from_utf8(digits).ok()?.parse().ok()?;
+    if id == 0 || !rest.starts_with(b",\"peerURLs\":") {
+        return None;
+    }
+    let fields = bytes.split_inclusive(|&byte| byte == b'}').next()?;
+    Member::from_json(id, &[b"{", fields].concat())
+}
+
+fn publish_names(members: &mut Membership, wal: &Wal<'_>) {
+    for entry in wal.all_entries() {
+        let EntryData::Request(data) = entry.content else {
+            continue;
+        };
+        match Request::read(data) {
+            Ok(Request::V2 { path, value }) => members.publish_v2(path, value),
+            Ok(Request::Member(attributes)) => members.publish(attributes),
+            _ => {}
+        }
+    }
+}
