@@ -18,7 +18,8 @@ use crate::store::commit::transaction::TransactionRequest;
 /// Repair a database file or an etcd data directory
 ///
 /// If etcd would not start from a data directory, or would serve wrong keys, writes a new member
-/// from the database, the WAL and free pages. The old one is kept as member.old-DATE.
+/// from the database, the WAL and free pages. The old one is kept as member.old-DATE, and
+/// repair-DATE.txt next to it lists the losses and the way back.
 ///
 /// In a database file, rebuilds the freelist and the meta pages. If content is damaged or stale,
 /// rolls back to the newest complete state in the file; without one, the repair is refused. A

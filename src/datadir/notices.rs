@@ -37,13 +37,18 @@ pub fn v2_keys(member: &Path, count: u64) -> String {
     )
 }
 
+/// The advice on the keys of the v2 API.
+pub const SAVE_V2_KEYS: &str = "Save them while etcd runs (curl \
+    'http://HOST:2379/v2/keys/?recursive=true'), and put them back afterwards.";
+
 /// Refuses to build a new `member`, whose v2 store is empty, in place of one with v2 keys.
 pub fn refuse_to_drop_v2_keys(member: &Path, count: u64) -> Failure {
     Failure::new(
         format!("{}, which a new member would lose", v2_keys(member, count)),
-        "Save them while etcd runs (curl 'http://HOST:2379/v2/keys/?recursive=true'), and put them \
-         back afterwards. To go on without them, add --force to boltfs umount, put, mv, rm, apply \
-         or etcd restore.",
+        format!(
+            "{SAVE_V2_KEYS} To go on without them, add --force to boltfs umount, put, mv, rm, \
+             apply or etcd restore."
+        ),
     )
 }
 
@@ -99,43 +104,7 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
         };
         notes.push(format!("the new WAL is in {}: {start}", wal.maybe_quote()));
     }
-    let places = [
-        (Some(&layout.member), &kept.member),
-        (layout.separate_wal.as_ref(), &kept.wal),
-    ];
-    let pairs = places.into_iter().filter_map(|(place, kept)| {
-        Some((
-            place?.maybe_quote().to_string(),
-            kept.as_ref()?.maybe_quote().to_string(),
-        ))
-    });
-    let (mut paths, mut undo) = (Vec::new(), Vec::new());
-    for (place, kept) in pairs {
-        undo.push(format!(
-            "mv -T {place} {kept}.undone && mv -T {kept} {place}"
-        ));
-        paths.push(kept);
-    }
-    if !paths.is_empty() {
-        notes.push(format!(
-            "the previous state is kept in {}. It has the older revisions (boltfs etcd \
-             log). Remove it when etcd runs well and you no longer need them",
-            paths.join(" and ")
-        ));
-        if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
-            // The backup links to the old WAL under its backup name.
-            let link = layout.member.join("wal");
-            undo.push(format!(
-                "ln -sfn {} {}",
-                wal.maybe_quote(),
-                link.maybe_quote()
-            ));
-        }
-        notes.push(format!(
-            "to go back, stop etcd and run: {}",
-            undo.join(" && ")
-        ));
-    }
+    notes.extend(kept_state(layout, kept));
     if members > 1 {
         notes.push(
             "the other members of the old cluster are rejected (\"cluster ID mismatch\"): stop \
@@ -144,6 +113,47 @@ pub fn after_replacement(layout: &Layout, kept: &Kept, members: usize) -> Vec<St
         );
     }
     notes
+}
+
+/// Returns the notes on the `kept` directories, and on the way back to them.
+pub fn kept_state(layout: &Layout, kept: &Kept) -> Vec<String> {
+    let Some(command) = way_back(layout, kept) else {
+        return Vec::new();
+    };
+    let paths = kept.member.iter().chain(&kept.wal);
+    let paths = Vec::from_iter(paths.map(|path| path.maybe_quote().to_string()));
+    vec![
+        format!(
+            "the previous state is kept in {}. It has the older revisions (boltfs etcd log). \
+             Remove it when etcd runs well and you no longer need them",
+            paths.join(" and ")
+        ),
+        format!("to go back, stop etcd and run: {command}"),
+    ]
+}
+
+/// Returns the command that puts the `kept` directories back, if there are any.
+pub fn way_back(layout: &Layout, kept: &Kept) -> Option<String> {
+    let places = [
+        (Some(&layout.member), &kept.member),
+        (layout.separate_wal.as_ref(), &kept.wal),
+    ];
+    let mut steps = Vec::from_iter(places.into_iter().filter_map(|(place, kept)| {
+        let (place, kept) = (place?.maybe_quote(), kept.as_ref()?.maybe_quote());
+        Some(format!(
+            "mv -T {place} {kept}.undone && mv -T {kept} {place}"
+        ))
+    }));
+    if let (Some(wal), Some(_)) = (&layout.separate_wal, &kept.member) {
+        // The backup links to the old WAL under its backup name.
+        let link = layout.member.join("wal");
+        steps.push(format!(
+            "ln -sfn {} {}",
+            wal.maybe_quote(),
+            link.maybe_quote()
+        ));
+    }
+    (!steps.is_empty()).then(|| steps.join(" && "))
 }
 
 /// Names the files of `directory`, other than its database, that still hold deleted values.

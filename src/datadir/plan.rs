@@ -7,13 +7,18 @@ mod failure;
 mod json;
 mod next_step;
 mod refusal;
+mod summary;
 mod text;
 
 use std::path::PathBuf;
 
+pub use failure::not_repaired;
+pub use next_step::{Backup, Invocation};
 pub use refusal::Refusal;
+pub use summary::{MAX_LINES, fit};
 
 use crate::etcd::audit::{Audit, Lack};
+use crate::etcd::meta::Member;
 use crate::etcd::rebuild::report::{Doubt, Report, Unproved};
 use crate::etcd::startup::Fault;
 use crate::etcd::wal::continuity::Mismatch;
@@ -81,6 +86,8 @@ pub struct Plan {
     pub index: u64,
     /// The ID of the directory's member; 0 if it is lost.
     pub member_id: u64,
+    /// The members: those of the state or, if it has lost them, those of another file.
+    pub members: Vec<Member>,
     /// The number of other voting members that have ever started.
     pub other_members: usize,
     /// The number of keys in the v2 store, which a new `member` lacks.
@@ -160,13 +167,5 @@ impl Plan {
         let left_out =
             doubtful.filter(|(key, doubt)| *doubt == Doubt::LeftOut && !losses.contains_key(key));
         (lost.count() + left_out.count()) as u64
-    }
-
-    /// Returns the flags that override the refusals, each after a space.
-    pub fn flags(&self) -> String {
-        let mut flags = Vec::from_iter(self.refusals.iter().filter_map(Refusal::flag));
-        flags.sort_unstable();
-        flags.dedup();
-        flags.into_iter().flat_map(|flag| [" ", flag]).collect()
     }
 }

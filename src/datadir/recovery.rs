@@ -55,10 +55,10 @@ pub fn recover(
     }
     files.wal.iter().try_for_each(|wal| wal.verify())?;
 
-    let (cluster, voters) = (Cluster::read(&best.snapshot), voters(&best.snapshot));
-    let index = cluster.consistent_index.unwrap_or(0);
+    let (index, voters) = (applied_of(&best.snapshot), voters(&best.snapshot));
+    let members = files.members(&best.snapshot, &wal, options.inputs);
     let member_id = member_id(&wal, &voters, &peers);
-    let other_members = Peers::of(&cluster.members, member_id).possibly_ahead();
+    let other_members = Peers::of(&members, member_id).possibly_ahead();
     let logs = Vec::from_iter(peers.iter().copied().chain([&own_log]));
     let applied = files.peek().as_ref().map_or(0, applied_of);
     if are_current(&logs, applied, &voters) && has_every_write(&logs, source_log, index, &voters) {
@@ -81,6 +81,7 @@ pub fn recover(
         revision: best.revision,
         index,
         member_id,
+        members,
         other_members,
         v2_keys: files.directory.count_v2_keys(&wal),
         report: best.report,
@@ -91,7 +92,7 @@ pub fn recover(
         not_replayed,
         refusals: Vec::new(),
     };
-    plan.refusals = refusals(&plan, &cluster, files, diagnosis);
+    plan.refusals = refusals(&plan, files, diagnosis);
     Ok(Recovered {
         plan,
         file: best.file,
@@ -140,15 +141,10 @@ fn member_id(wal: &Wal<'_>, voters: &[u64], peers: &[&RaftLog]) -> u64 {
     }
 }
 
-fn refusals(
-    plan: &Plan,
-    cluster: &Cluster,
-    files: &DirectoryFiles,
-    diagnosis: &Diagnosis,
-) -> Vec<Refusal> {
+fn refusals(plan: &Plan, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Vec<Refusal> {
     let is_own = !matches!(plan.source, Source::Input(_));
     let drops_most = plan.audit.drops_most_of_tree || plan.dropped_keys() > plan.keys;
-    let named = cluster.members.iter().filter(|one| !one.name.is_empty());
+    let named = plan.members.iter().filter(|one| !one.name.is_empty());
     let has_name = match named.clone().count() {
         1 => true,
         _ => named.into_iter().any(|member| member.id == plan.member_id),

@@ -1,10 +1,23 @@
 //! The refusals for a data directory on which etcd is running.
 
+use std::path::Path;
+
 use os_display::Quotable;
 
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::file::deleted;
+use crate::keyspace::wal::WalOptions;
+
+/// Adds `--wal-dir` to the commands that `failure` advises for the locked `database`. Without the
+/// option, a copy would lack the writes that are only in the WAL.
+pub fn with_wal_dir(failure: Failure, database: &Path, wal: &WalOptions) -> Failure {
+    let Some(dir) = &wal.dir else {
+        return failure;
+    };
+    let words = format!("snapshot {} ", database.maybe_quote());
+    failure.with_words_after(&words, &format!("--wal-dir {} ", dir.maybe_quote()))
+}
 
 impl DataDir {
     /// Refuses the directory if a running etcd holds its deleted database or WAL. No lock shows

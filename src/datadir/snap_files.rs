@@ -42,6 +42,12 @@ impl DataDir {
         found.map(|(_, path)| path)
     }
 
+    /// Reads all raft snapshots, intact or not.
+    pub(super) fn snap_files(&self) -> Vec<Vec<u8>> {
+        let files = self.by_index(".snap").into_iter();
+        files.filter_map(|(_, path)| fs::read(path).ok()).collect()
+    }
+
     /// Reads the newest intact raft snapshot.
     pub fn newest_snap_file(&self) -> Option<Vec<u8>> {
         let files = self.by_index(".snap").into_iter();

@@ -25,6 +25,8 @@ pub enum FailureKind {
     PermissionDenied,
     /// FUSE is not available.
     NoFuse,
+    /// The disk that a result is written to is full.
+    DiskFull,
     /// Any other cause.
     Other,
 }
@@ -37,7 +39,8 @@ impl FailureKind {
             FailureKind::DeletedWhileInUse => "deleted_while_in_use",
             FailureKind::PermissionDenied => "permission_denied",
             FailureKind::NoFuse => "no_fuse",
-            FailureKind::Other => "other",
+            // Scripts know a full disk by this name.
+            FailureKind::DiskFull | FailureKind::Other => "other",
         }
     }
 }
@@ -56,6 +59,13 @@ impl Failure {
     /// Sets the kind, which is [`FailureKind::Other`] by default.
     pub fn with_kind(self, kind: FailureKind) -> Self {
         Failure { kind, ..self }
+    }
+
+    /// Inserts `addition` after each occurrence of `words` in the advice.
+    #[must_use]
+    pub fn with_words_after(self, words: &str, addition: &str) -> Self {
+        let next = self.next.replace(words, &format!("{words}{addition}"));
+        Failure { next, ..self }
     }
 
     /// Returns the statement alone, for a caller that gives other advice.

@@ -18,6 +18,7 @@ use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::plan::{Plan, Source};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
+use crate::datadir::running;
 use crate::datadir::wal_files::WalFiles;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::directory::DataDir;
@@ -85,7 +86,8 @@ fn without_wal(directory: DataDir, exclusive: bool, options: &Options) -> Result
     let path = directory.database();
     let is_there = !matches!(path.try_exists(), Ok(false));
     let file = is_there.then(|| database::lock(&path, exclusive, options.wait));
-    let file = file.transpose()?;
+    let file = file.transpose();
+    let file = file.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?;
     let filled = file.as_ref();
     let filled = filled.filter(|file| file.file().metadata().is_ok_and(|found| found.len() > 0));
     let map = filled.map(database::map).transpose()?;

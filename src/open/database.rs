@@ -7,6 +7,7 @@ use super::opened::Opened;
 use super::options::{Access, Options, WalMode};
 use super::untested::{refuse_untested, warn_if_untested};
 use crate::datadir::plan::Source;
+use crate::datadir::running;
 use crate::host::failure::Result;
 use crate::store::commit::lost_commit;
 use crate::store::database;
@@ -38,7 +39,8 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
         plan = diagnosed.damage.map(|recovered| recovered.plan);
     }
-    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok)?;
+    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok);
+    let file = file.map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
     let snapshot = database::read(&file, options.state)?;
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.
     if access == Access::Rewrite && !options.overwrite_lost_commit {

@@ -1,24 +1,30 @@
 //! Repairs an etcd data directory: makes its plan, and restores a new `member` from the state.
 
-use std::path::PathBuf;
+mod full_disk;
+mod report;
+
+use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::restore::{Bump, MemberOptions, Restore};
+pub use self::report::RepairReport;
+use self::report::Reporter;
+use super::restore::{Bump, MemberOptions, Purpose, Restore};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
-use crate::datadir::plan::{Plan, Source};
+use crate::datadir::plan::{Backup, Invocation, Plan, Source, not_repaired};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
-use crate::host::failure::{Failure, Result};
+use crate::etcd::mvcc::append::last_revision;
+use crate::host::failure::{Failure, FailureKind, Result};
 use crate::host::terminal::logging::say;
-use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::copy;
+use crate::view::plural::count;
 
 /// The parameters of `boltfs repair` for a data directory.
 #[derive(Debug, Clone)]
@@ -60,8 +66,8 @@ pub enum Repaired {
     Done {
         /// The plan.
         plan: Box<Plan>,
-        /// The report on the new `member`.
-        message: Message,
+        /// The report.
+        report: RepairReport,
     },
 }
 
@@ -97,11 +103,11 @@ impl DirectoryRepair {
             keep_later: self.keep_later,
             place: (!self.dry_run).then_some(place),
         };
-        let recovered = recover(&files, &diagnosis, options, &progress)?;
-        let written = self.write(&files, &recovered, &progress);
-        let plan = Box::new(recovered.plan);
-        Ok(match written {
-            Ok(message) => Repaired::Done { plan, message },
+        let recovered = recover(&files, &diagnosis, options, &progress);
+        let recovered = recovered.map_err(|e| self.explain(e, &files, &inputs))?;
+        let plan = Box::new(recovered.plan.clone());
+        Ok(match self.write(&files, &inputs, recovered, &progress) {
+            Ok(report) => Repaired::Done { plan, report },
             Err(failure) => Repaired::Stopped { plan, failure },
         })
     }
@@ -110,13 +116,14 @@ impl DirectoryRepair {
     fn write(
         &self,
         files: &DirectoryFiles,
-        recovered: &Recovered,
+        inputs: &[Input],
+        recovered: Recovered,
         progress: &Progress,
-    ) -> Result<Message> {
-        let plan = &recovered.plan;
+    ) -> Result<RepairReport> {
+        let (plan, given) = (&recovered.plan, self.invocation(inputs));
         let mut refusals = plan.refusals.iter();
         if let Some(refusal) = refusals.find(|one| one.stands(self.force, self.force_new_cluster)) {
-            return Err(plan.failure(refusal, &self.directory, &self.options.wal));
+            return Err(plan.failure(refusal, &given));
         }
         if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
@@ -126,7 +133,70 @@ impl DirectoryRepair {
         } else {
             Bump::Automatic
         };
-        self.restore(bump).run_recovered(files, recovered)
+        let installed = self
+            .restore(bump)
+            .run_recovered(files, &recovered, Purpose::Repair);
+        // The file of the state takes space until it is closed.
+        let Recovered {
+            plan,
+            file,
+            snapshot,
+            ..
+        } = recovered;
+        drop((file, snapshot));
+        let reporter = Reporter {
+            plan: &plan,
+            installed: &installed.map_err(|e| self.explain(e, files, inputs))?,
+            given: &given,
+            output: self.output.as_deref(),
+        };
+        Ok(if self.dry_run {
+            reporter.of_dry_run()
+        } else {
+            reporter.save()
+        })
+    }
+
+    /// Returns the options that decide on the state, as they are typed.
+    fn options_of_plan(&self) -> Vec<String> {
+        let from = self.from.iter();
+        let from = from.map(|path| format!("--from {}", path.maybe_quote()));
+        let flags = [
+            (self.keep_later, "--keep-later"),
+            (self.force, "--force"),
+            (self.force_new_cluster, "--force-new-cluster"),
+        ];
+        let flags = flags.into_iter().filter(|(is_given, _)| *is_given);
+        from.chain(flags.map(|(_, flag)| flag.to_owned())).collect()
+    }
+
+    fn invocation(&self, inputs: &[Input]) -> Invocation<'_> {
+        let files = [("--output", &self.output), ("--backup", &self.backup)].into_iter();
+        let files = files.filter_map(|(option, path)| {
+            Some(format!("{option} {}", path.as_ref()?.maybe_quote()))
+        });
+        let snapshots = inputs.iter().filter(|input| input.member.is_none());
+        let backups = snapshots.map(|input| Backup {
+            path: input.path.clone(),
+            revision: last_revision(&input.state).unwrap_or(0),
+        });
+        Invocation {
+            options: self.options_of_plan(),
+            files: files.collect(),
+            backup: backups.max_by_key(|backup| backup.revision),
+            ..Invocation::new(&self.directory, &self.options.wal)
+        }
+    }
+
+    /// Replaces the failure to write on a full disk by one that says what to do.
+    fn explain(&self, failure: Failure, files: &DirectoryFiles, inputs: &[Input]) -> Failure {
+        if failure.kind() != FailureKind::DiskFull {
+            return failure;
+        }
+        let mut words = vec![self.options.wal.command("repair", &self.directory)];
+        words.extend(self.options_of_plan());
+        full_disk::failure(files, inputs, self.output.as_deref(), &words.join(" "))
+            .unwrap_or(failure)
     }
 
     fn refuse_existing_output(&self) -> Result<()> {
@@ -140,7 +210,7 @@ impl DirectoryRepair {
     }
 
     /// Refuses `--from` for a sound directory that an earlier repair may have left incomplete, or
-    /// that lacks writes of an input.
+    /// that an input contradicts.
     fn refuse_unused_inputs(
         &self,
         files: &DirectoryFiles,
@@ -165,32 +235,59 @@ impl DirectoryRepair {
             );
             return Err(Failure::new(what, next));
         }
-        let options = RecoveryOptions {
-            inputs: &self.open_inputs(&files.directory)?,
-            include_uncommitted: self.options.wal.include_uncommitted,
-            keep_later: self.keep_later,
-            place: None,
+        let plan_with = |inputs: &[Input]| {
+            let options = RecoveryOptions {
+                inputs,
+                include_uncommitted: self.options.wal.include_uncommitted,
+                keep_later: self.keep_later,
+                place: None,
+            };
+            recover(files, diagnosis, options, progress).map(|recovered| recovered.plan)
         };
-        let plan = recover(files, diagnosis, options, progress)?.plan;
+        let plan = plan_with(&self.open_inputs(&files.directory)?)?;
         // The leader sends a member the writes that it lacks.
-        let lacks_writes = plan.source != Source::Database || !plan.audit.is_clean();
-        if !lacks_writes || self.force || plan.other_members > 0 {
+        let differs = plan.source != Source::Database || !plan.audit.is_clean();
+        if !differs || self.force || plan.other_members > 0 {
             log::warn!("{what}");
             return Ok(());
         }
-        let ahead = match &plan.source {
+        let other = match &plan.source {
             Source::Input(path) | Source::Backup(path) => path,
             _ => first,
         };
-        let ahead = ahead.maybe_quote();
-        Err(Failure::new(
-            format!("{shown} is not damaged, but lacks writes that {ahead} has"),
-            format!(
-                "Nothing was written; --force keeps {shown} as it is. To continue with {ahead}: \
-                 boltfs etcd restore {ahead} {}",
-                files.directory.arguments()
+        Err(self.contradicted(&plan_with(&[])?, &plan, other, &files.directory))
+    }
+
+    /// Explains that the input `other` contradicts an undamaged directory. `alone` is the plan
+    /// without the inputs.
+    fn contradicted(&self, alone: &Plan, plan: &Plan, other: &Path, own: &DataDir) -> Failure {
+        let (shown, other) = (self.directory.maybe_quote(), other.maybe_quote());
+        let restore = format!("boltfs etcd restore {other} {}", own.arguments());
+        let keep = format!("--force keeps {shown} as it is.");
+        let behind = plan.highest_revision.saturating_sub(alone.revision);
+        if behind > 0 {
+            let revisions = count(behind.unsigned_abs(), "revision");
+            return not_repaired(&[
+                format!(
+                    "{shown} is not damaged, but lacks writes: {other} is {revisions} ahead. {keep}"
+                ),
+                format!("To continue with {other}: {restore}"),
+            ]);
+        }
+        let mut lines = vec![format!(
+            "{shown} and {other} differ in writes that both have: data has changed on the disk, or \
+             they are of different histories. {keep}"
+        )];
+        lines.extend(plan.findings(1, "--json"));
+        lines.push(match plan.source {
+            Source::Backup(_) => format!(
+                "To continue with {other} and all later writes of the WAL: {restore} --log {}",
+                own.root().maybe_quote()
             ),
-        ))
+            Source::Input(_) => format!("To continue with {other}: {restore}"),
+            _ => format!("To read a key as {other} has it: boltfs etcd get {other} KEY"),
+        });
+        not_repaired(&lines)
     }
 
     /// Opens the inputs, and refuses a damaged snapshot.

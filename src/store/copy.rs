@@ -25,7 +25,7 @@ use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::{kind_of, room_for};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::view::plural;
 
@@ -205,13 +205,13 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
         Error::Io { source, .. } => room_for(source),
         _ => None,
     };
-    let next = if place == temporary() {
+    let what = format!("{made} cannot be created: {why}");
+    if place == temporary() {
         let room = room.map_or(String::new(), |room| format!("{room} "));
-        format!("{room}To use another directory: TMPDIR=DIRECTORY boltfs …")
-    } else {
-        room.unwrap_or("Give a file on another disk.").to_owned()
-    };
-    Failure::new(format!("{made} cannot be created: {why}"), next)
+        let next = format!("{room}To use another directory: TMPDIR=DIRECTORY boltfs …");
+        return Failure::new(what, next);
+    }
+    Failure::new(what, room.unwrap_or("Give a file on another disk.")).with_kind(kind_of(why))
 }
 
 /// Turns an unnamed file into a stand-in for `source`, with its path (for messages), owner,

@@ -10,7 +10,7 @@ use crate::bolt::Snapshot;
 use crate::commands::etcd::check::EtcdReport;
 use crate::datadir::diagnosis::DirectoryFiles;
 use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::Plan;
+use crate::datadir::plan::{Invocation, MAX_LINES, Plan, fit};
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::startup::Fault;
 use crate::host::failure::Result;
@@ -20,10 +20,10 @@ use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
 
-/// The number of doubtful keys that are listed.
+/// The number of keys of each kind in `advice` of the JSON output. Its `plan` has all.
 const SHOWN_KEYS: usize = 10;
 /// The number of faults that are listed.
-const SHOWN_FAULTS: usize = 20;
+const SHOWN_FAULTS: usize = 3;
 
 /// The verdict on a data directory.
 #[derive(Default)]
@@ -34,8 +34,8 @@ pub struct Verdict {
     pub plan: Option<Plan>,
     /// The database that etcd starts with, if it is undamaged.
     pub database: Option<Snapshot>,
-    /// The description of the state that a repair would write, and the command for it.
-    pub advice: Vec<String>,
+    /// The next step, if there is a fault.
+    pub next_step: Vec<String>,
     /// The conditions under which etcd serves, if there is no fault.
     pub start: Option<Start>,
 }
@@ -84,13 +84,11 @@ impl Verdict {
         if needed != options.wal {
             plan = plan_with(&needed)?;
         }
-        let mut advice = plan.describe(SHOWN_KEYS);
-        advice.push(plan.next_step(path, &needed));
         Ok(Verdict {
+            next_step: plan.next_step(&Invocation::new(path, &needed)),
             plan: Some(plan),
             database,
             faults: diagnosis.faults,
-            advice,
             start: None,
         })
     }
@@ -125,19 +123,26 @@ impl Verdict {
         Some(first.symptom.describe(&path.maybe_quote()))
     }
 
-    /// Returns the prediction, the causes and the advice.
+    /// Returns the outcome of a repair, the prediction, the gravest findings and the next step.
     pub fn text(&self, path: &Path) -> String {
-        let symptom = self.prediction(path);
-        let causes = self.faults.iter().take(SHOWN_FAULTS);
-        let causes = causes.map(|fault| format!("error: {}", fault.cause));
-        let more = self.faults.len().checked_sub(SHOWN_FAULTS + 1);
-        let more = more.map(|more| format!("… and {} more", more + 1));
-        let lines = symptom
-            .into_iter()
-            .chain(causes)
-            .chain(more)
-            .chain(self.advice.clone());
-        lines.map(|line| line + "\n").collect()
+        let Some(plan) = &self.plan else {
+            return String::new();
+        };
+        let (shown, outcome) = (path.maybe_quote(), plan.outcome());
+        let mut lines = vec![format!(
+            "{shown} is damaged. After a repair it has {outcome}"
+        )];
+        lines.extend(self.prediction(path));
+        let causes = self
+            .faults
+            .iter()
+            .map(|fault| format!("error: {}", fault.cause));
+        lines.extend(fit(causes.collect(), SHOWN_FAULTS, "--json"));
+        // One line is left for a warning of a lower module.
+        let room = MAX_LINES.saturating_sub(lines.len() + self.next_step.len() + 1);
+        lines.extend(plan.findings(room, "--json"));
+        lines.extend_from_slice(&self.next_step);
+        lines.join("\n") + "\n"
     }
 
     /// Adds the verdict to `result`, the JSON of the database file or an empty object.
@@ -151,8 +156,8 @@ impl Verdict {
         result["findings"] = findings.chain(listed).collect();
         result["errors"] = json!(errors);
         result["database"] = json!(path.to_string_lossy());
-        if !self.faults.is_empty() {
-            result["advice"] = json!(self.advice);
+        if let Some(plan) = &self.plan {
+            result["advice"] = json!([plan.describe(SHOWN_KEYS), self.next_step.clone()].concat());
         }
         result["data_directory"] = json!({
             "is_sound": self.faults.is_empty(),

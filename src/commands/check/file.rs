@@ -10,6 +10,7 @@ use crate::bolt::Snapshot;
 use crate::bolt::check::Severity;
 use crate::bolt::recovery::{Cure, Examination};
 use crate::commands::etcd::check::EtcdReport;
+use crate::datadir::plan::{MAX_LINES, fit};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::Progress;
 use crate::k8s::encryption::EncryptionKeys;
@@ -26,6 +27,8 @@ pub(super) struct FileCheck {
     pub etcd: EtcdReport,
     /// The next steps, one per line.
     pub advice: Vec<String>,
+    /// The file is checked as a part of its data directory.
+    is_of_directory: bool,
 }
 
 impl FileCheck {
@@ -56,6 +59,7 @@ impl FileCheck {
         Ok(FileCheck {
             advice: situation.advice(&cure),
             etcd: EtcdReport::of(&state, keys).unwrap_or_default(),
+            is_of_directory: open::whole_directory(path, options).is_some(),
             state,
             found,
             cure,
@@ -72,6 +76,9 @@ impl FileCheck {
 
     /// Returns the findings, the verdict and the advice.
     pub fn text(&self, path: &Path) -> String {
+        if self.is_of_directory {
+            return self.text_for_directory(path);
+        }
         let (findings, etcd) = (&self.found.report.findings, &self.etcd);
         let mut lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
         match findings.dropped() {
@@ -94,6 +101,28 @@ impl FileCheck {
         lines.extend_from_slice(&self.advice);
         lines.push(String::new());
         lines.join("\n")
+    }
+
+    /// Returns the text for a data directory that needs no new `member`: the first errors and
+    /// warnings, the verdict and the advice. Notes on the file format do not concern etcd.
+    fn text_for_directory(&self, path: &Path) -> String {
+        let of_file = self.found.report.findings.iter();
+        let of_file = of_file.map(|found| (found.kind.severity(), found.to_string()));
+        let hints = self.found.hints.iter().map(|hint| {
+            let text = format!("warning: {}: {}", hint.place, hint.text);
+            (Severity::Warning, text)
+        });
+        let of_etcd = self.etcd.findings.iter();
+        let of_etcd = of_etcd.map(|found| (found.severity, found.to_string()));
+        let mut findings = Vec::from_iter(of_file.chain(hints).chain(of_etcd));
+        findings.retain(|(severity, _)| *severity != Severity::Note);
+        findings.sort_by_key(|(severity, _)| *severity != Severity::Error);
+        let findings = findings.into_iter().map(|(_, text)| text).collect();
+        let room = MAX_LINES.saturating_sub(self.advice.len() + 2).max(1);
+        let mut lines = fit(findings, room, "--json");
+        lines.push(format!("{}: {}.", path.maybe_quote(), self.verdict()));
+        lines.extend_from_slice(&self.advice);
+        lines.join("\n") + "\n"
     }
 
     /// Returns "sound", or the numbers of errors and warnings.

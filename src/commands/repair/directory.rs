@@ -14,7 +14,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::print;
 use crate::open::{self, Options};
-use crate::ops::repair::{DirectoryRepair, Repaired};
+use crate::ops::repair::{DirectoryRepair, RepairReport, Repaired};
 use crate::store::commit::transaction::TransactionRequest;
 
 /// The database was repaired, and the result is not provably exact.
@@ -45,6 +45,8 @@ struct Ended {
     outcome: Result<Outcome>,
     /// The plan, if a data directory needs a new `member`.
     plan: Option<Box<Plan>>,
+    /// The report, if that plan was run.
+    report: RepairReport,
 }
 
 impl DirectoryArgs {
@@ -62,6 +64,7 @@ impl DirectoryArgs {
         let without_plan = |outcome| Ended {
             outcome,
             plan: None,
+            report: RepairReport::default(),
         };
         let ended = match self.repair_directory(request, options) {
             Err(failure) => without_plan(Err(failure)),
@@ -73,14 +76,15 @@ impl DirectoryArgs {
             Ok(Repaired::Stopped { plan, failure }) => Ended {
                 outcome: Err(failure),
                 plan: Some(plan),
+                report: RepairReport::default(),
             },
-            Ok(Repaired::Done { plan, mut message }) => {
-                let printed = (!self.json).then(|| print(&account(&plan)));
-                if !request.dry_run {
-                    message.text.insert_str(0, "repaired: ");
+            Ok(Repaired::Done { plan, report }) => {
+                let summary = report.summary.join("\n");
+                if self.json {
+                    say(&summary);
+                } else {
+                    print(&(summary + "\n"))?;
                 }
-                say(&message);
-                printed.transpose()?;
                 let outcome = if plan.is_exact() {
                     Outcome::Exact
                 } else {
@@ -89,6 +93,7 @@ impl DirectoryArgs {
                 Ended {
                     outcome: Ok(outcome),
                     plan: Some(plan),
+                    report,
                 }
             }
         };
@@ -143,24 +148,11 @@ impl Ended {
             "dry_run": request.dry_run,
             "failure": failure,
             "plan": self.plan.as_deref().map(Plan::json),
+            "report": self.report.file.as_ref().map(|path| path.to_string_lossy()),
+            "old_member": self.report.old_member.as_ref().map(|path| path.to_string_lossy()),
+            "way_back": self.report.way_back,
+            "notes": self.report.notes,
         });
         format!("{result:#}\n")
     }
-}
-
-/// Returns the faults, the plan and the verdict.
-fn account(plan: &Plan) -> String {
-    let mut lines = Vec::from_iter(plan.faults.iter().map(|fault| fault.cause.clone()));
-    lines.extend(plan.describe(usize::MAX));
-    let offers = plan.inputs.first();
-    lines.push(match offers.filter(|_| !plan.offered_keys().is_empty()) {
-        _ if plan.is_exact() => "Nothing is lost: the result is exact.".to_owned(),
-        Some(from) => format!(
-            "The result is not provably exact. The keys that only the snapshot has are not \
-             merged, because they may have been deleted. Read them with: boltfs etcd get {} KEY",
-            from.maybe_quote()
-        ),
-        None => "The result is not provably exact: see the lines above.".to_owned(),
-    });
-    lines.join("\n") + "\n"
 }

@@ -1,96 +1,127 @@
-//! The message for each refusal of a plan.
-
-use std::path::Path;
+//! The message for each refusal of a plan: the reason, then the next step.
 
 use os_display::Quotable;
 
-use super::{Plan, Refusal};
+use super::next_step::{Backup, Invocation};
+use super::{NotReplayed, Plan, Refusal};
 use crate::datadir::notices;
+use crate::etcd::directory::DataDir;
 use crate::host::failure::Failure;
-use crate::keyspace::wal::WalOptions;
+use crate::view::plural::count;
+
+const RESTORED_BY_ETCDUTL: &str = "If etcdutl restored the cluster from this snapshot, repeat that \
+    command with --data-dir NEW, and repair with --from NEW/member/snap/db instead.";
+
+/// Returns the failure of a repair that has changed nothing, with one line for each of `lines`.
+pub fn not_repaired(lines: &[String]) -> Failure {
+    let lines = lines.iter().flat_map(|line| ["\n", line]);
+    Failure::new(
+        "not repaired. Nothing was written.",
+        String::from_iter(lines),
+    )
+}
 
 impl Plan {
-    /// Explains one of the plan's refusals. `given` and `wal` name the directory.
-    pub fn failure(&self, refusal: &Refusal, given: &Path, wal: &WalOptions) -> Failure {
-        let shown = given.maybe_quote();
-        let look = format!(
-            "To see the keys that are left: boltfs etcd get {shown} {}-o keys",
-            wal.typed()
-        );
-        let notes = String::from_iter(self.notes_on_inputs().map(|note| note + " "));
-        let snapshot = if self.inputs.is_empty() {
-            "a snapshot"
-        } else {
-            "another snapshot"
+    /// Explains one of the plan's refusals.
+    pub fn failure(&self, refusal: &Refusal, given: &Invocation<'_>) -> Failure {
+        let shown = given.directory.maybe_quote();
+        let reason = match refusal {
+            Refusal::LostUsers => return not_repaired(&self.without_users(given)),
+            Refusal::LostDatabase => return not_repaired(&self.without_database(given)),
+            Refusal::DiscardedEntries(discarded) => {
+                let what = discarded.what();
+                format!("{what}. --force repairs without those entries.")
+            }
+            Refusal::MostKeysDropped => format!(
+                "A repair of {shown} would keep {}, and drop {} that no known request has \
+                 deleted. --dry-run --json lists them.",
+                count(self.keys, "key"),
+                self.dropped_keys()
+            ),
+            Refusal::OtherMembers => format!(
+                "--force-new-cluster makes {shown} the only member of a new cluster, with {}",
+                self.outcome()
+            ),
+            Refusal::NoWalDirectory => format!(
+                "{shown} has no WAL directory, and etcd's last writes may be only there. If etcd \
+                 runs with --wal-dir, give boltfs the same option; otherwise add --force."
+            ),
+            Refusal::NoMemberName => {
+                format!("No file in {shown} says which member this is, or has its peer URL.")
+            }
+            Refusal::V2Keys => format!(
+                "{}. {}",
+                notices::v2_keys(given.directory, self.v2_keys),
+                notices::SAVE_V2_KEYS
+            ),
         };
-        let (what, next) = match refusal {
-            Refusal::DiscardedEntries(discarded) => (
-                discarded.what(),
-                format!(
-                    "--force repairs without those entries. {}",
-                    discarded.advice()
-                ),
-            ),
-            Refusal::LostUsers => (
-                format!(
-                    "authentication may have been enabled in {shown}, and its users and roles \
-                     are lost"
-                ),
-                format!("{notes}Give {snapshot} that has them: --from SNAPSHOT. {look}"),
-            ),
-            Refusal::LostDatabase => (
-                format!(
-                    "the database of {shown} is lost, and the WAL does not begin with the \
-                     cluster, so most keys would be missing"
-                ),
-                format!(
-                    "{notes}Give {snapshot} that the WAL reaches back to: --from SNAPSHOT; or \
-                     restore an older one with boltfs etcd restore. To start etcd with the keys \
-                     that are left, add --force. {look}"
-                ),
-            ),
-            Refusal::MostKeysDropped => (
-                format!(
-                    "a repair of {shown} would keep {} keys, and drop {} that no known request \
-                     has deleted",
-                    self.keys,
-                    self.dropped_keys()
-                ),
-                format!("{notes}--force drops them; with --dry-run, it only lists them."),
-            ),
-            Refusal::OtherMembers => (
-                format!(
-                    "{shown} is one of {} members, and a repair makes it the only member of a \
-                     new cluster",
-                    self.other_members + 1
-                ),
-                format!(
-                    "If the others have quorum, replace this member instead: `etcdctl member \
-                     remove`, then `etcdctl member add`. If they do not, compare the members with \
-                     `boltfs check DIR1 DIR2 …`. --force-new-cluster continues with this one \
-                     alone.\n{}",
-                    self.own_step(given, wal)
-                ),
-            ),
-            _ => return self.failure_of_files(refusal, given, wal),
-        };
-        Failure::new(what, format!("Nothing was written. {next}"))
+        let mut lines = vec![reason];
+        lines.extend(self.notes_on_inputs().take(1));
+        lines.extend(self.next_step(given));
+        not_repaired(&lines)
     }
 
-    /// Explains a refusal that does not concern the keys of the state.
-    fn failure_of_files(&self, refusal: &Refusal, given: &Path, wal: &WalOptions) -> Failure {
-        let shown = given.maybe_quote();
-        match refusal {
-            Refusal::NoWalDirectory => Failure::new(
-                format!("{shown} has no WAL directory, and etcd's last writes may be only there"),
-                "If etcd runs with --wal-dir, give boltfs the same option. If the WAL is lost, \
-                 add --force.",
+    fn without_users(&self, given: &Invocation<'_>) -> Vec<String> {
+        let shown = given.directory.maybe_quote();
+        let reason = format!(
+            "The users and roles of {shown} are lost, and authentication may have been enabled. A \
+             repair never disables it."
+        );
+        let Some(backup) = &given.backup else {
+            return vec![reason, self.step_with_backup(given)];
+        };
+        let look = given.wal.command("etcd get", given.directory);
+        vec![
+            reason,
+            format!(
+                "{} does not supply them; only a snapshot with authentication enabled does.",
+                backup.path.maybe_quote()
             ),
-            Refusal::NoMemberName => Failure::new(
-                format!("the name of the member in {shown} is lost"),
-                format!("Run: {}", self.naming_command(given, wal)),
+            format!(
+                "Without one, save the {} left: {look}",
+                count(self.keys, "key")
             ),
-            _ => notices::refuse_to_drop_v2_keys(given, self.v2_keys),
+        ]
+    }
+
+    fn without_database(&self, given: &Invocation<'_>) -> Vec<String> {
+        let mut lines = vec![format!(
+            "The database of {} is lost, and the WAL does not begin with the cluster, so most \
+             keys would be missing. To start etcd with the {} left, add --force.",
+            given.directory.maybe_quote(),
+            count(self.keys, "key")
+        )];
+        let Some(backup) = &given.backup else {
+            lines.push(self.step_with_backup(given));
+            return lines;
+        };
+        lines.extend(self.why_unused(backup, given));
+        lines.push(format!(
+            "A later snapshot loses less. Without one, go back to revision {}: {}",
+            backup.revision,
+            self.restore_command(&backup.path, given)
+        ));
+        lines
+    }
+
+    /// Says why the WAL was not replayed over `backup`.
+    fn why_unused(&self, backup: &Backup, given: &Invocation<'_>) -> Vec<String> {
+        let mut unused = self.not_replayed.iter();
+        let Some(&(_, reason)) = unused.find(|(path, _)| *path == backup.path) else {
+            return Vec::new();
+        };
+        let shown = backup.path.maybe_quote();
+        if !matches!(reason, NotReplayed::Mismatch { is_restored, .. } if is_restored) {
+            return vec![format!("The WAL does not continue {shown}: {reason}.")];
         }
+        let mut lines = vec![format!(
+            "The WAL does not continue {shown}, which is from before the last repair or restore, \
+             or of another cluster."
+        )];
+        // boltfs keeps the `member` that it replaces; etcdutl writes a new directory.
+        if DataDir::at(given.directory).other_generations().is_empty() {
+            lines.push(RESTORED_BY_ETCDUTL.to_owned());
+        }
+        lines
     }
 }

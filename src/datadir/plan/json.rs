@@ -37,6 +37,7 @@ impl Plan {
         let refusals = refusals.map(|one| json!({"reason": one.name(), "flag": one.flag()}));
         json!({
             "is_exact": self.is_exact(),
+            "summary": self.outcome(),
             "faults": Vec::from_iter(self.faults.iter().map(|fault| &fault.cause)),
             "source": source,
             "input": input.map(|path| path.to_string_lossy()),

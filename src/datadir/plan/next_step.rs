@@ -4,42 +4,76 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
-use super::{Plan, Refusal};
+use super::{Plan, Refusal, Source};
 use crate::etcd::rebuild::report::Unproved;
 use crate::keyspace::wal::WalOptions;
 
-impl Plan {
-    /// Returns the command that repairs the directory at `given`, and says what it costs.
-    pub fn next_step(&self, given: &Path, wal: &WalOptions) -> String {
-        let step = self.own_step(given, wal);
-        if self.other_members == 0 {
-            return step;
+const SEVERAL_MEMBERS: &str = "If the other members have quorum, replace this one: `etcdctl member \
+    remove`, then `etcdctl member add`. Otherwise compare them (boltfs check DIR1 DIR2 …), or \
+    continue with this one alone.";
+
+/// The arguments of a command, which the printed commands repeat.
+#[derive(Debug, Clone)]
+pub struct Invocation<'a> {
+    /// The data directory, as given.
+    pub directory: &'a Path,
+    /// The options about the WAL.
+    pub wal: &'a WalOptions,
+    /// The options of `boltfs repair` that decide on the state, each as it is typed.
+    pub options: Vec<String>,
+    /// The options that name files to create, each as it is typed.
+    pub files: Vec<String>,
+    /// The newest etcd snapshot among the inputs.
+    pub backup: Option<Backup>,
+}
+
+/// An etcd snapshot that was given with `--from`.
+#[derive(Debug, Clone)]
+pub struct Backup {
+    /// The path, as given.
+    pub path: PathBuf,
+    /// The revision.
+    pub revision: i64,
+}
+
+impl<'a> Invocation<'a> {
+    /// Describes a command without further options.
+    pub fn new(directory: &'a Path, wal: &'a WalOptions) -> Invocation<'a> {
+        Invocation {
+            directory,
+            wal,
+            options: Vec::new(),
+            files: Vec::new(),
+            backup: None,
         }
-        format!(
-            "This is one of several members. If the others have quorum, replace it: `etcdctl \
-             member remove`, then `etcdctl member add`. Otherwise compare the members (boltfs \
-             check DIR1 DIR2 …). To continue with this one alone:\n{step}"
-        )
+    }
+}
+
+impl Plan {
+    /// Returns the lines with the next step. The last one ends in the command.
+    pub fn next_step(&self, given: &Invocation<'_>) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.other_members > 0 {
+            let members = self.other_members + 1;
+            lines.push(format!(
+                "This is one of {members} members. {SEVERAL_MEMBERS}"
+            ));
+        }
+        lines.push(self.own_step(given));
+        lines
     }
 
-    pub(super) fn own_step(&self, given: &Path, wal: &WalOptions) -> String {
-        let command = self.command(given, wal);
+    /// Returns the next step for this member alone.
+    fn own_step(&self, given: &Invocation<'_>) -> String {
+        let command = self.command(given, |_| true);
         let mut refusals = self.refusals.iter();
         let gravest = refusals.find(|refusal| !matches!(refusal, Refusal::OtherMembers));
         match gravest {
             Some(Refusal::DiscardedEntries(discarded)) => discarded.advice(),
-            Some(Refusal::LostUsers | Refusal::LostDatabase) => {
-                // The backup is to end the loss of keys, which --force would accept.
-                let mut with_backup = self.clone();
-                (with_backup.refusals).retain(|refusal| {
-                    !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
-                });
-                let command = with_backup.command(given, wal);
-                format!("A backup is needed. Run: {command} --from SNAPSHOT")
-            }
+            Some(Refusal::LostUsers | Refusal::LostDatabase) => self.step_with_backup(given),
             _ if self.lacks_member_name() => format!(
                 "The member's name is lost. With that of etcd's --name, run: {}",
-                self.naming_command(given, wal)
+                self.naming_command(given.directory, given.wal)
             ),
             Some(Refusal::MostKeysDropped) => format!(
                 "A repair drops {} keys and keeps {}. To accept that, run: {command}",
@@ -50,27 +84,34 @@ impl Plan {
             Some(Refusal::V2Keys) => {
                 format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
             }
-            _ if self.is_exact() => format!("Nothing is lost. Run: {command}"),
-            _ if self.has_lost_no_request() => format!("Run: {command}"),
-            _ => format!(
-                "Some writes may be lost; with a backup, add --from SNAPSHOT. Run: {command}"
-            ),
+            _ if self.would_backup_help() => {
+                format!("A backup can fill the gaps: add --from SNAPSHOT. Run: {command}")
+            }
+            _ => format!("Run: {command}"),
         }
+    }
+
+    /// Returns the step that asks for a backup, without which the plan is refused.
+    pub(super) fn step_with_backup(&self, given: &Invocation<'_>) -> String {
+        // The backup is to end the loss of keys, which --force would accept.
+        let command = self.command(given, |refusal| {
+            !matches!(refusal, Refusal::LostDatabase | Refusal::MostKeysDropped)
+        });
+        format!("A backup is needed. Run: {command} --from SNAPSHOT")
+    }
+
+    /// Returns true if a backup can improve the state, and no input was given.
+    ///
+    /// A backup is older than the directory. So it has no write that was lost with the end of the
+    /// WAL, and nothing that an undamaged database lacks.
+    pub fn would_backup_help(&self) -> bool {
+        self.inputs.is_empty() && self.source != Source::Database && self.lacks_old_data()
     }
 
     /// Returns true if `boltfs repair` cannot tell which member the directory is.
     pub fn lacks_member_name(&self) -> bool {
         let mut refusals = self.refusals.iter();
         refusals.any(|refusal| matches!(refusal, Refusal::NoMemberName))
-    }
-
-    fn has_lost_no_request(&self) -> bool {
-        self.has_only(|doubt| {
-            matches!(
-                doubt,
-                Unproved::OtherMembers { .. } | Unproved::Uncommitted { .. }
-            )
-        })
     }
 
     /// Returns `wal` with `--include-uncommitted` if the plan has skipped requests. Their clients
@@ -84,9 +125,32 @@ impl Plan {
         }
     }
 
-    /// Returns the `boltfs repair` command with the flags that override the refusals.
-    fn command(&self, given: &Path, wal: &WalOptions) -> String {
-        self.keeping_last_requests(wal).command("repair", given) + &self.flags()
+    /// Returns the `boltfs repair` command with the flags that override the `accepted` refusals.
+    pub fn command(&self, given: &Invocation<'_>, accepted: fn(&Refusal) -> bool) -> String {
+        let refusals = self.refusals.iter().filter(|refusal| accepted(refusal));
+        let mut flags = Vec::from_iter(refusals.filter_map(Refusal::flag));
+        flags.sort_unstable();
+        flags.dedup();
+        flags.retain(|flag| given.options.iter().all(|option| option != flag));
+        let options = given.options.iter().chain(&given.files);
+        let options = options.map(String::as_str).chain(flags);
+        let wal = self.keeping_last_requests(given.wal);
+        let mut command = wal.command("repair", given.directory);
+        command.extend(options.flat_map(|option| [" ", option]));
+        command
+    }
+
+    /// Returns the `boltfs etcd restore` command that replaces the directory by `source`.
+    pub(super) fn restore_command(&self, source: &Path, given: &Invocation<'_>) -> String {
+        let (source, shown) = (source.maybe_quote(), given.directory.maybe_quote());
+        let mut command = format!("boltfs etcd restore {source} {shown}");
+        let dir = given.wal.dir.as_ref();
+        command.extend(dir.map(|dir| format!(" --wal-dir {}", dir.maybe_quote())));
+        let mut refusals = self.refusals.iter();
+        if refusals.any(|one| matches!(one, Refusal::NoWalDirectory | Refusal::V2Keys)) {
+            command.push_str(" --force");
+        }
+        command
     }
 
     /// Returns the commands that replace a repair if the member's name is lost. The user fills in
@@ -98,22 +162,12 @@ impl Plan {
         let saved = names.find(|name| name.symlink_metadata().is_err());
         let saved = saved.unwrap_or_default();
         let salvage = self.keeping_last_requests(wal).command("salvage", given);
-        let dir = wal.dir.as_ref();
-        let dir = dir.map_or(String::new(), |dir| {
-            format!(" --wal-dir {}", dir.maybe_quote())
-        });
-        let mut refusals = self.refusals.iter();
-        let is_forced =
-            refusals.any(|one| matches!(one, Refusal::NoWalDirectory | Refusal::V2Keys));
-        let force = if is_forced { " --force" } else { "" };
+        let restore = self.restore_command(&saved, &Invocation::new(given, wal));
         let url = if self.other_members == 0 {
             " --peer-url URL"
         } else {
             ""
         };
-        let (saved, shown) = (saved.display(), given.maybe_quote());
-        format!(
-            "{salvage} {saved}; boltfs etcd restore {saved} {shown}{dir}{force} --name NAME{url}"
-        )
+        format!("{salvage} {}; {restore} --name NAME{url}", saved.display())
     }
 }

@@ -1,14 +1,34 @@
-//! A plan as text.
+//! A plan as text, with all its lists.
+
+use std::fmt;
 
 use os_display::Quotable;
 
 use super::{NotReplayed, Plan, Source};
 use crate::etcd::audit::{Lack, Loss, Witness};
-use crate::view::plural;
-use crate::view::visible::key;
+use crate::view::{plural, visible};
 
-const RESTORED: &str = " If etcdutl restored the cluster from this snapshot, repeat that command \
-    with --data-dir NEW, and give --from NEW/member/snap/db.";
+/// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.
+pub(super) fn quoted(key: &[u8]) -> String {
+    match std::str::from_utf8(key) {
+        Ok(text) if visible::line(text) == text => text.maybe_quote().to_string(),
+        _ => format!("$'{}'", key.escape_ascii()),
+    }
+}
+
+impl fmt::Display for NotReplayed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NotReplayed::WalEndsEarly => {
+                f.write_str("the WAL ends before the damaged database does")
+            }
+            NotReplayed::Mismatch { mismatch, .. } => mismatch.fmt(f),
+            NotReplayed::Gap => {
+                f.write_str("a later WAL entry is missing, or cannot be replayed exactly")
+            }
+        }
+    }
+}
 
 impl Plan {
     /// Describes the source, to complete "from …".
@@ -24,7 +44,12 @@ impl Plan {
             Source::Pages if self.report.lacks_database => {
                 "the readable entries of the WAL, without a database".to_owned()
             }
-            Source::Pages => "the records on all pages of the database, joined with the WAL".into(),
+            Source::Pages => {
+                let base = self.report.base.as_ref();
+                let base =
+                    base.map_or(String::new(), |base| format!("{} and ", base.maybe_quote()));
+                format!("{base}the records on all pages of the database, joined with the WAL")
+            }
             Source::Input(path) => format!("{}, which is further ahead", path.maybe_quote()),
         }
     }
@@ -51,7 +76,7 @@ impl Plan {
             lines.extend(items.take(max_keys));
         };
         let losses = self.audit.losses.iter();
-        list(&mut losses.map(|(name, loss)| format!("lost: {}: {}", key(name), self.why(loss))));
+        list(&mut losses.map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.why(loss))));
         list(&mut report.missing.iter().map(|(first, last)| {
             format!(
                 "missing: revisions {first} to {last}: a key last written there is lost or has an \
@@ -59,12 +84,26 @@ impl Plan {
             )
         }));
         let doubtful = report.doubtful.iter();
-        list(&mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", key(name))));
+        list(&mut doubtful.map(|(name, doubt)| format!("doubtful: {}: {doubt}", quoted(name))));
         let offered = self.offered_keys().into_iter();
-        list(&mut offered.map(|name| format!("only in the snapshot: {}", key(name))));
+        list(&mut offered.map(|name| format!("only in the snapshot: {}", quoted(name))));
+        if let Some(cut) = &report.cut {
+            list(&mut cut.holes.iter().map(|(first, last)| {
+                format!("later, and in no file: revisions {first} to {last}")
+            }));
+            list(&mut cut.fragments.iter().map(|fragment| {
+                let key = quoted(&fragment.key);
+                match fragment.revision {
+                    Some(revision) => {
+                        format!("later, and left out: {key}: put at revision {revision}")
+                    }
+                    None => format!("later, and left out: {key}: deleted"),
+                }
+            }));
+        }
         if omitted > 0 {
             lines.push(format!(
-                "… and {omitted} more, which `boltfs repair --dry-run` lists"
+                "… and {omitted} more, which `boltfs check --json` lists"
             ));
         }
         let doubts = self.doubts().into_iter();
@@ -78,6 +117,19 @@ impl Plan {
         let keys = self.audit.maybe_deleted.iter();
         let keys = keys.filter(|_| !self.is_true_state());
         keys.map(Vec::as_slice).collect()
+    }
+
+    /// Says how to read the [`offered_keys`](Self::offered_keys), if there are any.
+    pub fn advice_on_offered_keys(&self) -> Option<String> {
+        let input = self
+            .inputs
+            .first()
+            .filter(|_| !self.offered_keys().is_empty())?;
+        Some(format!(
+            "The keys that only the snapshot has are not merged, because they may have been \
+             deleted. Read them with: boltfs etcd get {} KEY",
+            input.maybe_quote()
+        ))
     }
 
     /// Describes the doubts and losses that concern no single key.
@@ -109,21 +161,9 @@ impl Plan {
     pub(super) fn notes_on_inputs(&self) -> impl Iterator<Item = String> {
         let is_needed = !self.is_complete() && !matches!(self.source, Source::Input(_));
         let unused = self.not_replayed.iter().filter(move |_| is_needed);
-        unused.map(|(path, reason)| {
-            let why = match *reason {
-                NotReplayed::WalEndsEarly => {
-                    "the WAL ends before the damaged database does.".to_owned()
-                }
-                NotReplayed::Mismatch {
-                    mismatch,
-                    is_restored,
-                } => format!("{mismatch}.{}", if is_restored { RESTORED } else { "" }),
-                NotReplayed::Gap => {
-                    "a later WAL entry is missing, or cannot be replayed exactly.".to_owned()
-                }
-            };
+        unused.map(|(path, why)| {
             let path = path.maybe_quote();
-            format!("The snapshot was not replayed with the WAL ({path}): {why}")
+            format!("The snapshot was not replayed with the WAL ({path}): {why}.")
         })
     }
 

@@ -1,6 +1,7 @@
 //! Builds a data directory that etcd starts from, out of a snapshot, a copy of the database, or
 //! another data directory.
 
+mod installed;
 mod later_writes;
 mod members;
 mod recovered;
@@ -8,5 +9,6 @@ mod replaced;
 mod steps;
 mod write;
 
+pub use installed::{Installed, Purpose};
 pub use members::MemberOptions;
 pub use steps::{Bump, Restore};

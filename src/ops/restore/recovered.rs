@@ -5,6 +5,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use super::installed::{Installed, Purpose};
 use super::replaced;
 use super::steps::{Restore, Source, locate_wal, same};
 use crate::datadir::diagnosis::DirectoryFiles;
@@ -82,7 +83,12 @@ impl Restore {
     ///
     /// # Errors
     /// As [`run`](Self::run).
-    pub fn run_recovered(&self, files: &DirectoryFiles, recovered: &Recovered) -> Result<Message> {
+    pub fn run_recovered(
+        &self,
+        files: &DirectoryFiles,
+        recovered: &Recovered,
+        purpose: Purpose,
+    ) -> Result<Installed> {
         let plan = &recovered.plan;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         self.refuse_v2_keys(&files.directory, plan.v2_keys)?;
@@ -104,6 +110,8 @@ impl Restore {
             notes: Vec::new(),
             checksum: Some(recovered.checksum),
             served: replaced::served_by_source(&files.directory, plan),
+            members: Some(plan.members.clone()),
+            purpose,
         };
         let progress = Progress::shown(&self.source);
         self.install((&self.source, source), (&target, locked), &progress)
@@ -123,7 +131,9 @@ impl Restore {
                 format!("See what can be saved: {check}"),
             ));
         }
-        let mut message = self.run_recovered(files, &recovered)?;
+        let mut message = self
+            .run_recovered(files, &recovered, Purpose::Restore)?
+            .message;
         let source = plan.describe_source();
         let note = format!("{shown} is damaged; the state comes from {source}");
         message.notes.insert(0, note);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
+use super::installed::{Installed, Purpose};
 use super::members::{MemberOptions, Restored, refuse_earlier_ids};
 use super::replaced::{self, Created, Replaced};
 use super::write::{NewState, failed, write};
@@ -19,7 +20,7 @@ use crate::datadir::{notices, state};
 use crate::etcd::check::{self, Finding, Severity as Consequence};
 use crate::etcd::directory::DataDir;
 use crate::etcd::membership::new_cluster::NewCluster;
-use crate::etcd::meta::Cluster;
+use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::{Failure, Result};
@@ -85,6 +86,9 @@ pub(super) struct Source {
     pub checksum: Option<u64>,
     /// The highest revision that clients may have seen of the source's cluster.
     pub served: i64,
+    /// The members, if the state may have lost them.
+    pub members: Option<Vec<Member>>,
+    pub purpose: Purpose,
 }
 
 impl Restore {
@@ -105,7 +109,8 @@ impl Restore {
             .as_ref()
             .unwrap_or(&source.opened.file);
         let locked = other.or_else(|| is_own.then(|| own.clone()));
-        self.install((&path, source), (&target, locked.as_ref()), &progress)
+        let installed = self.install((&path, source), (&target, locked.as_ref()), &progress)?;
+        Ok(installed.message)
     }
 
     /// Makes `target` a data directory with the state `source`, which was read from `path`.
@@ -115,14 +120,15 @@ impl Restore {
         (path, mut source): (&Path, Source),
         (target, locked): (&DataDir, Option<&DbFile>),
         progress: &Progress,
-    ) -> Result<Message> {
+    ) -> Result<Installed> {
         let layout = Layout::of(target)?;
         let replaced = Replaced::read(target);
         self.refuse_losses(target, replaced.v2_keys)?;
 
         let state = &source.opened.snapshot;
         let revision = last_revision(state).map_err(|e| damaged(path, &e))?;
-        let old = Cluster::read(state);
+        let mut old = Cluster::read(state);
+        old.members = source.members.take().unwrap_or(old.members);
         let restored = Restored {
             source: &old,
             revision,
@@ -135,25 +141,27 @@ impl Restore {
             refuse_earlier_ids(&cluster, ids.chain(&replaced.member_ids).collect())?;
         }
         // With --initial-cluster the operator rebuilds all members.
-        let is_alone = cluster.members().len() == 1;
-        let left_out = if is_alone && !source.is_alone {
-            old.members.len()
-        } else {
-            0
-        };
-        notices::warn_of_split(&self.source, left_out);
+        let is_split = cluster.members().len() == 1 && !source.is_alone;
+        let members = if is_split { &old.members[..] } else { &[] };
+        let is_restore = source.purpose == Purpose::Restore;
+        if is_restore {
+            notices::warn_of_split(&self.source, members.len());
+        }
         let mut notes = std::mem::take(&mut source.notes);
         notes.extend(notes_on_revision(&restored, &replaced, &cluster, self.bump));
-        notes.extend(notices::alarms(state));
+        let alarm = notices::alarms(state);
+        notes.extend(alarm.clone());
         let later = self.warn_of_later_writes(target, state);
-        let shown = target.root().maybe_quote();
-        let identity = notices::identity(&cluster);
+        let mut installed = Installed::of(&cluster, members, layout, notes);
+        installed.warn(alarm);
+        let (shown, identity) = (target.root().maybe_quote(), notices::identity(&cluster));
         if self.dry_run {
-            let text = format!("dry run: {shown} would be the data directory of {identity}");
-            return Ok(Message { text, notes });
+            installed.message.text =
+                format!("dry run: {shown} would be the data directory of {identity}");
+            return Ok(installed);
         }
 
-        let opened = &source.opened;
+        let (opened, layout) = (&source.opened, &installed.layout);
         let _created = Created::around(&layout.member, opened.file.file())?;
         let state = NewState {
             file: &opened.file,
@@ -162,18 +170,19 @@ impl Restore {
             checksum: source.checksum,
             bump: restored.bump,
         };
-        let kept = write(&state, &layout, locked, &cluster, progress);
-        let kept = kept.map_err(|e| failed(&e))?;
-        notes.extend(notices::after_replacement(&layout, &kept, left_out));
+        let kept = write(&state, layout, locked, &cluster, progress).map_err(|e| failed(&e))?;
+        let notes = &mut installed.message.notes;
+        if is_restore {
+            notes.extend(notices::after_replacement(layout, &kept, members.len()));
+        }
         notes.extend(self.note_on_later_writes(later, &kept));
-        notes.extend(
-            target
-                .repair_access(false)
-                .unwrap_or_else(|e| Some(e.to_string())),
-        );
-        notes.push(next_step(&layout, &kept));
-        let text = format!("{shown} is the data directory of {identity}");
-        Ok(Message { text, notes })
+        let access = target.repair_access(false);
+        notes.extend(access.clone().unwrap_or_else(|e| Some(e.to_string())));
+        notes.extend(is_restore.then(|| next_step(layout, &kept)));
+        installed.warn(access.err().map(|e| e.to_string()));
+        installed.message.text = format!("{shown} is the data directory of {identity}");
+        installed.kept = kept;
+        Ok(installed)
     }
 
     /// Opens and checks the source, and replays its own WAL and the WAL that `--log` names.
@@ -223,6 +232,8 @@ impl Restore {
             len: len_without_hash(base),
             checksum: None,
             served: 0,
+            members: None,
+            purpose: Purpose::Restore,
             is_alone: false,
             own: opened.member.as_ref().map(|member| member.id),
             notes: opened.note_on_copy().into_iter().chain(skipped).collect(),

@@ -9,7 +9,7 @@ use crate::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::Progress;
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::{kind_of, room_for};
 
 /// The state of a new `member`.
 pub struct NewState<'a> {
@@ -71,7 +71,7 @@ pub fn failed(e: &CommitError) -> Failure {
                 "The data directory is unchanged. {}",
                 room.unwrap_or_default()
             );
-            Failure::new(why.to_string(), next.trim_end())
+            Failure::new(why.to_string(), next.trim_end()).with_kind(kind_of(why))
         }
         e => Failure::new(e.to_string(), "The data directory is unchanged."),
     }

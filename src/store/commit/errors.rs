@@ -6,7 +6,7 @@ use std::path::Path;
 use os_display::Quotable;
 
 use crate::bolt::{CommitError, Error};
-use crate::host::failure::Failure;
+use crate::host::failure::{Failure, FailureKind};
 use crate::store::open_store::Store;
 
 impl Store {
@@ -116,5 +116,15 @@ pub fn room_for(e: &io::Error) -> Option<&'static str> {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("Make room on its disk."),
         ErrorKind::FileTooLarge => Some("Try again with a higher limit (ulimit -f)."),
         _ => None,
+    }
+}
+
+/// Returns the kind of the failure for a write that ended with `e`.
+pub fn kind_of(e: &Error) -> FailureKind {
+    match e {
+        Error::Io { source, .. } if source.kind() == ErrorKind::StorageFull => {
+            FailureKind::DiskFull
+        }
+        _ => FailureKind::Other,
     }
 }

@@ -7,6 +7,7 @@ mod flags;
 mod later_writes;
 mod members;
 mod outlook;
+mod report;
 
 /// Returns the last printed command that starts with `program`, up to the end of its line.
 #[track_caller]

@@ -38,7 +38,7 @@ fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
     written(&site, "other", 100..125);
     site.sh("cp -a --sparse=always other/member/wal d/member/wal");
     let served = site.serve("d").0;
-    assert!(!site.exits(1, "check d").contains("Nothing is lost"));
+    assert!(!site.exits(1, "check d").contains("nothing is lost"));
     site.exits(1, "repair d --force");
     let keys = site.serve("d").0;
     assert!(served.keys().all(|key| keys.contains_key(key)), "{keys:?}");

@@ -202,7 +202,7 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
         gap.roll_back(&site.case.join("early.db"));
         fault(&gap);
         let report = site.rejected("gap");
-        assert!(!report.contains("Nothing is lost"), "{report}");
+        assert!(!report.contains("nothing is lost"), "{report}");
         let shown = boltfs(&site.case, "etcd get gap -o keys");
         assert_contains(&shown.stderr, "WAL");
         assert_eq!(shown.code(), Some(1), "{shown}");
@@ -321,8 +321,8 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     // The WAL does not reach back to the snapshot, which has a key that was deleted since.
     site.copy("purged", "d");
     d.zero_pages_with("value005-");
-    let report = site.exits(1, "repair d --from early.snapshot");
-    assert_contains(&report, "/app/k005");
+    site.exits(1, "repair d --from early.snapshot");
+    assert_contains(&site.sh("cat d/repair-*.txt"), "/app/k005");
     let keys = site.serve("d").0;
     assert!(!keys.contains_key(&b"/app/k005"[..]) && !keys.contains_key(&b"/app/k007"[..]));
 

@@ -8,6 +8,7 @@ mod clusters;
 pub mod damage;
 mod faults;
 mod healthy;
+mod identity;
 mod load;
 mod options;
 mod pages;
@@ -149,10 +150,17 @@ fn quoted(report: &str) -> Vec<&str> {
     quotes.collect()
 }
 
-/// Runs boltfs with arguments that spaces separate.
+/// Runs boltfs with arguments that spaces separate. `check` and `repair` must be brief, whatever
+/// the damage.
 #[track_caller]
 fn boltfs(case: &Case, arguments: &str) -> Output {
-    case.boltfs(&arguments.split_whitespace().collect::<Vec<_>>())
+    let words = Vec::from_iter(arguments.split_whitespace());
+    let output = case.boltfs(&words);
+    if matches!(words[0], "check" | "repair") && !words.contains(&"--json") {
+        let lines = output.text().lines().count() + output.stderr.lines().count();
+        assert!(lines <= 12, "{lines} lines: {output}");
+    }
+    output
 }
 
 /// Runs boltfs, which must exit with `status`. Returns all that it prints.

@@ -20,7 +20,7 @@ pub(super) struct Repair {
     pub directory: usize,
     /// The command line.
     pub command: String,
-    /// The loss that the command accepts, or the input that it lacks, as a sentence.
+    /// The outcome, and the loss that the command accepts or the input that it lacks, as sentences.
     pub caveat: Option<String>,
 }
 
@@ -109,10 +109,11 @@ impl Planner<'_> {
 
     fn planned(&self, member: usize, from: &[usize], plan: &Plan, options: &Options) -> Repair {
         let mut repair = self.with_flags(member, from, &plan.refusals, options);
-        if repair.caveat.is_none() && !plan.is_true_state() {
-            let caveat = "The result has gaps, which the command lists first if you add --dry-run.";
-            repair.caveat = Some(caveat.to_owned());
-        }
+        let outcome = format!("The repair gives {}", plan.outcome());
+        repair.caveat = Some(match repair.caveat {
+            Some(caveat) => format!("{outcome} {caveat}"),
+            None => outcome,
+        });
         repair
     }
 

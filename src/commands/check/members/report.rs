@@ -194,13 +194,14 @@ impl MembersReport<'_> {
                  all directories, and compare them first: boltfs diff {one} {other}"
             ));
         }
-        for (number, position) in self.comparison.positions.iter().enumerate() {
-            if position.is_some_and(|position| position.term.is_none()) {
-                let shown = self.shown(number);
-                lines.push(format!(
-                    "The last term of {shown} is unknown, so it is ranked by its committed index."
-                ));
-            }
+        let positions = self.comparison.positions.iter().enumerate();
+        let unknown = positions.filter(|(_, one)| one.is_some_and(|one| one.term.is_none()));
+        let unknown = Vec::from_iter(unknown.map(|(number, _)| self.shown(number)));
+        if !unknown.is_empty() {
+            lines.push(format!(
+                "Ranked by the committed index, because the last term is unknown: {}.",
+                unknown.join(", ")
+            ));
         }
         let missing = self.missing_voters(choice).len();
         if missing > choice.voters.len().saturating_sub(1) / 2 {

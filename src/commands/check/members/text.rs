@@ -3,10 +3,14 @@
 use std::fmt::Display;
 
 use super::report::MembersReport;
+use crate::datadir::plan::{MAX_LINES, fit};
 use crate::etcd::membership::compare::WalDivergence;
 use crate::etcd::membership::compare::records::RecordDivergence;
 use crate::view::plural::count;
 use crate::view::visible;
+
+/// The number of lines in the table of three members. Further members get further lines.
+const USUAL_TABLE: usize = 4;
 
 const HEADINGS: [&str; 8] = [
     "DIRECTORY",
@@ -19,25 +23,20 @@ const HEADINGS: [&str; 8] = [
     "VERDICT",
 ];
 
-/// Returns a table of the members, the findings, and the advice.
+/// Returns a table of the members, the first findings, and the advice.
 pub(super) fn text(report: &MembersReport<'_>) -> String {
-    let mut lines = table(report);
-    lines.push(String::new());
-    for (number, directory) in report.directories.iter().enumerate() {
-        let (shown, reasons) = (report.shown(number), directory.verdict.reasons());
-        lines.extend(reasons.iter().map(|reason| format!("{shown}: {reason}")));
-    }
     let comparison = &report.comparison;
-    lines.extend(comparison.wals.iter().map(|found| wal_line(report, found)));
-    lines.extend(
-        comparison
-            .records
-            .iter()
-            .map(|found| records_line(report, found)),
-    );
-    lines.extend(report.advice());
-    lines.push(String::new());
-    lines.join("\n")
+    let wals = comparison.wals.iter().map(|found| wal_line(report, found));
+    let records = comparison.records.iter();
+    let mut findings = Vec::from_iter(records.map(|found| records_line(report, found)).chain(wals));
+    for (number, directory) in report.directories.iter().enumerate() {
+        let first = fit(directory.verdict.reasons(), 1, "--json").pop();
+        findings.extend(first.map(|reason| format!("{}: {reason}", report.shown(number))));
+    }
+    let advice = report.advice();
+    let room = MAX_LINES.saturating_sub(USUAL_TABLE + advice.len()).max(1);
+    let lines = [table(report), fit(findings, room, "--json"), advice];
+    lines.concat().join("\n") + "\n"
 }
 
 fn cell(value: Option<impl Display>) -> String {

@@ -39,7 +39,7 @@ fn sh(cluster: &Cluster, lines: &str) -> String {
 fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
     let command = printed(report, "boltfs repair");
     let output = cluster.case.sh(command);
-    assert_contains(&output.stderr, "repaired");
+    assert_contains(&output.text(), "Repaired");
     let directory = command.split(' ').nth(2).expect("a directory");
     let etcd = cluster.start(directory[1..].parse().expect("m0, m1 or m2"));
     (output.code().unwrap(), read(&Gateway::new(&etcd)).0)
@@ -70,6 +70,7 @@ fn the_member_with_the_latest_recoverable_state_wins() {
             &format!("boltfs check --json {directories} 2>/dev/null || true"),
         );
         let json: Value = serde_json::from_str(&json).expect("JSON");
+        assert!(report.lines().count() <= 12, "{report}");
         assert_eq!(
             json["continue_with"]["command"],
             printed(&report, "boltfs repair")

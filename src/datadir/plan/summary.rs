@@ -1,0 +1,222 @@
+//! A plan in a few lines, for the terminal: the outcome with numbers, and the gravest findings.
+
+use std::collections::BTreeSet;
+
+use os_display::Quotable;
+
+use super::Plan;
+use super::text::quoted;
+use crate::etcd::audit::Lack;
+use crate::etcd::rebuild::report::{Doubt, Unproved};
+use crate::view::plural::{count, subject};
+
+/// The number of lines that `check` and `repair` print about a data directory, at most.
+pub const MAX_LINES: usize = 12;
+/// The number of lines with findings, if there is room for them.
+const MAX_FINDINGS: usize = 5;
+/// The number of keys or ranges that a line names.
+const SHOWN_ITEMS: usize = 3;
+/// The length in bytes from which a key is cut.
+const SHOWN_KEY_LEN: usize = 80;
+
+/// Cuts `lines` to `room` lines. The last one then counts the others, and says that `rest` has
+/// them.
+pub fn fit(mut lines: Vec<String>, room: usize, rest: &str) -> Vec<String> {
+    let omitted = lines.len().saturating_sub(room);
+    lines.truncate(room);
+    if let Some(last) = lines.last_mut().filter(|_| omitted > 0) {
+        last.push_str(&format!(" ({omitted} more in {rest})"));
+    }
+    lines
+}
+
+impl Plan {
+    /// Describes the state and its losses with numbers: "516 keys as of revision 1758; nothing is
+    /// lost."
+    pub fn outcome(&self) -> String {
+        let (keys, revision) = (count(self.keys, "key"), self.revision);
+        if self.report.lacks_database {
+            let missing = match self.missing_revisions() {
+                0 => String::new(),
+                missing => format!(", and {missing} of {revision} revisions are missing"),
+            };
+            return format!("only {keys}; most keys are lost: the database is gone{missing}.");
+        }
+        let (mut losses, doubts) = (self.later_losses(), self.counted_losses());
+        if self.is_mixture() {
+            losses.splice(..0, doubts);
+            let kind = match &self.report.base {
+                Some(base) => format!("{} with the newer values that survive", base.maybe_quote()),
+                None => "later writes without some earlier ones".to_owned(),
+            };
+            let losses = String::from_iter(losses.iter().flat_map(|loss| ["; ", loss]));
+            return format!("{keys} up to revision {revision}, a mixture of {kind}{losses}.");
+        }
+        if self.is_exact() {
+            losses.push("nothing is lost".to_owned());
+        } else if self.is_complete() && self.served.is_none() {
+            losses.insert(0, "no write of this member is lost".to_owned());
+        } else if losses.is_empty() && doubts.is_empty() {
+            losses.push("no write is known to be lost, but that is not proved".to_owned());
+        }
+        losses.extend(doubts);
+        format!("{keys} as of revision {revision}; {}.", losses.join("; "))
+    }
+
+    /// Describes the writes after the state.
+    fn later_losses(&self) -> Vec<String> {
+        let has = |test: fn(&Unproved) -> bool| self.report.unproved.iter().any(test);
+        let counted = self.report.cut.as_ref().map_or(0, |cut| cut.lost_writes);
+        let mut losses = Vec::new();
+        if counted > 0 {
+            losses.push(format!("at least {} lost", subject(counted, "later write")));
+        } else if has(|doubt| matches!(doubt, Unproved::LostWalEnd { .. })) {
+            losses.push("the end of the WAL is lost, and with it any later write".to_owned());
+        } else if has(ends_state_early) {
+            losses.push("any later write is lost".to_owned());
+        }
+        losses.extend(
+            self.report
+                .unproved
+                .iter()
+                .filter_map(|doubt| match *doubt {
+                    Unproved::Uncommitted { requests } => Some(format!(
+                        "{} left out (see --include-uncommitted)",
+                        subject(requests, "later request")
+                    )),
+                    Unproved::OtherMembers { .. } => Some(doubt.to_string()),
+                    _ => None,
+                }),
+        );
+        if self.served.is_some() {
+            losses.push("the writes since an earlier repair or restore are left out".to_owned());
+        }
+        losses
+    }
+
+    /// Counts the keys and revisions of the state that are lost or in doubt.
+    fn counted_losses(&self) -> Vec<String> {
+        let losses = self.audit.losses.values();
+        let wrong = losses.filter(|loss| loss.lack != Lack::Key).count();
+        let counts = [
+            (self.dropped_keys(), "key", "lost"),
+            (wrong as u64, "key", "outdated"),
+            (self.missing_revisions(), "revision", "missing"),
+            (self.kept_in_doubt().len() as u64, "key", "doubtful"),
+        ];
+        let counts = counts.into_iter().filter(|&(number, ..)| number > 0);
+        counts
+            .map(|(number, noun, state)| format!("{} {state}", subject(number, noun)))
+            .collect()
+    }
+
+    /// Returns the doubtful keys that do not count as lost.
+    fn kept_in_doubt(&self) -> Vec<&[u8]> {
+        let doubtful = self.report.doubtful.iter();
+        let kept = doubtful.filter(|(_, doubt)| *doubt != Doubt::LeftOut);
+        let keys = kept.map(|(key, _)| key.as_slice());
+        keys.filter(|key| !self.audit.losses.contains_key(*key))
+            .collect()
+    }
+
+    fn missing_revisions(&self) -> u64 {
+        let ranges = self.report.missing.iter();
+        let lengths = ranges.map(|&(first, last)| last.abs_diff(first).saturating_add(1));
+        lengths.fold(0, u64::saturating_add)
+    }
+
+    /// Returns the gravest findings in at most `room` lines. `rest` names the place that has all.
+    pub fn findings(&self, room: usize, rest: &str) -> Vec<String> {
+        let report = &self.report;
+        let left_out = report
+            .doubtful
+            .iter()
+            .filter(|(_, doubt)| *doubt == Doubt::LeftOut);
+        let lost = self.audit.losses.keys().chain(left_out.map(|(key, _)| key));
+        let lost = BTreeSet::from_iter(lost).into_iter().map(|key| short(key));
+        let missing = report.missing.iter().map(|&(first, last)| {
+            if first == last {
+                first.to_string()
+            } else {
+                format!("{first} to {last}")
+            }
+        });
+        let doubtful = self.kept_in_doubt().into_iter().map(short);
+        let offered = self.offered_keys().into_iter().map(short);
+        let lists = [
+            first_items("lost:", lost),
+            first_items("missing: revisions", missing),
+            first_items("doubtful:", doubtful),
+            first_items("only in the snapshot:", offered),
+        ];
+        let mut lines = Vec::from_iter(lists.into_iter().flatten());
+        lines.extend(self.notes_on_inputs().take(1));
+        let fragments = report.cut.as_ref().map_or(0, |cut| cut.fragments.len());
+        if fragments > 0 {
+            lines.push(format!(
+                "left out: later writes to {}, which --keep-later keeps in a mixture",
+                count(fragments as u64, "key")
+            ));
+        }
+        let texts = |test: fn(&Unproved) -> bool| {
+            let doubts = report.unproved.iter().filter(|doubt| test(doubt));
+            Vec::from_iter(doubts.map(ToString::to_string))
+        };
+        let (minor, told) = (texts(is_minor), texts(is_in_outcome));
+        let mut major = self.doubts();
+        major.retain(|doubt| !minor.contains(doubt) && !told.contains(doubt));
+        let not_proved = |doubt: &String| format!("not proved: {doubt}");
+        lines.extend(major.iter().map(not_proved));
+        let room = room.min(lines.len().clamp(1, MAX_FINDINGS));
+        lines.extend(minor.iter().map(not_proved));
+        fit(lines, room, rest)
+    }
+}
+
+fn ends_state_early(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::Hole { .. }
+            | Unproved::LostWalEnd { .. }
+            | Unproved::LaterRecords
+            | Unproved::AfterSnapshot { .. }
+    )
+}
+
+fn is_in_outcome(doubt: &Unproved) -> bool {
+    ends_state_early(doubt)
+        || matches!(
+            doubt,
+            Unproved::Uncommitted { .. } | Unproved::OtherMembers { .. }
+        )
+}
+
+/// Returns true for a doubt on which an operator cannot act. It is printed only for want of others.
+fn is_minor(doubt: &Unproved) -> bool {
+    matches!(
+        doubt,
+        Unproved::LongValues { .. }
+            | Unproved::EstimatedRevisions { .. }
+            | Unproved::FreePagesOnly
+            | Unproved::FewAnchors
+            | Unproved::OpenOutcomes
+            | Unproved::EarlierBranch
+    )
+}
+
+/// Returns a line with the first `items` and the number of the others, if there are any items.
+fn first_items(label: &str, items: impl ExactSizeIterator<Item = String>) -> Option<String> {
+    let more = match items.len().saturating_sub(SHOWN_ITEMS) {
+        0 => String::new(),
+        more => format!(", and {more} more"),
+    };
+    let shown = Vec::from_iter(items.take(SHOWN_ITEMS));
+    (!shown.is_empty()).then(|| format!("{label} {}{more}", shown.join(", ")))
+}
+
+fn short(key: &[u8]) -> String {
+    match key.split_at_checked(SHOWN_KEY_LEN) {
+        Some((head, [_, ..])) => quoted(head) + "…",
+        _ => quoted(key),
+    }
+}

@@ -1,0 +1,88 @@
+//! The message for a repair that has filled its disk: the space that it needs, the files that can
+//! be deleted, and the command for another disk.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::input::Input;
+use crate::datadir::plan::not_repaired;
+use crate::datadir::wal_files::WalFiles;
+use crate::etcd::membership::new_cluster::SEGMENT;
+use crate::host::failure::Failure;
+
+const MIB: u64 = 1 << 20;
+
+/// The space on one disk, in bytes.
+struct Disk {
+    directory: PathBuf,
+    needed: u64,
+    free: u64,
+}
+
+impl Disk {
+    /// Examines the disk on which `path` is created.
+    fn of(path: &Path, needed: u64) -> Option<Disk> {
+        let path = std::path::absolute(path).ok()?;
+        let directory = path.ancestors().skip(1).find(|parent| parent.exists())?;
+        let space = rustix::fs::statvfs(directory).ok()?;
+        Some(Disk {
+            directory: directory.to_owned(),
+            needed,
+            free: space.f_bavail.saturating_mul(space.f_frsize),
+        })
+    }
+}
+
+/// Explains a repair of `files` that found no space. `output` is the new data directory, if any,
+/// and `command` the repair without `--output`.
+pub(super) fn failure(
+    files: &DirectoryFiles,
+    inputs: &[Input],
+    output: Option<&Path>,
+    command: &str,
+) -> Option<Failure> {
+    let directory = &files.directory;
+    // The state is built in one file, and copied into the new `member` beside a WAL segment.
+    let sizes = inputs.iter().map(|input| input.state.file_len());
+    let own = match files.map.len() as u64 {
+        0 => files.wal.as_ref().map_or(0, WalFiles::written),
+        len => len,
+    };
+    let needed = sizes.fold(own, u64::max).saturating_mul(2);
+    let member = output.map_or(directory.member().to_owned(), |new| new.join("member"));
+    let of_member = Disk::of(&member, needed.saturating_add(SEGMENT))?;
+    let wal = directory.wal().canonicalize().ok();
+    let of_wal = wal.and_then(|wal| Disk::of(&wal, SEGMENT));
+    let is_fuller = |disk: &Disk| disk.free < SEGMENT && of_member.free >= of_member.needed;
+    let of_wal = of_wal.filter(|disk| output.is_none() && is_fuller(disk));
+    let disk = of_wal.unwrap_or(of_member);
+
+    let mut lines = vec![format!(
+        "No space is left on the disk of {}: the repair needs up to {} MiB, and {} are free.",
+        disk.directory.maybe_quote(),
+        disk.needed.div_ceil(MIB),
+        disk.free / MIB
+    )];
+    let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
+    if device(directory.wal()) == device(&disk.directory) {
+        let spare = spare_segment(directory.wal()).unwrap_or_default();
+        lines.push(format!("Do not delete *.wal files.{spare}"));
+    }
+    lines.push(format!(
+        "Make room, or use another disk: {command} --output /OTHER/DISK/etcd"
+    ));
+    Some(not_repaired(&lines))
+}
+
+/// Names the empty segment that etcd has allocated in advance, and creates anew at its start.
+fn spare_segment(wal: &Path) -> Option<String> {
+    ["0.tmp", "1.tmp"].into_iter().find_map(|name| {
+        let path = wal.join(name);
+        let size = path.symlink_metadata().ok()?.blocks().saturating_mul(512) / MIB;
+        (size > 0).then(|| format!(" {} ({size} MiB) is safe to delete.", path.maybe_quote()))
+    })
+}

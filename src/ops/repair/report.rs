@@ -1,0 +1,207 @@
+//! The report of a repair: a few lines for the terminal, and a file with the lists, the details
+//! and the way back.
+
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::datadir::member::backup_name;
+use crate::datadir::notices;
+use crate::datadir::plan::{Invocation, MAX_LINES, Plan};
+use crate::etcd::meta::Member;
+use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::ops::restore::Installed;
+use crate::view::visible::{line, visible};
+
+/// The report on a repair that was run, or would be without `--dry-run`.
+#[derive(Debug, Default)]
+pub struct RepairReport {
+    /// The lines for the terminal.
+    pub summary: Vec<String>,
+    /// The identity of the new member, and all notes on it.
+    pub notes: Vec<String>,
+    /// The file with the whole report, if it was written.
+    pub file: Option<PathBuf>,
+    /// The replaced `member`.
+    pub old_member: Option<PathBuf>,
+    /// The command that undoes the repair.
+    pub way_back: Option<String>,
+}
+
+/// A repair that was not refused.
+pub(super) struct Reporter<'a> {
+    pub plan: &'a Plan,
+    pub installed: &'a Installed,
+    pub given: &'a Invocation<'a>,
+    /// The new data directory, if the damaged one is not replaced.
+    pub output: Option<&'a Path>,
+}
+
+impl Reporter<'_> {
+    /// Returns the report of `--dry-run`.
+    pub fn of_dry_run(&self) -> RepairReport {
+        let outcome = self.plan.outcome();
+        let head = format!("Dry run; nothing was written. A repair gives {outcome}");
+        let mut tail = self.installed.warnings.clone();
+        if self.plan.would_backup_help() {
+            tail.push("A backup can fill the gaps: add --from SNAPSHOT.".to_owned());
+        }
+        tail.push(format!("Run: {}", self.plan.command(self.given, |_| true)));
+        RepairReport {
+            summary: self.summary(head, tail, "--json"),
+            notes: self.notes(),
+            ..RepairReport::default()
+        }
+    }
+
+    /// Writes the report file next to `member`, and returns the report. The repair is done, so a
+    /// failure is only reported.
+    pub fn save(&self) -> RepairReport {
+        let Installed { layout, kept, .. } = self.installed;
+        let way_back = notices::way_back(layout, kept);
+        let head = format!("Repaired: {}", self.plan.outcome());
+        let (steps, place) = (self.steps(), self.place());
+        let written = write(&place, &self.text(&head, &steps), &layout.member);
+        let shown = place.maybe_quote();
+        let mut tail = self.installed.warnings.clone();
+        tail.push(match (&written, &way_back) {
+            (Ok(()), Some(_)) => format!("The details, and how to go back: {shown}"),
+            (Ok(()), None) => format!("The details: {shown}"),
+            (Err(e), None) => format!("{shown} cannot be written ({}).", e.kind()),
+            (Err(e), Some(command)) => format!(
+                "{shown} cannot be written ({}). To go back: {command}",
+                e.kind()
+            ),
+        });
+        tail.extend(steps);
+        RepairReport {
+            summary: self.summary(head, tail, "the details"),
+            notes: self.notes(),
+            file: written.ok().map(|()| place),
+            old_member: kept.member.clone(),
+            way_back,
+        }
+    }
+
+    /// Puts as many findings between `head` and `tail` as there is room for.
+    fn summary(&self, head: String, tail: Vec<String>, rest: &str) -> Vec<String> {
+        // One line is left for a warning of a lower module.
+        let room = MAX_LINES.saturating_sub(tail.len() + 2);
+        [vec![head], self.plan.findings(room, rest), tail].concat()
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let message = &self.installed.message;
+        [std::slice::from_ref(&message.text), &message.notes].concat()
+    }
+
+    fn steps(&self) -> Vec<String> {
+        let layout = &self.installed.layout;
+        let flags = match (self.output, &self.given.wal.dir) {
+            (Some(new), None) => format!("with --data-dir {}", new.maybe_quote()),
+            (Some(new), Some(_)) => {
+                format!("with --data-dir {} and no --wal-dir", new.maybe_quote())
+            }
+            (None, _) if layout.separate_wal.is_some() && layout.wal_link.is_none() => {
+                "with its usual flags, including --wal-dir".to_owned()
+            }
+            (None, _) => "with its usual flags".to_owned(),
+        };
+        let mut steps = Vec::new();
+        if self.plan.would_backup_help() {
+            let command = self.repeated_with("--from SNAPSHOT");
+            steps.push(format!(
+                "A backup can fill the gaps, before etcd starts: {command}"
+            ));
+        }
+        steps.push(format!(
+            "Next: start etcd {flags}, then restart kube-apiserver."
+        ));
+        steps.extend(rejoin(&self.installed.left_out));
+        steps
+    }
+
+    /// Returns the command that repairs the damaged files again, with `option`.
+    fn repeated_with(&self, option: &str) -> String {
+        let (mut given, mut wal) = (self.given.clone(), self.given.wal.clone());
+        if let Some(old) = &self.installed.kept.member {
+            // The old `member` links to its own WAL.
+            wal.dir = None;
+            (given.directory, given.wal) = (old, &wal);
+        }
+        given.files.clear();
+        let command = self.plan.command(&given, |_| true);
+        format!("{command} {option} --output NEWDIR")
+    }
+
+    /// Returns `repair-DATE.txt`, with the date of `member.old-DATE`. The name must not match
+    /// `member.old-*`, with which scripts find the old directory.
+    fn place(&self) -> PathBuf {
+        let member = &self.installed.layout.member;
+        let old = self.installed.kept.member.clone();
+        let old = old.unwrap_or_else(|| backup_name(member));
+        let name = old.file_name().unwrap_or_default().to_string_lossy();
+        let date = name.rsplit(".old-").next().unwrap_or_default();
+        let names = (1..).map(|number| match number {
+            1 => format!("repair-{date}.txt"),
+            number => format!("repair-{date}.{number}.txt"),
+        });
+        let mut places = names.map(|name| member.with_file_name(name));
+        let free = places.find(|place| place.symlink_metadata().is_err());
+        free.unwrap_or_default()
+    }
+
+    fn text(&self, head: &str, steps: &[String]) -> String {
+        let Installed { layout, kept, .. } = self.installed;
+        let faults = self.plan.faults.iter().map(|fault| fault.cause.clone());
+        let mut member = self.notes();
+        member.extend(notices::kept_state(layout, kept));
+        let mut state = self.plan.describe(usize::MAX);
+        state.extend(self.plan.advice_on_offered_keys());
+        let cut = self.plan.report.cut.as_ref();
+        if cut.is_some_and(|cut| !cut.fragments.is_empty()) {
+            let command = self.repeated_with("--keep-later");
+            state.push(format!("To keep the later writes, in a mixture: {command}"));
+        }
+        let sections = [
+            ("Next steps", steps.to_vec()),
+            ("The damage", faults.collect()),
+            ("The new member, and how to go back", member),
+            ("The state", state),
+        ];
+        let mut text = format!("{head}\n");
+        for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+            text.push_str(&format!("\n# {title}\n{}\n", lines.join("\n")));
+        }
+        visible(&text).into_owned()
+    }
+}
+
+/// Returns the step with which the `others` join the new cluster, if there are any.
+fn rejoin(others: &[Member]) -> Option<String> {
+    let first = others.first()?;
+    let names = Vec::from_iter(others.iter().map(|member| line(&member.name)));
+    Some(format!(
+        "This is now the only member. On each other one ({}), stop etcd and move the data \
+         directory away. Then add them one by one: etcdctl member add {} --peer-urls={}",
+        names.join(", "),
+        first.name.maybe_quote(),
+        first.peer_urls.join(",").maybe_quote()
+    ))
+}
+
+/// Writes a new file. The report names keys, so only the owner of `member` can read it.
+fn write(place: &Path, text: &str, member: &Path) -> io::Result<()> {
+    let new = NewFile::start(place)?;
+    new.file().write_all(text.as_bytes())?;
+    let owner = fs::metadata(member)?;
+    if let Err(e) = fchown(new.file(), Some(owner.uid()), Some(owner.gid())) {
+        log::debug!("{} keeps its owner: {e}", place.maybe_quote());
+    }
+    new.put(Replace::Nothing).map_err(|e| match e {
+        PutError::Not(e) | PutError::Unknown(e) => e,
+    })
+}
