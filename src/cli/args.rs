@@ -154,9 +154,10 @@ pub struct Cli {
     #[arg(long, conflicts_with_all = ["discard", "read_only"])]
     pub recover: bool,
 
-    /// Recover the uncommitted edits that still apply to the database
+    /// Merge the uncommitted edits with a database that has changed since
     ///
-    /// The others are listed. The whole journal is kept as DB.boltfs-journal.kept.
+    /// Conflicting edits are skipped and listed, and so are removals whose replacement is skipped.
+    /// The whole journal is kept as DB.boltfs-journal.kept.
     #[arg(
         long,
         conflicts_with_all = ["discard", "read_only", "dry_run"],

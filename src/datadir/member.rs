@@ -158,12 +158,7 @@ impl NewMember {
         self.new.put(Replace::Nothing).map_err(|e| match e {
             PutError::Not(e) | PutError::Unknown(e) => e,
         })?;
-        // Edits that are not committed yet belong to whichever database is in place.
-        let journal = |snap: &Path| journal::path_of(&snap.join("db"));
-        match fs::hard_link(journal(&old_snap), journal(&snap)) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-            _ => {}
-        }
+        link_journals(&old_snap, &snap)?;
         for (new, old) in [
             (&snap, &old_snap),
             (&new_wal, &old_wal),
@@ -173,6 +168,24 @@ impl NewMember {
         }
         Ok((self.member, self.wal))
     }
+}
+
+/// Links the journal, and the copies that a recovery has kept, from the directory `old` into `new`.
+/// Edits that are not committed yet belong to whichever database is in place.
+fn link_journals(old: &Path, new: &Path) -> io::Result<()> {
+    let entries = match fs::read_dir(old) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    let journal = format!("db{}", journal::SUFFIX);
+    for entry in entries {
+        let (entry, prefix) = (entry?, journal.as_bytes());
+        let name = entry.file_name();
+        if name.as_encoded_bytes().starts_with(prefix) && !entry.file_type()?.is_dir() {
+            fs::hard_link(entry.path(), new.join(name))?;
+        }
+    }
+    Ok(())
 }
 
 /// A new directory that will replace `place`. It is removed on drop unless it is needed.

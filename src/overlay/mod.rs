@@ -30,6 +30,7 @@ pub mod merged;
 pub mod naming;
 pub mod options;
 pub mod staged;
+pub mod three_way;
 
 pub use base::Base;
 pub use commit::changes::changes;

@@ -64,7 +64,7 @@ pub use error::{Error, Result};
 pub use journaling::encrypted::ENCRYPTS;
 pub use journaling::journal_file::{JournalStorage, Replaced};
 pub use journaling::lifecycle::JournalState;
-pub use journaling::partial::Selected;
+pub use journaling::partial::{MergedJournal, Reason, Skipped, SkippedEdit};
 pub use journaling::replay::{Replayed, Resumed};
 pub use key_tree::{KeyTreeSummary, may_open_tree};
 pub use ops::attr::{Attr, SetAttr, SetTime, StatFs};

@@ -1,27 +1,42 @@
 //! A journal over a database that has changed since: the edits that fit, and no others.
 
+mod model;
+
 use std::collections::BTreeMap;
 
 use boltfs::journal::{Journal, Reader};
-use boltfs::vfs::SetXattr;
+use boltfs::vfs::{SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
 
-/// Recovers the edits of `killed` that fit a database with this content. Returns the mount, and the
-/// number of edits that were left out.
+/// Merges the journal of `killed` with the database of `fs`, and stages the result. Returns the
+/// changes that were skipped.
+pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
+    let Some(journal) = killed.journal().map(|journal| journal.bytes()) else {
+        return Vec::new();
+    };
+    let merged = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), true);
+    assert_eq!((fs.pending().len(), merged.invalid), (0, 0));
+    let (origin, disk) = (fs.vfs.origin(fs.vfs.snapshot().meta()), MemDisk::default());
+    Journal::write_all(&disk, origin, &merged.records).unwrap();
+    let journal = disk.bytes();
+    // The new journal must have the fingerprints for another partial recovery.
+    let again = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), true);
+    assert!(again.skipped.is_empty(), "{:?}", again.skipped);
+    let replayed = fs.vfs.replay(&mut Reader::new(&journal).unwrap());
+    replayed.expect("the merged journal fits");
+    merged.skipped
+}
+
+/// Recovers the edits of `killed` over a database with this content. Returns the mount, and the
+/// number of changes that were skipped.
 fn recover_over(killed: &Fs, content: &Tree) -> (Fs, usize) {
-    let (fs, disk) = (Fs::new(content), MemDisk::default());
-    let journal = killed.journal().expect("something was edited").bytes();
-    let selected = fs.vfs.select_fitting(&Reader::new(&journal).unwrap(), true);
-    assert_eq!(fs.pending(), [""; 0]);
-    let origin = fs.vfs.origin(fs.vfs.snapshot().meta());
-    Journal::write_all(&disk, origin, &selected.records).unwrap();
-    let replayed = fs.vfs.replay(&mut Reader::new(&disk.bytes()).unwrap());
-    replayed.expect("the selected edits fit");
-    (fs, selected.misfits.len())
+    let fs = Fs::new(content);
+    let skipped = merge_into(&fs, killed);
+    (fs, skipped.len())
 }
 
 fn with_keys(keys: &BTreeMap<String, String>) -> Tree {
@@ -74,7 +89,7 @@ fn the_application_keeps_its_changes_and_the_user_all_others() {
             if let Some(content) = by_application {
                 set(&mut now, key, content);
                 set(&mut expected, key, content);
-                conflicts += usize::from(by_user.is_some());
+                conflicts += usize::from(by_user.is_some_and(|ours| ours != content));
             }
         }
         let (recovered, left_out) = recover_over(&killed, &with_keys(&now));
@@ -115,4 +130,33 @@ fn edits_of_buckets_do_not_reach_what_the_application_has_added() {
     ]);
     expected.assert_same(&recovered.commit(), "the database");
     assert_eq!(left_out, 4);
+}
+
+// Proves T40.
+#[test]
+fn a_bucket_that_was_replaced_by_an_edited_copy_is_merged_key_by_key() {
+    let users = |keys: &[(&str, &str)]| {
+        let keys = keys.iter().map(|(k, v)| (k.to_string(), v.to_string()));
+        with_keys(&keys.collect())
+    };
+    let (old, theirs) = ("{\"n\":1}", "{\"n\":2}");
+    let killed = Fs::new(&users(&[("1", old), ("2", old), ("3", old), ("4", old)]));
+    killed.keep_journal();
+    let copy = killed.text("b/1");
+    killed.rm_r("b").unwrap();
+    killed.mkdir("b").unwrap();
+    for (path, content) in [("b/1", "user"), ("b/2", &copy), ("b/3", &copy)] {
+        killed.save(path, content).unwrap();
+    }
+    let now = [
+        ("1", old),
+        ("2", old),
+        ("3", theirs),
+        ("4", old),
+        ("5", theirs),
+    ];
+    let (mut recovered, left_out) = recover_over(&killed, &users(&now));
+    let expected = users(&[("1", "user"), ("2", old), ("3", theirs), ("5", theirs)]);
+    expected.assert_same(&recovered.commit(), "the database");
+    assert_eq!(left_out, 0);
 }

@@ -7,9 +7,10 @@ use os_display::Quotable;
 
 use super::exported::Worktree;
 use crate::host::failure::{Failure, Result};
-use crate::ops::direct::compare::{differences, is_same, is_same_entry, sequence};
+use crate::ops::direct::compare::{differences, is_same, is_same_entry};
 use crate::ops::direct::path::{PathEntry, lookup, tree_name};
 use crate::ops::direct::refused;
+use crate::overlay::three_way::{self, Comparison, Edit, Outcome};
 use crate::overlay::{PendingKind, Selection, naming};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
@@ -152,9 +153,12 @@ impl<'a> Merge<'a> {
                 PendingKind::Deleted => None,
                 _ => self.gone_bucket(&change.path, &new).map_err(damaged)?,
             };
+            let outcome = self.decide(&ours, change, gone.is_some());
+            if !matches!(outcome.map_err(damaged)?, Outcome::Conflict(_)) {
+                continue;
+            }
             let (path, moved_to) = match (gone, &change.from) {
                 (Some(gone), _) => (gone, None),
-                (None, _) if self.is_free(&ours, change).map_err(damaged)? => continue,
                 (None, Some(from)) => (format!("{from}/"), Some(change.path.clone())),
                 (None, None) => (change.path.clone(), None),
             };
@@ -206,53 +210,45 @@ impl<'a> Merge<'a> {
         Ok(None)
     }
 
-    /// Returns true if `change` overwrites no change in the database.
-    fn is_free(&self, ours: &Vfs, change: &Change) -> vfs::Result<bool> {
-        let now = self.store.vfs();
-        let path = change.path.as_ref();
-        let there = lookup(&now, path)?;
-        let before = lookup(&self.before, path)?;
-        match change.kind {
-            // The path is so long that it was shortened, and cannot be looked up.
-            _ if change.path.starts_with('…') => Ok(false),
-            // This holds even if the directory has a new entry at the same path.
-            PendingKind::Deleted if there.is_none() => Ok(true),
-            PendingKind::Added if change.is_bucket => {
-                let is_replaced = || {
-                    let trees = [&self.before, &*now];
-                    is_same(trees, [before.as_ref(), there.as_ref()])
-                };
-                Ok(there.as_ref().is_none_or(PathEntry::is_bucket) || is_replaced()?)
-            }
-            PendingKind::Changed if change.is_bucket => {
-                let known = [lookup(&self.before, path)?, lookup(ours, path)?];
-                let number = |vfs, entry: &Option<PathEntry>| match entry {
-                    Some(entry) => sequence(vfs, entry),
-                    None => Ok(None),
-                };
-                let is = number(&now, &there)?;
-                Ok(is == number(&self.before, &known[0])? || is == number(ours, &known[1])?)
-            }
-            PendingKind::Moved => {
-                let from = change.from.as_deref().unwrap_or_default();
-                // No other comparison covers the bucket at its old path.
-                let [was, is] = [
-                    lookup(&self.before, from.as_ref())?,
-                    lookup(&now, from.as_ref())?,
-                ];
-                let trees = [&self.before, &*now];
-                let is_untouched = was.is_some() && is_same(trees, [was.as_ref(), is.as_ref()])?;
-                let is_place_free =
-                    there.is_none() || is_same(trees, [before.as_ref(), there.as_ref()])?;
-                Ok(is_untouched && is_place_free)
-            }
-            _ => {
-                let is_untouched =
-                    is_same([&self.before, &now], [before.as_ref(), there.as_ref()])?;
-                let wanted = lookup(ours, path)?;
-                Ok(is_untouched || is_same([ours, &now], [wanted.as_ref(), there.as_ref()])?)
-            }
+    /// Merges one `change` of the directory, which is staged in `ours`.
+    fn decide(&self, ours: &Vfs, change: &Change, is_bucket_gone: bool) -> vfs::Result<Outcome> {
+        // The path is so long that it was shortened, and cannot be looked up.
+        if change.path.starts_with('…') {
+            return Ok(Outcome::Conflict(three_way::Conflict::BothChanged));
         }
+        let edit = match change.kind {
+            PendingKind::Deleted => Edit::Delete,
+            PendingKind::Moved => Edit::MoveBucket,
+            PendingKind::Added if change.is_bucket => Edit::CreateBucket,
+            PendingKind::Changed if change.is_bucket => Edit::SetSequence,
+            PendingKind::Added | PendingKind::Changed => Edit::Store,
+        };
+        let now = self.store.vfs();
+        let is_theirs = |other: &Vfs, path: &str| {
+            let pair = [lookup(other, path.as_ref())?, lookup(&now, path.as_ref())?];
+            let pair = pair.each_ref().map(Option::as_ref);
+            if edit == Edit::SetSequence {
+                is_same_entry([other, &now], pair)
+            } else {
+                is_same([other, &now], pair)
+            }
+        };
+        let merged = three_way::Change {
+            edit,
+            theirs: lookup(&now, change.path.as_ref())?.map(|entry| entry.attr.kind),
+            is_bucket_gone,
+        };
+        three_way::decide(merged, |comparison| match (comparison, &change.from) {
+            (Comparison::TheirsIsBase, _) => is_theirs(&self.before, &change.path),
+            (Comparison::TheirsIsOurs, _) => is_theirs(ours, &change.path),
+            // Edits that cancel each other out are not pending.
+            (Comparison::OursIsBase, _) => Ok(false),
+            (Comparison::SourceIsBase, None) => Ok(true),
+            // No other comparison covers the bucket at its old path.
+            (Comparison::SourceIsBase, Some(from)) => {
+                Ok(lookup(&now, from.as_ref())?.is_some() && is_theirs(&self.before, from)?)
+            }
+        })
     }
 }
 

@@ -10,6 +10,7 @@ pub mod operations;
 pub mod prompt;
 pub mod refusals;
 mod resume;
+mod skipped;
 pub mod uncommitted;
 
 use std::os::unix::fs::MetadataExt;

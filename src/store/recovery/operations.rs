@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use crate::journal::{DirKey, Op, ROOT, Reader};
 use crate::overlay::naming;
 use crate::programs;
-use crate::vfs;
 use crate::view::name::Style;
 use crate::view::plural;
 
@@ -38,37 +37,6 @@ pub fn value_of(journal: Reader<'_>, number: u64, names: Style) -> String {
         };
     }
     String::new()
-}
-
-/// Describes the records that do not fit, given by their indexes in ascending order, with the
-/// reason.
-pub fn misfits(
-    mut journal: Reader<'_>,
-    misfits: &[(usize, vfs::Error)],
-    names: Style,
-) -> Vec<String> {
-    let (mut printer, mut lines) = (OperationPrinter::new(names), Vec::new());
-    let mut misfits = misfits.iter().peekable();
-    for (index, record) in std::iter::from_fn(|| journal.next_record()).enumerate() {
-        let Some((_, why)) = misfits.next_if(|(misfit, _)| *misfit == index) else {
-            record.iter().for_each(|op| printer.follow(op));
-            continue;
-        };
-        let edits: Vec<_> = record
-            .iter()
-            .filter_map(|op| printer.describe(op))
-            .collect();
-        let is_rmdir = record.iter().any(|op| matches!(op, Op::Rmdir { .. }));
-        let effect = match why {
-            vfs::Error::NotEmpty if is_rmdir => {
-                ": the bucket stays with its new or changed keys; the removal of its other keys is \
-                 still recovered"
-            }
-            _ => "",
-        };
-        lines.push(format!("{} ({why}){effect}", edits.join(", ")));
-    }
-    lines
 }
 
 /// Describes operations, in the order in which they are in the journal: each may name a directory

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use os_display::Quotable;
 
@@ -12,10 +13,9 @@ use crate::keyspace::objects::ObjectFormat;
 use crate::store::open_store::Store;
 use crate::store::recovery::journal_file::{JournalFile, keep_copy};
 use crate::store::recovery::journal_state::JournalDamage;
-use crate::store::recovery::{operations, refusals};
-use crate::vfs::{self, ENCRYPTS, JournalStorage, Replayed, Resumed, Selected};
+use crate::store::recovery::{operations, refusals, skipped};
+use crate::vfs::{self, ENCRYPTS, JournalStorage, MergedJournal, Replayed, Resumed};
 use crate::view::plural;
-use crate::view::visible::visible;
 
 /// The suffix under which a damaged journal is kept.
 pub const DAMAGED: &str = ".damaged";
@@ -68,8 +68,9 @@ pub fn recover(
     resume(path, disk, valid, replayed)
 }
 
-/// Like [`recover`], for the edits that fit the database. They get a new journal at `own`; the
-/// whole journal is kept under another name. `has_changed`: the journal starts from another state.
+/// Like [`recover`], for a three-way merge with the database. The result gets a new journal at
+/// `own`; the whole journal is kept under another name. `has_changed`: the journal starts from
+/// another state.
 pub fn recover_partial(
     store: &Store,
     left: &LeftoverJournal,
@@ -81,23 +82,23 @@ pub fn recover_partial(
     let (vfs, path) = (store.vfs(), &left.path);
     let whole = Reader::new(bytes).ok_or_else(|| refusals::foreign(path))?;
     adopt_origin(store, path, whole.origin())?;
-    let Selected { records, misfits } = vfs.select_fitting(&whole, has_changed);
-    if misfits.is_empty() && !has_changed {
+    if !has_changed && vfs.can_replay(&whole) {
         return recover(store, left, own, file, whole, damage);
     }
-    let misfits = operations::misfits(whole, &misfits, vfs.options().view.names);
-    let kept = match left.stays {
-        true => path.clone(),
-        false => keep(path, &file, KEPT)?,
+    let merged = vfs.merge_journal(&whole, has_changed);
+    let kept_path = if left.stays {
+        path.clone()
+    } else {
+        keep(path, &file, KEPT)?
     };
-    let kept = kept.maybe_quote();
+    let kept = kept_path.maybe_quote();
     let failed = |e: io::Error| {
         let what = format!("cannot write {}: {e}", own.maybe_quote());
         Failure::new(what, format!("All edits are in {kept}. Check the disk."))
     };
     let origin = vfs.origin(vfs.snapshot().meta());
     let mut write = |disk: &dyn Disk| {
-        Journal::write_all(disk, origin, &records)?;
+        Journal::write_all(disk, origin, &merged.records)?;
         match bytes.has_lost_since(0) {
             true => Err(io::Error::other("the old journal cannot be read")),
             false => Ok(()),
@@ -110,22 +111,41 @@ pub fn recover_partial(
     let new = disk.map().map_err(failed)?;
     let mut reader = Reader::new(&new).ok_or_else(|| refusals::unreadable(own))?;
     let replayed = replay(store, own, &mut reader)?;
-    for misfit in &misfits {
-        log::warn!("not recovered: {}", visible(misfit));
+    let changes = count_pending(store, path)?;
+    log::warn!(
+        "recovered {} of an earlier mount",
+        plural::count(changes, "change")
+    );
+    report_skipped(store, &merged, &kept_path, damage);
+    resume(own, disk, reader.valid_len(), replayed)
+}
+
+/// Reports all that a partial recovery of the journal `kept` leaves out.
+fn report_skipped(
+    store: &Store,
+    merged: &MergedJournal<'_>,
+    kept: &Path,
+    damage: Option<&JournalDamage>,
+) {
+    let view = Arc::clone(&store.vfs().options().view);
+    skipped::warn_of_moves(&merged.moved_buckets, &view);
+    skipped::report(&merged.skipped, &view, kept);
+    if merged.invalid > 0 {
+        let invalid = plural::count(merged.invalid, "operation");
+        log::warn!("not recovered: {invalid} on entries that the journal does not have");
     }
     if let Some(damage) = damage {
         log::warn!("not recovered: the end of the journal, which is {damage}");
     }
-    report(store, own, &replayed)?;
-    let left_out = match misfits.len() {
+    let left_out = match merged.skipped.len() as u64 + merged.invalid {
         0 => "the database has changed since, but the edits still fit".to_owned(),
-        n => format!("{} left out", plural::subject(n as u64, "edit")),
+        n => format!("{} left out", plural::subject(n, "edit")),
     };
+    let kept = kept.maybe_quote();
     log::warn!(
         "{left_out}. The whole journal is kept as {kept}. To save its content as files: boltfs \
          journal {kept} --save DIR"
     );
-    resume(own, disk, reader.valid_len(), replayed)
 }
 
 /// Verifies that this mount presents values as the earlier one did, and adopts its
@@ -179,20 +199,23 @@ fn replay(store: &Store, path: &Path, reader: &mut Reader<'_>) -> Result<Replaye
 
 /// Reports how much was recovered from the journal at `path`.
 fn report(store: &Store, path: &Path, replayed: &Replayed) -> Result<()> {
-    let (vfs, journal) = (store.vfs(), path.maybe_quote());
-    let changes = vfs.pending_count().map_err(|e| {
-        let next = format!(
-            "Find the damage with: boltfs check {}",
-            store.path().maybe_quote()
-        );
-        Failure::new(format!("cannot list the edits in {journal}: {e}"), next)
-    })?;
     log::warn!(
-        "recovered {} of an earlier mount: {} pending, see .boltfs/pending in the mount",
+        "recovered {} of an earlier mount: {} pending",
         plural::count(replayed.count, "operation"),
-        plural::subject(changes, "change")
+        plural::subject(count_pending(store, path)?, "change")
     );
     Ok(())
+}
+
+/// Counts the changes that the journal at `path` has made pending.
+fn count_pending(store: &Store, path: &Path) -> Result<u64> {
+    store.vfs().pending_count().map_err(|e| {
+        let (journal, database) = (path.maybe_quote(), store.path().maybe_quote());
+        Failure::new(
+            format!("cannot list the edits in {journal}: {e}"),
+            format!("Find the damage with: boltfs check {database}"),
+        )
+    })
 }
 
 /// Continues the journal at `path` after its first `valid` bytes.

@@ -62,20 +62,18 @@ impl Vfs {
         sealed.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
-    /// Replays a write to the file `ino`, decrypting the journal's `data` if necessary.
+    /// Reverses [`encrypted`](Self::encrypted).
     ///
     /// # Errors
-    /// No key of the keyring decrypts `data`, or [`write`](Self::write) fails.
-    pub(in crate::vfs) fn replay_write(&self, ino: Ino, offset: u64, data: &[u8]) -> Result<()> {
+    /// No key of the keyring decrypts `data`.
+    pub(in crate::vfs) fn decrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Result<Cow<'d, [u8]>> {
         let Some(keyring) = self.journal_keyring().filter(|_| ino.is_in_tree()) else {
-            return self.write(ino, offset, data, false);
+            return Ok(Cow::Borrowed(data));
         };
-        let opened = keyring.decrypt_edit(data);
-        let opened = opened.ok_or_else(|| {
+        keyring.decrypt_edit(data).map(Cow::Owned).ok_or_else(|| {
             Error::LostEdit(io::Error::other(
                 "it was encrypted with keys that --encryption-config does not give",
             ))
-        });
-        self.write(ino, offset, &opened?, false)
+        })
     }
 }

@@ -77,7 +77,8 @@ impl Vfs {
                 self.move_entry(from, to, mode)
             }
             Op::Write { at, offset, data } => {
-                self.replay_write(self.node_at(at, replayed)?, *offset, data)
+                let ino = self.node_at(at, replayed)?;
+                self.write(ino, *offset, &self.decrypted(ino, data)?, false)
             }
             Op::Resize { at, size } => {
                 let set = SetAttr {

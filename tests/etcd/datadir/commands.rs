@@ -279,3 +279,21 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     dead.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
     assert_eq!(keys(&dead.start("d")), ["/old/2"]);
 }
+
+// Proves T40.
+#[test]
+fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
+    let dead = Dead::killed(&[]);
+    dead.sh("boltfs d mnt; rm mnt/.etcd/old/1; printf mine > mnt/.etcd/old/2");
+    signal("KILL", &dead.case.server().to_string());
+    dead.sh(
+        "boltfs ls d --wait 60; boltfs umount mnt || true; mv d/member/snap/db.boltfs-journal away
+         printf theirs | boltfs put d /old/2; mv away d/member/snap/db.boltfs-journal",
+    );
+    let said = dead.sh("boltfs --recover-partial d -- true 2>&1");
+    assert_says(&said, "not recovered: the write to .etcd/old/2");
+    dead.sh(advised(&said, "as files: "));
+    assert_says(&dead.sh("cat DIR/.etcd/old/2"), "mine");
+    let keys = keys(&dead.start("d"));
+    assert!(keys.contains(&"/old/2".to_owned()) && !keys.contains(&"/old/1".to_owned()));
+}

@@ -94,6 +94,42 @@ fn a_recovery_after_a_change_explains_its_choices() {
     assert!(output.stderr.contains("the edits still fit"), "{output}");
 }
 
+// Proves T40.
+#[test]
+fn a_long_list_of_skipped_edits_is_complete_in_a_file() {
+    let case = killed_after("mv mnt/b mnt/c; for n in $(seq 60); do echo $n > mnt/c/new$n; done");
+    let output = case.sh(
+        "mv db.boltfs-journal away; printf x | boltfs put -p db c/k; mv away db.boltfs-journal
+         boltfs --recover-partial db -- true; cat db.boltfs-journal.kept.txt",
+    );
+    let output = output.expect_success();
+    let list = output.text();
+    assert_eq!(list.lines().count(), 61);
+    assert!(list.starts_with("the move of b to c ("), "{list}");
+    assert!(output.stderr.contains("11 more"), "{output}");
+    assert!(!output.stderr.contains(".boltfs/pending"), "{output}");
+}
+
+// Proves T40.
+#[test]
+fn a_journal_of_format_1_adds_keys_to_a_changed_database_and_changes_none() {
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/killed-1.db");
+    let case = Case::with(|db| {
+        fs::copy(released, db).expect("the database can be copied");
+    });
+    let output = case.sh(&format!(
+        "printf theirs | boltfs put db b/kept; cp '{released}.boltfs-journal' db.boltfs-journal
+         boltfs --recover-partial db -- true; boltfs ls -R db | sort | xargs"
+    ));
+    let output = output.expect_success();
+    let expected = "b/ b/appended b/from b/json b/kept b/removed b/sub/ b/sub/new\n";
+    assert_eq!(output.text(), expected);
+    assert_eq!(case.value("b", "kept").as_deref(), Some("theirs"));
+    for path in ["b/appended", "b/from", "b/json", "b/kept", "b/removed"] {
+        assert!(output.stderr.contains(path), "{path}: {output}");
+    }
+}
+
 #[test]
 fn edits_for_a_copy_are_not_recovered_into_the_original_in_silence() {
     let case = Case::with(crate::database);

@@ -108,8 +108,7 @@ fn a_waiting_journal_is_explained() {
         );
     }
     let output = case.sh("boltfs --recover db mnt; rm mnt/b/kept; boltfs umount mnt");
-    let told = "boltfs: warning: recovered 2 operations of an earlier mount: 1 change is pending, \
-                see .boltfs/pending in the mount\n";
+    let told = "boltfs: warning: recovered 2 operations of an earlier mount: 1 change is pending\n";
     assert!(
         output.clone().expect_success().stderr.contains(told),
         "{output}"
@@ -117,7 +116,7 @@ fn a_waiting_journal_is_explained() {
     case.sh("boltfs db mnt; rm mnt/b/text").expect_success();
     case.kill();
     let output = case.sh("boltfs --recover db mnt; boltfs umount mnt");
-    let told = "recovered 1 operation of an earlier mount: 1 change is pending, ";
+    let told = "recovered 1 operation of an earlier mount: 1 change is pending\n";
     assert!(
         output.clone().expect_success().stderr.contains(told),
         "{output}"

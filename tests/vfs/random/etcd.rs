@@ -10,6 +10,7 @@ use boltfs::vfs::{Error, RenameMode, SetXattr};
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::rng::{Rng, seeded};
 use crate::common::tree::{Node, Tree};
+use crate::partial_recovery::merge_into;
 
 const LEASES: [i64; 2] = [0x11, 0x22];
 
@@ -180,6 +181,41 @@ fn kill_and_compare(fs: &Fs) {
     let what = "the commit of the recovered mount";
     fs.would_commit()
         .assert_same(&recovered.would_commit(), what);
+
+    let merged = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
+    let skipped = merge_into(&merged, fs);
+    assert!(skipped.is_empty(), "{skipped:?}");
+    let what = "the commit after a partial recovery";
+    fs.would_commit().assert_same(&merged.would_commit(), what);
+}
+
+/// `mv` copies and deletes a directory of etcd's keys, so the journal has no rename.
+// Proves T40.
+#[test]
+fn a_key_stays_if_its_copy_is_not_recovered() {
+    let etcd = |keys: &[&str]| {
+        let keys = keys
+            .iter()
+            .map(|key| (key.to_string(), key.as_bytes().to_vec()));
+        Fs::new(&with_keys(&keys.collect(), || 0))
+    };
+    let old = ["/a/after", "/a/before", "/a/free", "/a/plain"];
+    let killed = etcd(&old);
+    killed.keep_journal();
+    killed.save_by_rename(".etcd/a/before", "edited").unwrap();
+    killed.mkdir(".etcd/b").unwrap();
+    for name in killed.ls(".etcd/a") {
+        let content = killed.text(&format!(".etcd/a/{name}"));
+        killed.save(&format!(".etcd/b/{name}"), content).unwrap();
+    }
+    killed.rm_r(".etcd/a").unwrap();
+    killed.save_by_rename(".etcd/b/after", "later").unwrap();
+
+    let now = etcd(&[&old[..], &["/a/new", "/b/after", "/b/before", "/b/plain"]].concat());
+    assert_eq!(merge_into(&now, &killed).len(), 6);
+    assert_eq!(now.ls(".etcd/a"), ["after", "before", "new", "plain"]);
+    assert_eq!(now.text(".etcd/b/free"), "/a/free");
+    assert_eq!(now.text(".etcd/b/plain"), "/b/plain");
 }
 
 // Proves T6, K9.

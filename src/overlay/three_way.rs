@@ -1,0 +1,109 @@
+//! The decision of a three-way merge, for one change.
+//!
+//! *Base* is the state that the user started from, *ours* is the user's result, and *theirs* is the
+//! database as it is now. `boltfs apply --merge` has a copy of the base, and `--recover-partial`
+//! has only the fingerprints in the journal. So the caller compares the states, and [`decide`] says
+//! which comparisons count.
+
+use super::staged::Kind;
+
+/// The user's edit of one entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Edit {
+    /// The key or bucket is deleted.
+    Delete,
+    /// The key gets a value.
+    Store,
+    /// A new bucket is created here. Its entries are changes of their own.
+    CreateBucket,
+    /// A bucket of the base is moved here.
+    MoveBucket,
+    /// The bucket gets another sequence. The comparisons are those of the sequences.
+    SetSequence,
+}
+
+/// One change to merge.
+#[derive(Debug, Clone, Copy)]
+pub struct Change {
+    /// The user's edit.
+    pub edit: Edit,
+    /// The kind of entry that the database has at the same place.
+    pub theirs: Option<Kind>,
+    /// True if a bucket above the entry was deleted in the database.
+    pub is_bucket_gone: bool,
+}
+
+/// A statement about the three states, which the caller proves. An unproved one counts as false.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Comparison {
+    /// The database still has the entry of the base.
+    TheirsIsBase,
+    /// The database already has the user's result.
+    TheirsIsOurs,
+    /// The user's edits cancel each other out.
+    OursIsBase,
+    /// If the entry was moved here, the database still has it at the old place.
+    SourceIsBase,
+}
+
+/// The reason why a change cannot be merged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conflict {
+    /// The database has changed the same entry in another way.
+    BothChanged,
+    /// The database has deleted a bucket above the entry.
+    BucketGone,
+    /// The database has changed the moved entry at its old place.
+    SourceChanged,
+}
+
+/// The result of merging one change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// The user's edit is made. It overwrites no change in the database.
+    Ours,
+    /// The entry stays as the database has it. No edit of the user is lost.
+    Theirs,
+    /// The user's edit would overwrite a change in the database.
+    Conflict(Conflict),
+}
+
+/// Merges one change. `holds` is called only for the comparisons that the decision needs.
+///
+/// # Errors
+/// The error of `holds`.
+pub fn decide<E>(
+    change: Change,
+    mut holds: impl FnMut(Comparison) -> Result<bool, E>,
+) -> Result<Outcome, E> {
+    let Change { edit, theirs, .. } = change;
+    if edit == Edit::Delete && theirs.is_none() {
+        return Ok(Outcome::Theirs);
+    }
+    let conflict = if change.is_bucket_gone {
+        Conflict::BucketGone
+    } else {
+        // A bucket is no edit of the entry that it replaces, so both sides may have deleted that.
+        let is_vacant = theirs.is_none() && matches!(edit, Edit::CreateBucket | Edit::MoveBucket);
+        if is_vacant || holds(Comparison::TheirsIsBase)? {
+            if holds(Comparison::SourceIsBase)? {
+                return Ok(Outcome::Ours);
+            }
+            return Ok(Outcome::Conflict(Conflict::SourceChanged));
+        }
+        let is_done = match edit {
+            // Both sides have created the bucket. Its entries are merged one by one.
+            Edit::CreateBucket => theirs == Some(Kind::Directory),
+            Edit::MoveBucket => false,
+            Edit::Delete | Edit::Store | Edit::SetSequence => holds(Comparison::TheirsIsOurs)?,
+        };
+        if is_done {
+            return Ok(Outcome::Theirs);
+        }
+        Conflict::BothChanged
+    };
+    if holds(Comparison::OursIsBase)? {
+        return Ok(Outcome::Theirs);
+    }
+    Ok(Outcome::Conflict(conflict))
+}

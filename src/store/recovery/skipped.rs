@@ -1,0 +1,85 @@
+//! Reports the changes that a partial recovery skips.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::host::file::new_file::{NewFile, PutError};
+use crate::overlay::three_way::Conflict;
+use crate::overlay::{ViewOptions, naming};
+use crate::vfs::{Reason, Skipped, SkippedEdit};
+use crate::view::visible::line;
+use crate::view::{plural, side_file};
+
+/// The number of changes that are listed on the terminal.
+const SHOWN: usize = 50;
+
+/// Lists the `skipped` changes. A long list goes to a file named after the `kept` journal, with the
+/// same owner and permissions.
+pub fn report(skipped: &[Skipped], view: &ViewOptions, kept: &Path) {
+    let lines: Vec<_> = skipped.iter().map(|one| describe(one, view)).collect();
+    // Without the file, the terminal gets the whole list.
+    let file = (lines.len() > SHOWN).then(|| save(&lines, kept).ok());
+    let file = file.flatten();
+    let shown = if file.is_some() { SHOWN } else { lines.len() };
+    for text in lines.iter().take(shown) {
+        log::warn!("not recovered: {text}");
+    }
+    if let Some(file) = file {
+        let (more, file) = (lines.len() - shown, file.maybe_quote());
+        log::warn!("not recovered: {more} more; the whole list is in {file}");
+    }
+}
+
+/// Warns that the buckets which were moved to `paths` were not compared with their earlier state.
+pub fn warn_of_moves(paths: &[Vec<Vec<u8>>], view: &ViewOptions) {
+    let shown = |keys: &Vec<Vec<u8>>| format!("{}/", naming::shown_path(keys, view));
+    let shown: Vec<_> = paths.iter().map(shown).collect();
+    if !shown.is_empty() {
+        let shown = plural::names(&shown);
+        log::warn!(
+            "a moved bucket takes along what was changed in it meanwhile: {}",
+            line(&shown)
+        );
+    }
+}
+
+fn save(lines: &[String], kept: &Path) -> io::Result<PathBuf> {
+    let path = side_file::path(kept, ".txt");
+    let new = NewFile::start(&path)?;
+    new.file().write_all((lines.join("\n") + "\n").as_bytes())?;
+    match new.put_as_copy(&std::fs::File::open(kept)?) {
+        Ok(()) => Ok(path),
+        Err(PutError::Not(e) | PutError::Unknown(e)) => Err(e),
+    }
+}
+
+fn describe(skipped: &Skipped, view: &ViewOptions) -> String {
+    let shown = |keys: &[Vec<u8>]| line(&naming::shown_path(keys, view)).into_owned();
+    let path = shown(&skipped.path);
+    let edit = match &skipped.edit {
+        SkippedEdit::Write => format!("the write to {path}"),
+        SkippedEdit::RemoveKey => format!("the removal of {path}"),
+        SkippedEdit::RemoveBucket => format!("the removal of {path}/"),
+        SkippedEdit::CreateBucket => format!("the new bucket {path}/"),
+        SkippedEdit::Move(from) => format!("the move of {} to {path}", shown(from)),
+        SkippedEdit::Sequence(sequence) => format!("the sequence {sequence} of {path}/"),
+    };
+    let reason = match &skipped.reason {
+        Reason::Conflict(Conflict::BothChanged) => "it was changed in the database too",
+        Reason::Conflict(Conflict::BucketGone) => "its bucket was deleted in the database",
+        Reason::Conflict(Conflict::SourceChanged) => "the source was changed in the database",
+        Reason::Unproved => "the journal cannot prove that the value is the one that was edited",
+        Reason::NotEmpty if skipped.edit == SkippedEdit::RemoveBucket => {
+            "the bucket has keys that stay; any removal in it that is not listed is still recovered"
+        }
+        Reason::NotEmpty => "it would replace a bucket with keys that stay",
+        Reason::HigherSequence => "the database has a higher one",
+        Reason::PartOfMove => "it depends on a move or a write that is not recovered",
+        Reason::InSkippedBucket => "the change of its bucket is not recovered",
+        Reason::CopySkipped => "a copy of the value is not recovered",
+        Reason::Failed(error) => error,
+    };
+    format!("{edit} ({})", line(reason))
+}

@@ -1,0 +1,67 @@
+//! Rebuilds the content of a file from the writes in a journal, to compare it.
+
+use super::net::Node;
+use crate::bolt::limits::MAX_VALUE;
+use crate::journal::Op;
+use crate::overlay::Ino;
+use crate::vfs::Vfs;
+
+/// Returns the index of the first edit of `node` that counts: its last truncation to nothing.
+pub fn first_effective_edit(node: &Node<'_>) -> usize {
+    node.edits.iter().rposition(is_emptying).unwrap_or(0)
+}
+
+fn is_emptying(op: &Op<'_>) -> bool {
+    matches!(op, Op::Resize { size: 0, .. })
+}
+
+/// Returns the final content of the file `node` in the directory `dir`. `base` is the content that
+/// a file of the base had, if known. Returns `None` if the journal has only a part of the content,
+/// or it cannot be decrypted or held in memory.
+///
+/// `earlier` gets the contents that may be a copy of another value, which was edited afterwards:
+/// those after the first write and before each truncation.
+pub fn rebuild(
+    vfs: &Vfs,
+    dir: Ino,
+    node: &Node<'_>,
+    base: Option<&[u8]>,
+    earlier: &mut dyn FnMut(&[u8]),
+) -> Option<Vec<u8>> {
+    let start = match (node.origin, base) {
+        (Some(_), None) => node.edits.iter().position(is_emptying)?,
+        _ => 0,
+    };
+    let mut content = base.unwrap_or_default().to_vec();
+    for op in node.edits.iter().skip(start) {
+        match op {
+            Op::Write { offset, data, .. } => {
+                let data = vfs.decrypted(dir, data).ok()?;
+                let (is_first, end) = (content.is_empty(), offset.checked_add(data.len() as u64)?);
+                let len = end.max(content.len() as u64);
+                resize(&mut content, len)?;
+                let range = usize::try_from(*offset).ok()?..usize::try_from(end).ok()?;
+                content.get_mut(range)?.copy_from_slice(&data);
+                if is_first {
+                    earlier(&content);
+                }
+            }
+            Op::Resize { size, .. } => {
+                if !content.is_empty() {
+                    earlier(&content);
+                }
+                resize(&mut content, *size)?;
+            }
+            _ => {}
+        }
+    }
+    Some(content)
+}
+
+fn resize(content: &mut Vec<u8>, len: u64) -> Option<()> {
+    let len = usize::try_from(len).ok().filter(|_| len <= MAX_VALUE)?;
+    let more = len.saturating_sub(content.len());
+    content.try_reserve(more).ok()?;
+    content.resize(len, 0);
+    Some(())
+}

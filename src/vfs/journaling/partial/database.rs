@@ -1,0 +1,199 @@
+//! Finds the places of a journal's net result in the database as it is now.
+
+use super::net::{NetResult, NodeId, ROOT, SlotId};
+use super::skipped::Reason;
+use crate::keyspace::step;
+use crate::overlay::{Found, Ino, Kind, Merged, Position, Staged};
+use crate::vfs::{Result, Vfs};
+
+/// The counterpart in the database of a bucket of the journal.
+#[derive(Clone)]
+pub enum Bucket {
+    /// This directory.
+    At(Ino),
+    /// None, because the journal creates the bucket.
+    New,
+    /// None: the database no longer has the bucket.
+    Gone,
+    /// Unknown, because the database cannot be read there.
+    Unreadable(Reason),
+}
+
+/// The database, addressed by the places of a net result.
+pub struct Database<'m> {
+    vfs: &'m Vfs,
+    net: &'m NetResult<'m>,
+    /// An empty tree, so that lookups never see the edits of a trial.
+    unedited: Staged,
+    /// The counterpart of each node that is a bucket.
+    pub buckets: Vec<Bucket>,
+}
+
+impl<'m> Database<'m> {
+    /// Looks up each bucket of the base at its original path.
+    pub fn new(vfs: &'m Vfs, net: &'m NetResult<'m>) -> Database<'m> {
+        let mut database = Database {
+            vfs,
+            net,
+            unedited: Staged::default(),
+            buckets: vec![Bucket::New; net.nodes.len()],
+        };
+        database.buckets[ROOT] = Bucket::At(Ino::ROOT);
+        for (id, node) in net.nodes.iter().enumerate() {
+            if let Some(origin) = node.origin.filter(|_| node.kind == Kind::Directory) {
+                database.buckets[id] = match database.entry(origin) {
+                    Ok(Some(found)) if found.kind == Kind::Directory => Bucket::At(found.ino),
+                    Ok(_) => Bucket::Gone,
+                    Err(reason) => Bucket::Unreadable(reason),
+                };
+            }
+        }
+        database
+    }
+
+    /// Returns the entry at `slot`.
+    ///
+    /// # Errors
+    /// The database cannot be read there.
+    pub fn entry(&self, slot: SlotId) -> Result<Option<Found<'_>>, Reason> {
+        let slot = &self.net.slots[slot];
+        match &self.buckets[slot.dir] {
+            Bucket::At(dir) => Ok(self.find(*dir, &slot.key)?),
+            Bucket::New | Bucket::Gone => Ok(None),
+            Bucket::Unreadable(reason) => Err(reason.clone()),
+        }
+    }
+
+    fn find(&self, dir: Ino, key: &[u8]) -> Result<Option<Found<'_>>> {
+        let tree = self.vfs.merged(&self.unedited);
+        if dir.is_in_tree() {
+            return walk(tree, dir, &steps_to(tree, dir, key)?);
+        }
+        self.vfs.open_tree(dir, key)?;
+        Ok(tree.find(dir, key)?)
+    }
+
+    /// Returns the `slots` at which the database has an empty bucket.
+    pub fn empty_buckets(&self, slots: &[SlotId]) -> Vec<SlotId> {
+        let is_empty_bucket = |found: Found<'_>| {
+            let list = || {
+                self.vfs
+                    .merged(&self.unedited)
+                    .list(found.ino, Position::Start)
+            };
+            found.kind == Kind::Directory && list().is_ok_and(|mut all| all.next().is_none())
+        };
+        let entry = |slot: SlotId| self.entry(slot).ok().flatten();
+        let slots = slots.iter().copied();
+        slots
+            .filter(|&slot| entry(slot).is_some_and(is_empty_bucket))
+            .collect()
+    }
+
+    /// Returns the lease that the file `node` of a key tree has in the end; 0 for none.
+    pub fn lease(&self, node: NodeId) -> u64 {
+        let own = |node: &NodeId| {
+            let node = &self.net.nodes[*node];
+            node.sequence.or_else(|| {
+                let found = self.entry(node.origin?).ok()??;
+                Some(
+                    self.vfs
+                        .merged(&self.unedited)
+                        .lease(found.ino)
+                        .cast_unsigned(),
+                )
+            })
+        };
+        let candidates = std::iter::once(&node).chain(&self.net.nodes[node].lease_donors);
+        candidates
+            .filter_map(own)
+            .find(|&lease| lease != 0)
+            .unwrap_or(0)
+    }
+
+    /// Returns true if the base had each key that the database has in the bucket `node`.
+    ///
+    /// # Errors
+    /// The bucket is damaged.
+    pub fn has_only_known_keys(&self, node: NodeId) -> Result<bool> {
+        let Bucket::At(dir) = self.buckets[node] else {
+            return Ok(false);
+        };
+        let slots = &self.net.nodes[node].slots;
+        for entry in self.vfs.merged(&self.unedited).list(dir, Position::Start)? {
+            let slot = slots.get(entry?.key);
+            if slot.is_none_or(|&slot| self.net.slots[slot].before.is_none()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the keys from the root down to `slot`, in the final state of the journal. A removed
+    /// bucket has its path in the base.
+    pub fn path(&self, slot: SlotId) -> Vec<Vec<u8>> {
+        self.path_by(slot, |dir| {
+            let dir = &self.net.nodes[dir];
+            dir.place.or(dir.origin)
+        })
+    }
+
+    /// Like [`path`](Self::path), in the base.
+    pub fn path_in_base(&self, slot: SlotId) -> Vec<Vec<u8>> {
+        self.path_by(slot, |dir| self.net.nodes[dir].origin)
+    }
+
+    fn path_by(&self, slot: SlotId, slot_of: impl Fn(NodeId) -> Option<SlotId>) -> Vec<Vec<u8>> {
+        let (mut path, mut next) = (Vec::new(), Some(slot));
+        while let Some(slot) = next.map(|slot| &self.net.slots[slot]) {
+            if self.net.tree == Some(slot.dir) {
+                path.extend(self.steps(slot.dir, &slot.key).into_iter().rev());
+            } else {
+                path.push(slot.key.clone());
+            }
+            next = slot_of(slot.dir);
+        }
+        path.reverse();
+        path
+    }
+
+    fn steps(&self, tree: NodeId, key: &[u8]) -> Vec<Vec<u8>> {
+        let current = match self.buckets[tree] {
+            Bucket::At(root) => steps_to(self.vfs.merged(&self.unedited), root, key).ok(),
+            _ => None,
+        };
+        current.unwrap_or_else(|| step::to_key(key, false, self.vfs.options.view.names))
+    }
+}
+
+/// Returns the steps from `root` to the file that `key` has in a key tree, or would get.
+///
+/// # Errors
+/// Damage on the way.
+pub fn steps_to(tree: Merged<'_>, root: Ino, key: &[u8]) -> Result<Vec<Vec<u8>>> {
+    let style = tree.base.view().names;
+    let alone = step::to_key(key, false, style);
+    if walk(tree, root, &alone)?.is_some() {
+        return Ok(alone);
+    }
+    let beside = step::to_key(key, true, style);
+    let mut directory = alone.clone();
+    if let Some(last) = directory.last_mut() {
+        last.push(b'/');
+    }
+    if walk(tree, root, &directory)?.is_some() || walk(tree, root, &beside)?.is_some() {
+        return Ok(beside);
+    }
+    Ok(alone)
+}
+
+fn walk<'t>(tree: Merged<'t>, root: Ino, steps: &[Vec<u8>]) -> Result<Option<Found<'t>>> {
+    let mut found: Option<Found<'t>> = None;
+    for step in steps {
+        found = tree.find(found.map_or(root, |dir| dir.ino), step)?;
+        if found.is_none() {
+            break;
+        }
+    }
+    Ok(found)
+}

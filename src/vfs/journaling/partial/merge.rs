@@ -1,0 +1,395 @@
+//! Decides which changes of a journal's net result are recovered.
+//!
+//! [`three_way::decide`] judges each place by itself. A skipped change then takes others with it,
+//! to keep this invariant: a value of the database disappears only if it is the value that the user
+//! has deleted or overwritten, and no move or copy of it is skipped.
+
+use super::content;
+use super::database::{Bucket, Database};
+use super::net::{NetResult, Node, NodeId, SlotId};
+use super::skipped::{Reason, Skipped, SkippedEdit};
+use crate::decoded::editable::Lookup;
+use crate::journal::{self, MARKED};
+use crate::overlay::three_way::{self, Change, Comparison, Conflict, Edit, Outcome};
+use crate::overlay::{Found, Ino, Kind};
+use crate::vfs::Vfs;
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+
+/// The decision for one place.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// The database needs no edit here.
+    Unchanged,
+    /// The user's change is made.
+    Recover,
+    /// The user's change is skipped.
+    Skip(Reason),
+}
+
+/// Identifies file content, to recognize a copy.
+#[derive(PartialEq, Eq, Hash)]
+enum Fingerprint {
+    Content(u64),
+    /// Empty values are all alike, so only a copy under the same name counts.
+    Empty(Vec<u8>),
+}
+
+impl Fingerprint {
+    fn of(key: &[u8], content: &[u8]) -> Fingerprint {
+        if !content.is_empty() {
+            return Fingerprint::Content(journal::mark(content));
+        }
+        let name = key.rsplit(|&byte| byte == b'/').next();
+        Fingerprint::Empty(name.unwrap_or(key).to_vec())
+    }
+}
+
+/// The decisions for all places of a net result.
+pub struct Merge<'m, 'a> {
+    vfs: &'m Vfs,
+    /// Ours, and the fingerprints of the base.
+    pub net: &'m NetResult<'a>,
+    /// Theirs.
+    pub database: Database<'m>,
+    /// The decision for each slot.
+    pub verdicts: Vec<Verdict>,
+    /// The buckets in which no change is recovered.
+    pub blocked: HashSet<NodeId>,
+    /// True if the database is known to be the base.
+    is_base: bool,
+    /// The recovered changes by the content that they destroy. Built when a write is skipped.
+    originals: Option<HashMap<Fingerprint, Vec<SlotId>>>,
+    /// The files whose originals are already kept.
+    copies: HashSet<NodeId>,
+    /// The skipped slots whose dependents are not skipped yet.
+    todo: Vec<SlotId>,
+}
+
+impl<'m, 'a> Merge<'m, 'a> {
+    /// Merges `net` with the database of `vfs`, which `is_base` if it is known to be unchanged.
+    pub fn new(vfs: &'m Vfs, net: &'m NetResult<'a>, is_base: bool) -> Merge<'m, 'a> {
+        let mut merge = Merge {
+            vfs,
+            net,
+            database: Database::new(vfs, net),
+            verdicts: vec![Verdict::Unchanged; net.slots.len()],
+            blocked: HashSet::new(),
+            is_base,
+            originals: None,
+            copies: HashSet::new(),
+            todo: Vec::new(),
+        };
+        let removed = (0..net.slots.len()).filter(|&at| net.is_removed_bucket(net.slots[at].dir));
+        let slots = net.top_down.iter().copied().chain(removed);
+        for slot in slots.filter(|&slot| net.is_changed(slot)) {
+            merge.verdicts[slot] = merge.decide(slot).unwrap_or_else(Verdict::Skip);
+            if matches!(merge.verdicts[slot], Verdict::Skip(_)) {
+                merge.todo.push(slot);
+            }
+        }
+        merge.skip_dependents();
+        merge
+    }
+
+    /// Skips the change at `slot`, and all changes that depend on it.
+    pub fn skip(&mut self, slot: SlotId, reason: Reason) {
+        self.skip_later(slot, reason);
+        self.skip_dependents();
+    }
+
+    /// Lists the skipped changes. A move is listed once, at its destination.
+    pub fn skipped(&self) -> Vec<Skipped> {
+        let net = self.net;
+        let is_skipped = |slot: SlotId| matches!(self.verdicts[slot], Verdict::Skip(_));
+        let skipped = self
+            .verdicts
+            .iter()
+            .enumerate()
+            .filter_map(|(at, verdict)| {
+                let Verdict::Skip(reason) = verdict else {
+                    return None;
+                };
+                let slot = &net.slots[at];
+                let is_key = net.nodes[slot.after.or(slot.before)?].kind == Kind::File;
+                let edit = match (slot.after, net.moved_from(at)) {
+                    (_, Some(from)) => SkippedEdit::Move(self.database.path_in_base(from)),
+                    (Some(_), None) if is_key => SkippedEdit::Write,
+                    (Some(_), None) => SkippedEdit::CreateBucket,
+                    (None, None) if net.moved_to(at).is_some_and(is_skipped) => return None,
+                    (None, None) if is_key => SkippedEdit::RemoveKey,
+                    (None, None) => SkippedEdit::RemoveBucket,
+                };
+                Some(Skipped {
+                    path: self.database.path(at),
+                    edit,
+                    reason: reason.clone(),
+                })
+            });
+        skipped.collect()
+    }
+
+    /// Returns the new path of each bucket whose move is recovered.
+    pub fn moved_buckets(&self) -> Vec<Vec<Vec<u8>>> {
+        let slots = self.net.top_down.iter().copied();
+        let moved = slots.filter(|&at| {
+            let is_bucket = self.net.moved_from(at).is_some() && self.file_at(at).is_none();
+            is_bucket && self.verdicts[at] == Verdict::Recover
+        });
+        moved.map(|at| self.database.path(at)).collect()
+    }
+
+    /// Decides the change at `at` by itself. The place of its bucket is already decided.
+    fn decide(&mut self, at: SlotId) -> Result<Verdict, Reason> {
+        let (net, theirs) = (self.net, self.database.entry(at)?);
+        let slot = &net.slots[at];
+        let edit = match slot.after.map(|node| &net.nodes[node]) {
+            None => Edit::Delete,
+            Some(node) if node.kind == Kind::File => Edit::Store,
+            Some(node) if node.origin.is_none() => Edit::CreateBucket,
+            Some(_) => Edit::MoveBucket,
+        };
+        let change = Change {
+            edit,
+            theirs: theirs.map(|found| found.kind),
+            is_bucket_gone: matches!(self.database.buckets[slot.dir], Bucket::Gone),
+        };
+        let outcome = three_way::decide(change, |comparison| match comparison {
+            Comparison::TheirsIsBase => self.is_base_at(at),
+            Comparison::SourceIsBase => net.moved_from(at).map_or(Ok(true), |s| self.is_base_at(s)),
+            Comparison::TheirsIsOurs => Ok(self.is_ours(at) == Some(true)),
+            Comparison::OursIsBase => Ok(self.is_undone(at) == Some(true)),
+        })?;
+        let theirs = theirs.map(|found| found.ino);
+        Ok(match outcome {
+            Outcome::Ours => Verdict::Recover,
+            Outcome::Theirs => {
+                if let (Edit::CreateBucket, Some(node), Some(ino)) = (edit, slot.after, theirs) {
+                    self.database.buckets[node] = Bucket::At(ino);
+                }
+                Verdict::Unchanged
+            }
+            Outcome::Conflict(conflict) => Verdict::Skip(self.explain(at, change, conflict)),
+        })
+    }
+
+    /// Returns the most specific reason for a conflict.
+    fn explain(&self, at: SlotId, change: Change, conflict: Conflict) -> Reason {
+        let net = self.net;
+        let compared = match conflict {
+            Conflict::BothChanged => net.slots[at].before,
+            Conflict::SourceChanged => net.slots[at].after,
+            Conflict::BucketGone => None,
+        };
+        let is_bucket = change.theirs == Some(Kind::Directory);
+        match compared.map(|node| (node, &net.nodes[node])) {
+            Some((id, _)) if is_bucket && net.is_removed_bucket(id) => Reason::NotEmpty,
+            Some((_, node)) if node.kind == Kind::File && node.mark.is_none() => Reason::Unproved,
+            _ => Reason::Conflict(conflict),
+        }
+    }
+
+    /// Returns true if the database has the entry of the base at `at`. The entries of a bucket are
+    /// compared at their own places. A bucket that is moved takes all new keys along.
+    fn is_base_at(&self, at: SlotId) -> Result<bool, Reason> {
+        let theirs = self.database.entry(at)?;
+        if self.is_base {
+            return Ok(true);
+        }
+        let (before, theirs) = match (self.net.slots[at].before, theirs) {
+            (Some(before), Some(theirs)) => (before, theirs),
+            (before, theirs) => return Ok(before.is_none() && theirs.is_none()),
+        };
+        let node = &self.net.nodes[before];
+        Ok(match node.kind {
+            kind if kind != theirs.kind => false,
+            Kind::File => node.mark.is_some() && node.mark == value(theirs).map(journal::mark),
+            Kind::Directory => node.place.is_some() || self.database.has_only_known_keys(before)?,
+        })
+    }
+
+    /// Returns true if the database has the value that the user has left at `at`; `None` if unknown.
+    fn is_ours(&self, at: SlotId) -> Option<bool> {
+        let (ours, dir) = (self.file_at(at)?, self.directory_of(at));
+        let theirs = self.value_at(at)?;
+        if ours.origin.is_some() && ours.edits.is_empty() {
+            return Some(has_mark(theirs, ours.mark?));
+        }
+        let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
+        let is_shown = *self.vfs.form(dir).shown(theirs) == *content;
+        Some(is_shown || self.stored(dir, &content, Some(theirs)) == theirs)
+    }
+
+    /// Returns true if the user has written the value of the base to `at`; `None` if unknown.
+    fn is_undone(&self, at: SlotId) -> Option<bool> {
+        let (ours, dir) = (self.file_at(at)?, self.directory_of(at));
+        let content = content::rebuild(self.vfs, dir, ours, None, &mut |_| {})?;
+        Some(self.is_base_content(at, &content))
+    }
+
+    /// Returns true if `content` stands for the value that the base had at `at`.
+    fn is_base_content(&self, at: SlotId, content: &[u8]) -> bool {
+        let before = self.net.slots[at].before;
+        before
+            .and_then(|node| self.net.nodes[node].mark)
+            .is_some_and(|mark| {
+                let stored = || self.stored(self.directory_of(at), content, self.value_at(at));
+                has_mark(content, mark) || has_mark(&stored(), mark)
+            })
+    }
+
+    /// Returns the value that the database has at `at`.
+    fn value_at(&self, at: SlotId) -> Option<&[u8]> {
+        value(self.database.entry(at).ok()??)
+    }
+
+    /// Returns the value that `content` is stored as, in place of the value `previous`.
+    fn stored(&self, dir: Ino, content: &[u8], previous: Option<&[u8]>) -> Vec<u8> {
+        let (content, previous) = (Cow::Borrowed(content), previous.map(Cow::Borrowed));
+        let form = self.vfs.form(dir);
+        // A copy of another binary value is not this key's value, so none is searched for.
+        let stored = form.stored_of(content, previous, &self.vfs.object_cache, &|_| {
+            Lookup::Unknown
+        });
+        stored.bytes.into_owned()
+    }
+
+    /// Returns the file that is at `at` in the end.
+    fn file_at(&self, at: SlotId) -> Option<&'m Node<'a>> {
+        let node = &self.net.nodes[self.net.slots[at].after?];
+        (node.kind == Kind::File).then_some(node)
+    }
+
+    /// Returns a directory that shows and journals its values as the bucket of `at` does.
+    fn directory_of(&self, at: SlotId) -> Ino {
+        match self.database.buckets[self.net.slots[at].dir] {
+            Bucket::At(dir) => dir,
+            _ => Ino::ROOT,
+        }
+    }
+
+    fn skip_later(&mut self, slot: SlotId, reason: Reason) {
+        if self.verdicts[slot] == Verdict::Recover {
+            self.verdicts[slot] = Verdict::Skip(reason);
+            self.todo.push(slot);
+        }
+    }
+
+    /// Skips all changes that depend on those in `todo`. Each slot gets there at most once.
+    fn skip_dependents(&mut self) {
+        let net = self.net;
+        while let Some(at) = self.todo.pop() {
+            let slot = &net.slots[at];
+            for other in net.moved_from(at).into_iter().chain(net.moved_to(at)) {
+                self.skip_later(other, Reason::PartOfMove);
+            }
+            if let Some(after) = slot.after {
+                self.block(after);
+                // The old bucket keeps its keys, since its replacement does not come.
+                if let Some(old) = slot.before.filter(|&old| net.is_removed_bucket(old)) {
+                    self.block(old);
+                }
+                self.keep_originals(at);
+            }
+            if net.is_removed_bucket(slot.dir)
+                && let Some(bucket) = net.nodes[slot.dir].origin
+                && !matches!(self.database.entry(at), Ok(None))
+            {
+                self.skip_later(bucket, Reason::NotEmpty);
+            }
+        }
+    }
+
+    /// Skips all changes below `node`.
+    fn block(&mut self, node: NodeId) {
+        let (net, mut nodes) = (self.net, vec![node]);
+        while let Some(node) = nodes.pop() {
+            if net.nodes[node].kind == Kind::File || !self.blocked.insert(node) {
+                continue;
+            }
+            for &at in net.nodes[node].slots.values() {
+                self.skip_later(at, Reason::InSkippedBucket);
+                let slot = &net.slots[at];
+                nodes.extend(slot.after);
+                nodes.extend(slot.before.filter(|&old| net.is_removed_bucket(old)));
+            }
+        }
+    }
+
+    /// Skips the deletion or replacement of each value that was copied to the skipped slot `at`.
+    /// `mv` copies and deletes a directory of a key tree, and a journal does not record copies.
+    fn keep_originals(&mut self, at: SlotId) {
+        let (net, dir) = (self.net, self.directory_of(at));
+        let (slot, mut contents) = (&net.slots[at], Vec::new());
+        for &node in &slot.history {
+            if net.nodes[node].kind == Kind::Directory || !self.copies.insert(node) {
+                continue;
+            }
+            // The copy of a value that came back to its own place endangers no other value.
+            let mut note = |content: &[u8]| {
+                if !self.is_base_content(at, content) {
+                    contents.push(Fingerprint::of(&slot.key, content));
+                }
+            };
+            if let Some(last) = content::rebuild(self.vfs, dir, &net.nodes[node], None, &mut note) {
+                note(&last);
+            }
+        }
+        if contents.is_empty() {
+            return;
+        }
+        let mut originals = self.originals.take().unwrap_or_else(|| self.originals());
+        for original in contents
+            .iter()
+            .filter_map(|c| originals.remove(c))
+            .flatten()
+        {
+            self.skip_later(original, Reason::CopySkipped);
+        }
+        self.originals = Some(originals);
+    }
+
+    /// Indexes the recovered changes that destroy a value, by each content that a copy of the value
+    /// can have: the content in the base, and the user's edits of it.
+    fn originals(&self) -> HashMap<Fingerprint, Vec<SlotId>> {
+        let (net, mut originals) = (self.net, HashMap::<_, Vec<_>>::new());
+        for (at, slot) in net.slots.iter().enumerate() {
+            let is_edited = slot
+                .before
+                .is_some_and(|node| !net.nodes[node].edits.is_empty());
+            let survives = net.moved_to(at).is_some() && !is_edited;
+            if self.verdicts[at] != Verdict::Recover || survives || self.is_ours(at) == Some(true) {
+                continue;
+            }
+            let Some(value) = self.value_at(at) else {
+                continue;
+            };
+            let dir = self.directory_of(at);
+            let shown = self.vfs.form(dir).shown(value);
+            let mut note = |content: &[u8]| {
+                let content = Fingerprint::of(&slot.key, content);
+                originals.entry(content).or_default().push(at);
+            };
+            note(&shown);
+            // A file that is still in the result needs no copy.
+            let is_gone = |node: &&NodeId| net.nodes[**node].place.is_none();
+            for &node in slot.history.iter().filter(is_gone).collect::<HashSet<_>>() {
+                let base = (slot.before == Some(node)).then_some(&*shown);
+                let last = content::rebuild(self.vfs, dir, &net.nodes[node], base, &mut |_| {});
+                last.iter().for_each(|last| note(last));
+            }
+        }
+        originals
+    }
+}
+
+/// Returns the stored value of a key; `None` for a bucket.
+fn value(found: Found<'_>) -> Option<&[u8]> {
+    let element = found.element.filter(|_| found.kind == Kind::File)?;
+    Some(element.value)
+}
+
+/// Returns true if `value` has the fingerprint `mark`, and the fingerprint covers all of it.
+fn has_mark(value: &[u8], mark: u64) -> bool {
+    value.len() <= MARKED && journal::mark(value) == mark
+}

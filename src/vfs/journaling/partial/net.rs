@@ -1,0 +1,345 @@
+//! The net result of a journal, computed without the database: for each place that the journal
+//! touches, the entry that the base had there and the entry that is there in the end.
+//!
+//! A place is a key in a bucket, wherever that bucket is moved. A key tree counts as one bucket
+//! with the application's whole keys, since its directories are not stored.
+
+use crate::journal::{self, DirKey, Op, Reader};
+use crate::keyspace::step::{self, Level};
+use crate::overlay::Kind;
+use std::collections::{BTreeMap, HashMap};
+use std::mem;
+
+/// An index into [`NetResult::nodes`]. A node of the base has a higher one than its bucket.
+pub type NodeId = usize;
+/// An index into [`NetResult::slots`].
+pub type SlotId = usize;
+
+/// The root bucket.
+pub const ROOT: NodeId = 0;
+
+/// A key or a bucket.
+pub struct Node<'a> {
+    /// The kind. An entry of the base counts as a bucket unless an operation shows otherwise.
+    pub kind: Kind,
+    /// The node's place in the base; `None` for a new node and for the root.
+    pub origin: Option<SlotId>,
+    /// The node's place in the end; `None` for a removed node and for the root.
+    pub place: Option<SlotId>,
+    /// The [fingerprint](journal::mark) of the value in the base.
+    pub mark: Option<u64>,
+    /// The writes and truncations, in order.
+    pub edits: Vec<Op<'a>>,
+    /// The new sequence of a bucket, or the lease of a key in a key tree.
+    pub sequence: Option<u64>,
+    /// The replaced files of a key tree. A file without a lease inherits the first of theirs.
+    pub lease_donors: Vec<NodeId>,
+    /// The touched places of a bucket.
+    pub slots: BTreeMap<Vec<u8>, SlotId>,
+}
+
+/// A place that the journal touches.
+pub struct Slot {
+    /// The bucket.
+    pub dir: NodeId,
+    /// The key in the bucket.
+    pub key: Vec<u8>,
+    /// The entry in the base.
+    pub before: Option<NodeId>,
+    /// The entry in the end.
+    pub after: Option<NodeId>,
+    /// All entries that have been here.
+    pub history: Vec<NodeId>,
+}
+
+/// A directory that has a number in the journal.
+enum Numbered {
+    Bucket(NodeId),
+    InTree { prefix: Vec<u8>, level: Level },
+}
+
+/// The net result of a journal.
+pub struct NetResult<'a> {
+    /// All nodes that the journal mentions.
+    pub nodes: Vec<Node<'a>>,
+    /// All places that the journal mentions.
+    pub slots: Vec<Slot>,
+    /// The places in the buckets that exist in the end, each after the place of its bucket.
+    pub top_down: Vec<SlotId>,
+    /// The root of the key tree.
+    pub tree: Option<NodeId>,
+    /// The number of operations that contradict the ones before them.
+    pub invalid: u64,
+    /// The untouched places to which a bucket was renamed. A journal does not record whether that
+    /// has replaced an empty bucket of the base.
+    pub maybe_replaced: Vec<SlotId>,
+    numbered: HashMap<u64, Numbered>,
+}
+
+impl<'a> NetResult<'a> {
+    /// Reduces the operations of `journal`. `tree` is the name of the database's key tree.
+    /// [`finish`](Self::finish) completes the result.
+    pub fn of(journal: Reader<'a>, tree: Option<&[u8]>) -> NetResult<'a> {
+        let mut net = NetResult {
+            nodes: Vec::new(),
+            slots: Vec::new(),
+            top_down: Vec::new(),
+            tree: None,
+            invalid: 0,
+            maybe_replaced: Vec::new(),
+            numbered: HashMap::from([(journal::ROOT, Numbered::Bucket(ROOT))]),
+        };
+        net.add(Kind::Directory, None);
+        for op in journal {
+            if net.follow(op, tree).is_none() {
+                net.invalid += 1;
+            }
+        }
+        net
+    }
+
+    /// Completes the result. The base had an empty bucket at each of the `replaced` places.
+    pub fn finish(&mut self, replaced: Vec<SlotId>) {
+        for slot in replaced {
+            self.slots[slot].before = Some(self.add(Kind::Directory, Some(slot)));
+        }
+        self.place_nodes();
+        self.join_recreated_buckets();
+    }
+
+    /// Returns true if the entry at `slot` differs from the base. Sequences do not count.
+    pub fn is_changed(&self, slot: SlotId) -> bool {
+        let Slot { before, after, .. } = self.slots[slot];
+        before != after || after.is_some_and(|node| !self.nodes[node].edits.is_empty())
+    }
+
+    /// Returns the place in the base of the node that was moved to `slot`.
+    pub fn moved_from(&self, slot: SlotId) -> Option<SlotId> {
+        let origin = self.nodes[self.slots[slot].after?].origin;
+        origin.filter(|&origin| origin != slot)
+    }
+
+    /// Returns the final place of the node that was moved away from `slot`.
+    pub fn moved_to(&self, slot: SlotId) -> Option<SlotId> {
+        let place = self.nodes[self.slots[slot].before?].place;
+        place.filter(|&place| place != slot)
+    }
+
+    /// Returns true if `node` is a bucket that does not exist in the end.
+    pub fn is_removed_bucket(&self, node: NodeId) -> bool {
+        let Node { kind, place, .. } = self.nodes[node];
+        node != ROOT && kind == Kind::Directory && place.is_none()
+    }
+
+    /// Applies one operation. Returns `None` if it contradicts the ones before it.
+    fn follow(&mut self, op: Op<'a>, tree: Option<&[u8]>) -> Option<()> {
+        match &op {
+            Op::Directory { at, number } => {
+                let numbered = self.directory(at, tree)?;
+                self.numbered.insert(*number, numbered);
+            }
+            Op::Mkdir { at } | Op::Rmdir { at } if self.is_in_tree(at) => {}
+            Op::Create { at } => self.create(at, Kind::File)?,
+            Op::Mkdir { at } => self.create(at, Kind::Directory)?,
+            Op::Unlink { at } | Op::Rmdir { at } => {
+                if matches!(op, Op::Unlink { .. }) {
+                    self.file(at)?;
+                }
+                let (slot, _) = self.entry(at)?;
+                self.slots[slot].after = None;
+            }
+            Op::Rename { from, to, exchange } => {
+                let (from, moved) = self.entry(from)?;
+                let other = if *exchange {
+                    Some(self.entry(to)?.1)
+                } else {
+                    None
+                };
+                let to = self.slot(to)?;
+                if !exchange && from != to {
+                    self.inherit_lease(moved, to);
+                    let is_bucket = self.nodes[moved].kind == Kind::Directory;
+                    if is_bucket && self.slots[to].history.is_empty() {
+                        self.maybe_replaced.push(to);
+                    }
+                }
+                self.put(from, other);
+                self.put(to, Some(moved));
+            }
+            Op::Write { at, .. } | Op::Resize { at, .. } => self.file(at)?.edits.push(op),
+            Op::Sequence { at, sequence } => {
+                let (_, node) = self.entry(at)?;
+                self.nodes[node].sequence = Some(*sequence);
+                self.nodes[node].lease_donors.clear();
+            }
+            Op::Stored { at, mark } => {
+                self.file(at)?.mark.get_or_insert(*mark);
+            }
+            Op::Commit { .. } | Op::Bytes { .. } => {}
+        }
+        Some(())
+    }
+
+    fn directory(&mut self, at: &DirKey<'_>, tree: Option<&[u8]>) -> Option<Numbered> {
+        if let Numbered::InTree { prefix, level } = self.numbered.get(&at.dir)? {
+            return Some(Numbered::InTree {
+                prefix: step::target(prefix, &at.key, *level)?.key,
+                level: level.after(&at.key),
+            });
+        }
+        let (_, node) = self.entry(at)?;
+        if at.dir == journal::ROOT && tree == Some(&*at.key) {
+            self.tree = Some(node);
+            let (prefix, level) = (Vec::new(), Level::Root);
+            return Some(Numbered::InTree { prefix, level });
+        }
+        Some(Numbered::Bucket(node))
+    }
+
+    fn is_in_tree(&self, at: &DirKey<'_>) -> bool {
+        matches!(self.numbered.get(&at.dir), Some(Numbered::InTree { .. }))
+    }
+
+    /// Returns the slot of `at`. Both names of a key in a key tree (`p`, `p%`) have the same one.
+    fn slot(&mut self, at: &DirKey<'_>) -> Option<SlotId> {
+        let (dir, key) = match self.numbered.get(&at.dir)? {
+            Numbered::Bucket(dir) => (*dir, at.key.to_vec()),
+            Numbered::InTree { prefix, level } => {
+                let target = step::target(prefix, &at.key, *level)?;
+                (self.tree.filter(|_| !target.is_directory)?, target.key)
+            }
+        };
+        if let Some(&slot) = self.nodes[dir].slots.get(&key) {
+            return Some(slot);
+        }
+        self.nodes[dir].slots.insert(key.clone(), self.slots.len());
+        self.slots.push(Slot {
+            dir,
+            key,
+            before: None,
+            after: None,
+            history: Vec::new(),
+        });
+        Some(self.slots.len() - 1)
+    }
+
+    /// Returns the slot of `at` and its node. An entry that no operation has put there is the
+    /// base's.
+    fn entry(&mut self, at: &DirKey<'_>) -> Option<(SlotId, NodeId)> {
+        let slot = self.slot(at)?;
+        let dir = self.slots[slot].dir;
+        let is_in_base = dir == ROOT || self.nodes[dir].origin.is_some();
+        if is_in_base && self.slots[slot].history.is_empty() {
+            let kind = if self.tree == Some(dir) {
+                Kind::File
+            } else {
+                Kind::Directory
+            };
+            let node = self.add(kind, Some(slot));
+            self.slots[slot].before = Some(node);
+            self.put(slot, Some(node));
+        }
+        Some((slot, self.slots[slot].after?))
+    }
+
+    /// Returns the node at `at`, which the operation shows to be a key.
+    fn file(&mut self, at: &DirKey<'_>) -> Option<&mut Node<'a>> {
+        let (_, node) = self.entry(at)?;
+        let node = &mut self.nodes[node];
+        node.kind = Kind::File;
+        Some(node)
+    }
+
+    fn create(&mut self, at: &DirKey<'_>, kind: Kind) -> Option<()> {
+        let slot = self.slot(at)?;
+        let node = self.add(kind, None);
+        self.inherit_lease(node, slot);
+        self.put(slot, Some(node));
+        Some(())
+    }
+
+    /// Passes the lease of the file at `slot` to `node`, which replaces the file.
+    fn inherit_lease(&mut self, node: NodeId, slot: SlotId) {
+        let Slot { dir, after, .. } = self.slots[slot];
+        let Some(old) = after.filter(|_| self.tree == Some(dir)) else {
+            return;
+        };
+        let replaced = &mut self.nodes[old];
+        let may_have_lease = replaced.origin.is_some() || replaced.sequence.is_some();
+        let earlier = mem::take(&mut replaced.lease_donors);
+        let donors = may_have_lease.then_some(old).into_iter().chain(earlier);
+        self.nodes[node].lease_donors.extend(donors);
+    }
+
+    fn add(&mut self, kind: Kind, origin: Option<SlotId>) -> NodeId {
+        self.nodes.push(Node {
+            kind,
+            origin,
+            place: None,
+            mark: None,
+            edits: Vec::new(),
+            sequence: None,
+            lease_donors: Vec::new(),
+            slots: BTreeMap::new(),
+        });
+        self.nodes.len() - 1
+    }
+
+    fn put(&mut self, slot: SlotId, node: Option<NodeId>) {
+        self.slots[slot].after = node;
+        self.slots[slot].history.extend(node);
+    }
+
+    /// Sets the place of each node that can be reached from the root, and empties all other
+    /// buckets. A node is the `after` of at most one slot, so the walk ends.
+    fn place_nodes(&mut self) {
+        let mut todo = Vec::from_iter(self.nodes[ROOT].slots.values().copied());
+        while let Some(slot) = todo.pop() {
+            if let Some(node) = self.slots[slot].after {
+                self.nodes[node].place = Some(slot);
+                todo.extend(self.nodes[node].slots.values());
+            }
+        }
+        for slot in &mut self.slots {
+            if slot.dir != ROOT && self.nodes[slot.dir].place.is_none() {
+                slot.after = None;
+            }
+        }
+    }
+
+    /// Makes one bucket of a removed bucket and a new one at its place, and fills `top_down`.
+    fn join_recreated_buckets(&mut self) {
+        let mut todo = Vec::from_iter(self.nodes[ROOT].slots.values().copied());
+        while let Some(slot) = todo.pop() {
+            if let (Some(old), Some(new)) = (self.slots[slot].before, self.slots[slot].after)
+                && self.is_removed_bucket(old)
+                && self.nodes[new].kind == Kind::Directory
+                && self.nodes[new].origin.is_none()
+            {
+                self.move_entries(new, old);
+                self.nodes[old].sequence = self.nodes[new].sequence;
+                self.nodes[old].place = self.nodes[new].place.take();
+                self.slots[slot].after = Some(old);
+            }
+            self.top_down.push(slot);
+            if let Some(node) = self.slots[slot].after {
+                todo.extend(self.nodes[node].slots.values());
+            }
+        }
+    }
+
+    /// Moves the entries of the new bucket `from` to the emptied bucket `to`.
+    fn move_entries(&mut self, from: NodeId, to: NodeId) {
+        for (key, slot) in mem::take(&mut self.nodes[from].slots) {
+            let joined = *self.nodes[to].slots.entry(key).or_insert(slot);
+            let after = self.slots[slot].after.take();
+            let history = mem::take(&mut self.slots[slot].history);
+            self.slots[joined].dir = to;
+            self.slots[joined].after = after;
+            self.slots[joined].history.extend(history);
+            if let Some(node) = after {
+                self.nodes[node].place = Some(joined);
+            }
+        }
+    }
+}

@@ -1,0 +1,332 @@
+//! Turns the recovered changes into the records of a new journal, and replays each on trial.
+//!
+//! First the old entries leave their places, from the bottom up. Then the new entries come, from
+//! the top down. A moved entry waits under a temporary name in between, so that any permutation
+//! works, and is really renamed, so that it keeps its stored bytes, its sequence and its lease.
+
+use super::content::first_effective_edit;
+use super::database::{Bucket, steps_to};
+use super::merge::{Merge, Verdict};
+use super::net::{NodeId, ROOT, SlotId};
+use super::skipped::{Reason, Skipped, SkippedEdit};
+use crate::journal::{self, DirKey, Op};
+use crate::overlay::three_way::{self, Change, Comparison, Conflict, Edit, Outcome};
+use crate::overlay::{Ino, Kind};
+use crate::vfs::ops::xattr::SEQUENCE;
+use crate::vfs::{Error, Replayed, Result, Vfs};
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
+
+/// The outcome of staging the recovered changes.
+#[derive(Default)]
+pub struct Trial<'a> {
+    /// The records that were replayed. They are valid only if nothing was `refused`.
+    pub records: Vec<Vec<Op<'a>>>,
+    /// The changes that the file system has refused.
+    pub refused: Vec<(SlotId, Reason)>,
+    /// The sequences that were not set. No other change depends on a sequence.
+    pub skipped_sequences: Vec<Skipped>,
+}
+
+struct Staging<'m, 'a> {
+    vfs: &'m Vfs,
+    merge: &'m Merge<'m, 'a>,
+    trial: Trial<'a>,
+    replayed: Replayed,
+    /// The number of each directory in the new journal.
+    numbers: HashMap<Ino, u64>,
+    /// The buckets that were created.
+    created: HashMap<NodeId, Ino>,
+    /// The temporary place of each moved node.
+    parked: HashMap<NodeId, DirKey<'a>>,
+    /// The temporary bucket for moved entries of buckets.
+    parking: Option<DirKey<'a>>,
+    /// The directories of a key tree that have lost a file.
+    vacated: BTreeSet<Ino>,
+}
+
+/// Stages the changes that `merge` recovers in `vfs`, which has nothing staged.
+pub fn stage<'m, 'a>(vfs: &'m Vfs, merge: &'m Merge<'m, 'a>) -> Trial<'a> {
+    let mut staging = Staging {
+        vfs,
+        merge,
+        trial: Trial::default(),
+        replayed: Replayed::default(),
+        numbers: HashMap::from([(Ino::ROOT, journal::ROOT)]),
+        created: HashMap::new(),
+        parked: HashMap::new(),
+        parking: None,
+        vacated: BTreeSet::new(),
+    };
+    let net = merge.net;
+    let is_recovered = |slot: &SlotId| merge.verdicts[*slot] == Verdict::Recover;
+    let origins = net.nodes.iter().rev().filter_map(|node| node.origin);
+    for slot in origins.filter(is_recovered) {
+        if let Err(e) = staging.vacate(slot) {
+            staging.trial.refused.push((slot, e.into()));
+        }
+    }
+    for slot in net.top_down.iter().copied() {
+        if is_recovered(&slot)
+            && let Err(e) = staging.fill(slot)
+        {
+            staging.trial.refused.push((slot, e.into()));
+        }
+        staging.merge_sequence(slot);
+    }
+    staging.clean_up();
+    staging.trial
+}
+
+impl<'a> Staging<'_, 'a> {
+    /// Removes or parks the old entry at `slot`, unless it is edited in place.
+    fn vacate(&mut self, slot: SlotId) -> Result<()> {
+        let net = self.merge.net;
+        let (before, after) = (net.slots[slot].before, net.slots[slot].after);
+        let Some(node) = before.filter(|_| before != after) else {
+            return Ok(());
+        };
+        let at = self.place(slot)?;
+        let dir = self.replayed.dir(&at)?;
+        if dir.is_in_tree() {
+            self.vacated.insert(dir);
+        }
+        let destination = net.moved_to(slot).map(|to| &self.merge.verdicts[to]);
+        if destination != Some(&Verdict::Recover) {
+            return self.remove(at);
+        }
+        let to = self.parking_place(node)?;
+        self.rename(at, to.clone())?;
+        self.parked.insert(node, to);
+        Ok(())
+    }
+
+    /// Puts the new entry at `slot`.
+    fn fill(&mut self, slot: SlotId) -> Result<()> {
+        let net = self.merge.net;
+        let Some(id) = net.slots[slot].after else {
+            return Ok(());
+        };
+        let (node, at) = (&net.nodes[id], self.place(slot)?);
+        if net.moved_from(slot).is_some() {
+            let from = self.parked.remove(&id).ok_or(Error::NotFound)?;
+            self.rename(from, at.clone())?;
+        } else if node.origin.is_none() {
+            // A journal of format 1 does not record that a rename has replaced an entry.
+            self.remove(at.clone())?;
+            if node.kind == Kind::Directory {
+                self.run(Op::Mkdir { at: at.clone() })?;
+                let made = self.vfs.node_at(&at, &self.replayed)?;
+                self.created.insert(id, made);
+            } else {
+                self.run(Op::Create { at: at.clone() })?;
+            }
+        }
+        for edit in node.edits.iter().skip(first_effective_edit(node)) {
+            let mut edit = edit.clone();
+            edit.places_mut().for_each(|place| place.clone_from(&at));
+            self.run(edit)?;
+        }
+        if node.kind == Kind::File && (node.sequence.is_some() || !node.lease_donors.is_empty()) {
+            let sequence = self.merge.database.lease(id);
+            self.run(Op::Sequence { at, sequence })?;
+        }
+        Ok(())
+    }
+
+    /// Sets the sequence that the user has given to the bucket at `slot`, or lists it as skipped.
+    fn merge_sequence(&mut self, slot: SlotId) {
+        let net = self.merge.net;
+        if let Some(node) = net.slots[slot].after
+            && net.nodes[node].kind == Kind::Directory
+            && let Some(sequence) = net.nodes[node].sequence
+            && let Err(reason) = self.set_sequence(slot, node, sequence)
+        {
+            self.trial.skipped_sequences.push(Skipped {
+                path: self.merge.database.path(slot),
+                edit: SkippedEdit::Sequence(sequence),
+                reason,
+            });
+        }
+    }
+
+    fn set_sequence(&mut self, slot: SlotId, node: NodeId, sequence: u64) -> Result<(), Reason> {
+        match &self.merge.database.buckets[node] {
+            _ if self.merge.blocked.contains(&node) => return Err(Reason::InSkippedBucket),
+            Bucket::Gone => return Err(Reason::Conflict(Conflict::BucketGone)),
+            Bucket::Unreadable(reason) => return Err(reason.clone()),
+            Bucket::At(_) | Bucket::New => {}
+        }
+        let digits = self.vfs.getxattr(self.directory(node)?, SEQUENCE)?;
+        let theirs = String::from_utf8_lossy(&digits).parse().unwrap_or(u64::MAX);
+        let change = Change {
+            edit: Edit::SetSequence,
+            theirs: Some(Kind::Directory),
+            is_bucket_gone: false,
+        };
+        // A journal does not record the old sequence. A higher one overwrites nothing, whereas a
+        // lower one would make the application hand out IDs again.
+        let outcome = three_way::decide(change, |comparison| {
+            Ok::<_, Reason>(match comparison {
+                Comparison::TheirsIsBase => theirs < sequence,
+                Comparison::TheirsIsOurs => theirs == sequence,
+                Comparison::OursIsBase => false,
+                Comparison::SourceIsBase => true,
+            })
+        })?;
+        match outcome {
+            Outcome::Ours => {
+                let at = self.place(slot)?;
+                Ok(self.run(Op::Sequence { at, sequence })?)
+            }
+            Outcome::Theirs => Ok(()),
+            Outcome::Conflict(_) => Err(Reason::HigherSequence),
+        }
+    }
+
+    /// Removes the temporary bucket, and the directories of a key tree that have become empty.
+    fn clean_up(&mut self) {
+        if let Some(at) = self.parking.take() {
+            // The bucket is empty unless a change was refused, and then this trial is void.
+            let _ = self.run(Op::Rmdir { at });
+        }
+        while let Some(dir) = self.vacated.pop_first() {
+            if dir.tree().is_none()
+                && !self.vfs.read_staged().is_removed(dir)
+                && let Ok((parent, key)) = self.parent_of(dir)
+                && let Ok(at) = self.at(parent, key)
+                && self.run(Op::Rmdir { at }).is_ok()
+            {
+                self.vacated.insert(parent);
+            }
+        }
+    }
+
+    /// Returns the temporary place for the moved `node`: in the root of its key tree, which it
+    /// cannot leave, or else in a new bucket.
+    fn parking_place(&mut self, node: NodeId) -> Result<DirKey<'a>> {
+        let net = self.merge.net;
+        let dir = net.nodes[node].origin.map(|slot| net.slots[slot].dir);
+        if let Some(tree) = net.tree.filter(|_| dir == net.tree) {
+            return self.unused_place(tree, format!("/boltfs-recovery-{node}"));
+        }
+        let parking = match self.parking.clone() {
+            Some(parking) => parking,
+            None => {
+                let at = self.unused_place(ROOT, "boltfs-recovery".to_owned())?;
+                self.run(Op::Mkdir { at: at.clone() })?;
+                self.parking.insert(at).clone()
+            }
+        };
+        let parking = self.vfs.node_at(&parking, &self.replayed)?;
+        self.at(parking, node.to_string().into_bytes())
+    }
+
+    /// Returns a place in `dir` that neither the database nor the journal uses.
+    fn unused_place(&mut self, dir: NodeId, name: String) -> Result<DirKey<'a>> {
+        let (ino, mut key) = (self.directory(dir)?, name.into_bytes());
+        loop {
+            let is_in_journal = self.merge.net.nodes[dir].slots.contains_key(&key);
+            let at = self.at(ino, key.clone())?;
+            if !is_in_journal && self.existing(&at)?.is_none() {
+                return Ok(at);
+            }
+            key.push(b'+');
+        }
+    }
+
+    fn directory(&self, node: NodeId) -> Result<Ino> {
+        match self.merge.database.buckets[node] {
+            Bucket::At(ino) => Ok(ino),
+            _ => self.created.get(&node).copied().ok_or(Error::NotFound),
+        }
+    }
+
+    /// Returns the place of `slot` in the new journal. Creates missing directories of a key tree.
+    fn place(&mut self, slot: SlotId) -> Result<DirKey<'a>> {
+        let slot = &self.merge.net.slots[slot];
+        let mut dir = self.directory(slot.dir)?;
+        if !dir.is_in_tree() {
+            return self.at(dir, slot.key.clone());
+        }
+        let mut steps = steps_to(self.vfs.merged(&self.vfs.read_staged()), dir, &slot.key)?;
+        let last = steps.pop().ok_or(Error::Invalid)?;
+        for step in steps {
+            let at = self.at(dir, step)?;
+            if self.existing(&at)?.is_none() {
+                self.run(Op::Mkdir { at: at.clone() })?;
+            }
+            dir = self.vfs.node_at(&at, &self.replayed)?;
+        }
+        self.at(dir, last)
+    }
+
+    /// Returns the place `key` of `dir`, after numbering the directories above it.
+    fn at(&mut self, dir: Ino, key: Vec<u8>) -> Result<DirKey<'a>> {
+        let (mut unnumbered, mut ino) = (Vec::new(), dir);
+        let mut number = loop {
+            if let Some(&number) = self.numbers.get(&ino) {
+                break number;
+            }
+            let (parent, key) = self.parent_of(ino)?;
+            unnumbered.push((ino, Cow::Owned(key)));
+            ino = parent;
+        };
+        for (ino, key) in unnumbered.into_iter().rev() {
+            let at = DirKey { dir: number, key };
+            number = self.numbers.len() as u64;
+            self.run(Op::Directory { at, number })?;
+            self.numbers.insert(ino, number);
+        }
+        let key = Cow::Owned(key);
+        Ok(DirKey { dir: number, key })
+    }
+
+    fn parent_of(&self, ino: Ino) -> Result<(Ino, Vec<u8>)> {
+        let staged = self.vfs.read_staged();
+        let (parent, key) = self.vfs.merged(&staged).place(ino).ok_or(Error::Stale)?;
+        Ok((parent, key.into_owned()))
+    }
+
+    /// Returns the node at `at`, also if it has the other name of its key.
+    fn existing(&self, at: &DirKey<'_>) -> Result<Option<(Ino, Kind)>> {
+        let (dir, staged) = (self.replayed.dir(at)?, self.vfs.read_staged());
+        if let Some(found) = self.vfs.merged(&staged).find(dir, &at.key)? {
+            return Ok(Some((found.ino, found.kind)));
+        }
+        let alias = self.vfs.alias(&staged, dir, &at.key)?;
+        Ok(alias.map(|alias| (alias.ino, Kind::File)))
+    }
+
+    fn remove(&mut self, at: DirKey<'a>) -> Result<()> {
+        match self.existing(&at)? {
+            Some((_, Kind::File)) => self.run(Op::Unlink { at }),
+            Some((_, Kind::Directory)) => self.run(Op::Rmdir { at }),
+            None => Ok(()),
+        }
+    }
+
+    fn rename(&mut self, from: DirKey<'a>, to: DirKey<'a>) -> Result<()> {
+        let exchange = false;
+        self.run(Op::Rename { from, to, exchange })
+    }
+
+    /// Replays `op` and records it, after the fingerprints of the stored values that it touches.
+    /// The new journal needs them if this mount is killed too.
+    fn run(&mut self, op: Op<'a>) -> Result<()> {
+        let mut record = Vec::new();
+        for at in op.places() {
+            if let Some((ino, Kind::File)) = self.existing(at)?
+                && self.vfs.staged_content(ino).is_none()
+                && let Some(mark) = self.vfs.stored_mark(ino)
+            {
+                let at = at.clone();
+                record.push(Op::Stored { at, mark });
+            }
+        }
+        self.vfs.apply(&op, &mut self.replayed)?;
+        record.push(op);
+        self.trial.records.push(record);
+        Ok(())
+    }
+}
