@@ -12,6 +12,7 @@ use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::commit::destination::Destination;
+use crate::view::name::Style;
 
 // Doc comments of these types would become the help of the commands.
 
@@ -67,6 +68,33 @@ impl ViewArgs {
 fn values_parser() -> impl TypedValueParser<Value = Values> {
     let names = [Values::Json, Values::Binary].map(Values::name);
     PossibleValuesParser::new(names).map(|name| Values::of_name(&name).unwrap_or_default())
+}
+
+// The mount option `names=`, for the commands that work without a mount.
+#[derive(Debug, Default, Args)]
+pub struct NameStyleArgs {
+    /// As for a mount: names=text names all keys as text, names=hex all binary keys in hex
+    #[arg(short = 'o', value_name = "names=STYLE", value_parser = name_style)]
+    name_style: Option<Style>,
+}
+
+impl NameStyleArgs {
+    /// Returns the naming style.
+    pub fn style(&self) -> Style {
+        self.name_style.unwrap_or_default()
+    }
+
+    /// Returns `view` with the naming style.
+    pub fn applied_to(&self, view: ViewOptions) -> ViewOptions {
+        let names = self.style();
+        ViewOptions { names, ..view }
+    }
+}
+
+fn name_style(option: &str) -> Result<Style, &'static str> {
+    let word = option.strip_prefix("names=").map(str::as_bytes);
+    let style = word.and_then(Style::of_option);
+    style.ok_or("give names=text or names=hex; the other options of -o are for mounts")
 }
 
 // The keys for encrypted Kubernetes objects.

@@ -20,7 +20,7 @@ use crate::ops::direct::refused;
 use crate::ops::direct::value::{PIECE, content, each_piece};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
-use crate::view::name::{self, Decoded};
+use crate::view::name::Decoded;
 use crate::view::text::is_text;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
@@ -42,7 +42,7 @@ pub struct CatArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// Keys, as a mount names them; '*', '?' and '[…]' match names
+    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 
@@ -196,7 +196,7 @@ impl Cat<'_> {
 /// Returns the decoded form of a binary key, unless the decoded value already ends with it. Text
 /// and JSON values never do, since they are printed unchanged.
 fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
-    let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) else {
+    let Ok(Decoded::Key(key)) = vfs.options().view.names.decode(&entry.name, false) else {
         return None;
     };
     let (line, text) = (key_line(&key)?, content(vfs, entry).ok()??);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{LockArgs, ViewArgs};
+use crate::commands::args::{LockArgs, NameStyleArgs, ViewArgs};
 use crate::commands::mounted;
 use crate::host::failure::Result;
 use crate::ops::diff::databases::run_diff_of;
@@ -18,6 +18,7 @@ use crate::ops::worktree::status;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
+#[command(mut_arg("name_style", |names| names.requires("new")))]
 pub struct DiffArgs {
     /// Mount point, directory created by boltfs export, or database
     #[arg(value_name = "MOUNTPOINT")]
@@ -35,6 +36,9 @@ pub struct DiffArgs {
     view: ViewArgs,
 
     #[command(flatten)]
+    names: NameStyleArgs,
+
+    #[command(flatten)]
     lock: LockArgs,
 }
 
@@ -45,8 +49,9 @@ impl DiffArgs {
     /// A database cannot be read, or the path is neither a mount nor an exported directory.
     pub fn run(self) -> Result<u8> {
         let (old, stat) = (&self.old, self.stat);
+        let view = self.names.applied_to(self.view.view());
         match &self.new {
-            Some(new) => run_diff_of(old, new, &self.view.view(), stat, self.lock.wait),
+            Some(new) => run_diff_of(old, new, &view, stat, self.lock.wait),
             None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
             None => mounted::run_diff(old, self.view.values, stat),
         }

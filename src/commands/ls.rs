@@ -32,7 +32,7 @@ pub struct LsArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names
+    /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH")]
     paths: Vec<OsString>,
 

@@ -7,11 +7,12 @@ use std::os::unix::ffi::OsStringExt;
 use clap::Args;
 
 use crate::codec::hex;
+use crate::commands::args::NameStyleArgs;
 use crate::commands::exit::SUCCESS;
 use crate::decoded::decoded_key;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
-use crate::view::name::{Decoded, decode, encode};
+use crate::view::name::Decoded;
 use crate::view::plural::count;
 use crate::view::text::is_text;
 use crate::view::visible::{self, line};
@@ -136,6 +137,9 @@ pub struct NameArgs {
 
     #[command(flatten)]
     form: FormArgs,
+
+    #[command(flatten)]
+    style: NameStyleArgs,
 }
 
 impl NameArgs {
@@ -148,7 +152,7 @@ impl NameArgs {
             let key = self.form.form().parse(&typed)?;
             match key.is_empty() {
                 true => Err(Failure::new("a key has at least one byte", "Give a key.")),
-                false => Ok(encode(&key, false)),
+                false => Ok(self.style.style().encode(&key, false)),
             }
         });
         print_lines(&names.collect::<Result<Vec<_>>>()?)?;
@@ -168,6 +172,9 @@ pub struct KeyArgs {
 
     #[command(flatten)]
     form: FormArgs,
+
+    #[command(flatten)]
+    style: NameStyleArgs,
 
     /// Print each name with a guess at its binary key: a number, a time, a UUID
     #[arg(long, conflicts_with_all = ["int", "hex"])]
@@ -201,7 +208,7 @@ impl KeyArgs {
     pub fn run(self) -> Result<u8> {
         let keys = inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
-            match decode(file_name(&name), false) {
+            match self.style.style().decode(file_name(&name), false) {
                 Ok(Decoded::Key(key)) => self.shown(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(

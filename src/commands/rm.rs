@@ -18,7 +18,7 @@ pub struct RmArgs {
     #[command(flatten)]
     source: SourceArgs,
 
-    /// Keys, as a mount names them; '*', '?' and '[…]' match names
+    /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<OsString>,
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::commands::args::{LockArgs, StrictArgs, ViewArgs, destination};
+use crate::commands::args::{LockArgs, NameStyleArgs, StrictArgs, ViewArgs, destination};
 use crate::commands::exit::reported;
 use crate::control::policy::CommitPolicy;
 use crate::host::failure::Result;
@@ -25,6 +25,9 @@ pub struct SourceArgs {
     pub view: ViewArgs,
 
     #[command(flatten)]
+    pub names: NameStyleArgs,
+
+    #[command(flatten)]
     pub lock: LockArgs,
 }
 
@@ -33,7 +36,7 @@ impl SourceArgs {
     pub fn source(&self) -> Source {
         Source {
             database: self.database.clone(),
-            view: self.view.view(),
+            view: self.names.applied_to(self.view.view()),
             wait: self.lock.wait,
             force: false,
         }

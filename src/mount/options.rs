@@ -124,9 +124,10 @@ impl MountOptions {
                 self.view.objects =
                     objects.ok_or_else(|| wrong("give yaml, json, raw or apply"))?;
             }
-            (b"names", Some(b"hex")) => self.view.names = Style::Hex,
-            (b"names", Some(b"text")) => self.view.names = Style::Text,
-            (b"names", _) => return Err(wrong("give names=hex or names=text")),
+            (b"names", _) => {
+                let names = value.and_then(Style::of_option);
+                self.view.names = names.ok_or_else(|| wrong("give names=hex or names=text"))?;
+            }
             (b"strict", None) => self.policy.strict = true,
             (b"nostrict", None) => self.policy.strict = false,
             (b"force", None) => self.policy.force = true,

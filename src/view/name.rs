@@ -116,6 +116,24 @@ impl fmt::Display for NameError {
 impl std::error::Error for NameError {}
 
 impl Style {
+    /// Returns the style that the option `names=WORD` selects.
+    pub fn of_option(word: &[u8]) -> Option<Style> {
+        match word {
+            b"hex" => Some(Style::Hex),
+            b"text" => Some(Style::Text),
+            _ => None,
+        }
+    }
+
+    /// Reverses [`of_option`](Self::of_option). Returns `None` for the default.
+    pub fn option(self) -> Option<&'static str> {
+        match self {
+            Style::Mostly => None,
+            Style::Hex => Some("hex"),
+            Style::Text => Some("text"),
+        }
+    }
+
     /// Returns the name of `key`; `at_root` if the key is in the root bucket. See the module for
     /// the rules.
     ///

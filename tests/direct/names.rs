@@ -1,4 +1,4 @@
-//! `boltfs name` and `boltfs key`.
+//! The names of keys: `boltfs name`, `boltfs key`, patterns and `-o names=`.
 
 use crate::common::case::{Case, assert_failed};
 
@@ -41,4 +41,54 @@ fn paths_from_ls_become_keys() {
          boltfs ls db ids | boltfs key --int; boltfs key b/a%2Fb/",
     );
     assert_eq!(output.expect_success().text(), "7\n14\na/b\n");
+}
+
+/// Has three keys with the prefix `al/ice`, one named as text and two in hex, and two others.
+const COMPOSITE_KEYS: &str = "for name in al%2Fice%00 0x616c2f696365000f1a 0x626f62000f00 0x0001
+    do printf v | boltfs put -p db index/$name; done
+    printf v | boltfs put db index/0x616c2f696365$(printf '00%.0s' $(seq 100))";
+
+// Proves U1.
+#[test]
+fn patterns_match_the_bytes_of_keys() {
+    let case = Case::new();
+    case.sh(COMPOSITE_KEYS).expect_success();
+    for (pattern, count) in [
+        ("al%2Fice*", 3),
+        ("al?ice%00*", 3),
+        ("0x616c*", 3),
+        ("al%2Fice?", 1),
+        ("*%0F*", 2),
+        ("0x*", 4),
+        // Neither the digits of an escape nor an escaped wildcard match.
+        ("*1A", 0),
+        ("al%2A*", 0),
+    ] {
+        let listed = case.boltfs(&["ls", "db", &format!("index/{pattern}")]);
+        assert_eq!(listed.text().lines().count(), count, "{pattern}");
+    }
+    let output = case
+        .sh("boltfs cat db 'index/al%2Fice*'; boltfs rm db 'index/al%2Fice*'; boltfs ls db index");
+    let expected = "vvvindex/0x0001\nindex/0x626f62000f00\n";
+    assert_eq!(output.expect_success().text(), expected);
+}
+
+// Proves U1.
+#[test]
+fn commands_take_the_names_option_of_a_mount() {
+    let case = Case::new();
+    let output = case.sh(
+        "o='-o names=text'; cp db before; printf 1 | boltfs put $o -p db index/a%00%01
+         boltfs ls db index; boltfs mv $o db index/a%00%01 index/b%00%01; boltfs ls $o db index
+         boltfs name $o --hex 0001; boltfs key $o --hex %00%01
+         not boltfs diff $o --stat before db | grep -o b%00%01
+         boltfs export $o db files; printf 2 > files/index/b%00%01; printf 3 > files/index/c%02
+         boltfs apply files; boltfs cat db index/0x620001 index/0x6302
+         boltfs rm $o db index/b%00%01; boltfs ls db index",
+    );
+    assert_eq!(
+        output.expect_success().text(),
+        "index/0x610001\nindex/b%00%01\n%00%01\n0001\nb%00%01\n23index/0x6302\n"
+    );
+    assert_failed(&case.boltfs(&["ls", "-o", "ro", "db"]), 2, "names=text");
 }

@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::database_args::DatabaseArgs;
 use super::encode::read_manifest;
-use crate::commands::args::{KeyFileArgs, ViewArgs};
+use crate::commands::args::{KeyFileArgs, NameStyleArgs, ViewArgs};
 use crate::commands::source_args::{EditArgs, SourceArgs};
 use crate::datadir::key_files::read_keys;
 use crate::host::failure::Result;
@@ -79,6 +79,7 @@ impl PutArgs {
                 keys: self.encryption,
                 wal: self.file.wal,
             },
+            names: NameStyleArgs::default(),
             lock: self.file.lock,
         };
         self.edit.run(&source, |store| {

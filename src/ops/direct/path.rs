@@ -1,11 +1,11 @@
 //! Resolves paths and glob patterns in a database, with the names that a mount shows.
 
+mod pattern;
 mod spelling;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 
-use glob::Pattern;
 use os_display::Quotable;
 
 use super::refused;
@@ -15,6 +15,7 @@ use crate::programs;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
 use crate::view::visible::line;
+use pattern::KeyPattern;
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
@@ -135,7 +136,7 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
 }
 
 /// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
-/// exactly that name.
+/// exactly that name. They match names, and the bytes of keys.
 ///
 /// # Errors
 /// Nothing matches, or a bucket on the path is damaged.
@@ -238,24 +239,17 @@ fn step(
     match vfs.lookup(above.attr.ino, name) {
         Ok(attr) => drop(each(above.inside(name, attr))),
         Err(Error::NotFound | Error::NameTooLong) => {
-            let Some(pattern) = pattern(name) else {
+            let Some(pattern) = KeyPattern::new(name) else {
                 return Ok(());
             };
             each_inside(vfs, above, &mut |entry| {
-                let is_match =
-                    name == b"*" || pattern.matches(&String::from_utf8_lossy(&entry.name));
+                let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
                 !is_match || each(entry)
             })?;
         }
         Err(e) => return Err(e),
     }
     Ok(())
-}
-
-fn pattern(name: &[u8]) -> Option<Pattern> {
-    let name = str::from_utf8(name).ok()?;
-    let is_pattern = name.contains(['*', '?', '[']);
-    is_pattern.then(|| Pattern::new(name).ok()).flatten()
 }
 
 /// Calls `each` with the entries of a bucket, until it returns `false`.
@@ -302,7 +296,7 @@ fn missing(store: &Store, given: &OsStr) -> Failure {
 
 /// Returns the failure for a `path` that cannot be created, with its encoded name if that helps.
 pub fn cannot_create(store: &Store, path: &str, e: &Error) -> Failure {
-    match (e, spelling::escaped(path)) {
+    match (e, spelling::escaped(path, store.vfs().options().view.names)) {
         (Error::Invalid, Some(escaped)) => Failure::new(
             format!("{} is not the encoded name of a key", path.maybe_quote()),
             format!(

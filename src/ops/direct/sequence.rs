@@ -10,7 +10,6 @@ use crate::ops::worktree::sequence_xattr::SEQUENCE;
 use crate::store::open_store::Store;
 use crate::vfs::{Error, SetXattr};
 use crate::view::ids;
-use crate::view::name::{self, Decoded};
 
 /// Returns the sequence of `bucket`.
 ///
@@ -54,7 +53,7 @@ pub fn set(store: &Store, bucket: &PathEntry, number: u64, force: bool) -> Resul
 fn refuse_reuse(store: &Store, bucket: &PathEntry, current: u64, number: u64) -> Result<()> {
     let mut highest = current;
     let listed = each_inside(&store.vfs(), bucket, &mut |entry| {
-        if let Ok(Decoded::Key(key)) = name::decode(&entry.name, false) {
+        if let Some(key) = store.vfs().key_of(entry.attr.ino) {
             highest = highest.max(ids::ahead_of(number, &key).unwrap_or(0));
         }
         true

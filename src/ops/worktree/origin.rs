@@ -4,8 +4,9 @@
 //! Format 1 has no `format`, `base` and `written`. There the last transaction of the base copy is
 //! the valid one, and the meta page alone identifies the exported state of the database.
 //!
-//! Format 3 is written only for `--values json`. It has `values` in place of `raw`, which earlier
-//! versions require: they refuse the directory instead of storing its JSON as text.
+//! Format 3 is written only for `--values json` and `-o names=`. It has `names`, and `values` in
+//! place of `raw`, which earlier versions require: they refuse the directory instead of misreading
+//! its files.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -23,11 +24,12 @@ use crate::ops::direct::Source;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::last_write::LastWrite;
 use crate::store::open_store::Store;
+use crate::view::name::Style;
 
 /// The format version that is written.
 const FORMAT: u64 = 2;
-/// The format version that is written if binary values are shown as JSON.
-const FORMAT_WITH_VALUES: u64 = 3;
+/// The format version of an export with view options that format 2 cannot record.
+const FORMAT_WITH_VIEW: u64 = 3;
 
 /// The exported state of a database, and the view options of the export.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -176,12 +178,13 @@ impl Origin {
 
     fn to_json(&self) -> Value {
         let key_files = self.view.key_files.iter().map(|file| path_to_json(file));
-        let (format, option, setting) = if self.view.shows_json() {
-            (FORMAT_WITH_VALUES, "values", json!(self.view.values.name()))
-        } else {
-            (FORMAT, "raw", json!(self.view.raw))
+        let names = self.view.names.option();
+        let (format, option, setting) = match (names, self.view.raw) {
+            (None, raw) if !self.view.shows_json() => (FORMAT, "raw", json!(raw)),
+            (_, true) => (FORMAT_WITH_VIEW, "values", json!("raw")),
+            (_, false) => (FORMAT_WITH_VIEW, "values", json!(self.view.values.name())),
         };
-        json!({
+        let mut origin = json!({
             "format": format,
             "database": path_to_json(&self.database),
             "txid": self.txid,
@@ -193,17 +196,21 @@ impl Origin {
             "behind": self.is_behind,
             "base": self.base,
             "written": self.written.map(|written| written.to_string()),
-        })
+        });
+        if let Some(names) = names {
+            origin["names"] = names.into();
+        }
+        origin
     }
 
     fn from_json(value: &Value) -> Option<Origin> {
         let format = value["format"].as_u64().unwrap_or(1);
-        let values = match value["values"].as_str() {
-            _ if format > FORMAT_WITH_VALUES => return None,
-            Some(name) => Values::of_name(name)?,
-            None => Values::Binary,
+        let (raw, values) = match value["values"].as_str() {
+            _ if format > FORMAT_WITH_VIEW => return None,
+            Some("raw") => (true, Values::Binary),
+            Some(name) => (false, Values::of_name(name)?),
+            None => (value["raw"].as_bool()?, Values::Binary),
         };
-        let raw = values == Values::Binary && value["raw"].as_bool()?;
         Some(Origin {
             database: path_from_json(&value["database"])?,
             txid: value["txid"].as_u64()?,
@@ -212,6 +219,10 @@ impl Origin {
                 raw,
                 values,
                 keys_only: value["etcd"].as_bool()?,
+                names: match value["names"].as_str() {
+                    Some(word) => Style::of_option(word.as_bytes())?,
+                    None => Style::default(),
+                },
                 key_files: paths(&value["encryption-config"]),
                 ..ViewOptions::default()
             },

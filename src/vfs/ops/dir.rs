@@ -4,7 +4,8 @@ mod whole_bucket;
 
 use crate::bolt::limits::MAX_KEY;
 use crate::journal::Op;
-use crate::overlay::{Found, Ino, Kind, Position, Staged};
+use crate::keyspace::step::Step;
+use crate::overlay::{Found, Ino, Kind, Naming, Position, Staged};
 use crate::programs;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::is_displaced;
@@ -102,6 +103,24 @@ impl Vfs {
             let found = found?.ok_or(Error::NotFound)?;
             Ok(self.attr(&staged, &found))
         })
+    }
+
+    /// Returns the key of the node `ino` in its bucket, or its segment of a key in a key tree.
+    /// Returns `None` for a node that stands for no key.
+    pub fn key_of(&self, ino: Ino) -> Option<Vec<u8>> {
+        let staged = self.read_staged();
+        let ino = self.node_of(&staged, ino.undecoded().unwrap_or(ino)).ok()?;
+        let tree = self.merged(&staged);
+        let (dir, key) = tree.place(ino)?;
+        let Naming::Steps(level, _) = tree.naming(dir) else {
+            return Some(key.into_owned());
+        };
+        match Step::read(&key, level)? {
+            Step::Key(segment) | Step::KeyBeside(segment) | Step::Directory(segment) => {
+                Some(segment.to_vec())
+            }
+            Step::KeyInside | Step::NoSlash => None,
+        }
     }
 
     /// Finds the node `name` in `dir`.

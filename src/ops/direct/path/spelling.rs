@@ -4,7 +4,8 @@
 use crate::codec::hex;
 use crate::overlay::{Ino, Kind};
 use crate::vfs::Vfs;
-use crate::view::{ids, name};
+use crate::view::ids;
+use crate::view::name::Style;
 
 /// Maximum number of lookups in one search: a database can match a path in very many ways.
 const MAX_LOOKUPS: usize = 10_000;
@@ -19,7 +20,7 @@ pub fn existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
         for end in slashes.chain([rest.len()]) {
             let (key, after) = rest.split_at_checked(end)?;
             let after = after.get(1..).unwrap_or_default();
-            for name in spellings(key, dir.is_root()) {
+            for name in spellings(key, vfs.options().view.names, dir.is_root()) {
                 lookups.next()?;
                 let Ok(attr) = vfs.lookup(dir, &name) else {
                     continue;
@@ -38,14 +39,14 @@ pub fn existing(vfs: &Vfs, typed: &[u8]) -> Option<String> {
 }
 
 /// Returns the file names that `typed` can mean.
-fn spellings(typed: &[u8], at_root: bool) -> Vec<Vec<u8>> {
+fn spellings(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
     let lower = typed.to_ascii_lowercase();
     let mut keys = vec![typed.to_vec(), [b"/", typed].concat()];
     keys.extend(ids::binary_keys(typed));
     // Hex in upper case, without its prefix, or with the dashes of a UUID.
     let digits = lower.strip_prefix(b"0x").unwrap_or(&lower).iter().copied();
     keys.extend(hex::decode(Vec::from_iter(digits.filter(|&b| b != b'-'))));
-    let names = keys.iter().map(|key| name::encode(key, at_root));
+    let names = keys.iter().map(|key| style.encode(key, at_root));
     let mut names: Vec<_> = [typed.to_vec()].into_iter().chain(names).collect();
     names.dedup();
     names
@@ -53,10 +54,10 @@ fn spellings(typed: &[u8], at_root: bool) -> Vec<Vec<u8>> {
 
 /// Returns `typed` with each invalid name replaced by the encoded name of the key with that text.
 /// Returns `None` if all names are valid.
-pub fn escaped(typed: &str) -> Option<String> {
+pub fn escaped(typed: &str, style: Style) -> Option<String> {
     let names = typed.split('/').map(|typed| match typed.as_bytes() {
-        key @ [_, ..] if key != b"." && name::decode(key, false).is_err() => {
-            String::from_utf8_lossy(&name::encode(key, false)).into_owned()
+        key @ [_, ..] if key != b"." && style.decode(key, false).is_err() => {
+            String::from_utf8_lossy(&style.encode(key, false)).into_owned()
         }
         _ => typed.to_owned(),
     });
