@@ -74,10 +74,10 @@ impl<'a> UpgradeWarning<'a> {
     fn problem(&self) -> String {
         let effect = match self.blocker {
             Blocker::V2Content { keys: 0 } => {
-                "will not start: the v2 store has directories, users or deleted keys".to_owned()
+                "will exit: the v2 store has directories, users or deleted keys".to_owned()
             }
             Blocker::V2Content { keys } => {
-                format!("will not start: the v2 store has {}", count(*keys, "key"))
+                format!("will exit: the v2 store has {}", count(*keys, "key"))
             }
             Blocker::V2ClientRequests(number) | Blocker::V2MemberRequests(number) => {
                 format!("will panic: the WAL has {}", count(*number, "v2 request"))
