@@ -55,6 +55,7 @@ pub fn force_long_help(own: &str) -> String {
          - a Kubernetes object is at the wrong key, or needs a running kube-apiserver\n\
          - a newer commit whose meta page is damaged would be destroyed\n\
          - an etcd data directory is damaged, and needs boltfs repair\n\
+         - the database is from a release of etcd that boltfs was not tested with\n\
          - an etcd data directory would lose the keys of its v2 store\n\
          - the new cluster of an etcd data directory would not store edits of members"
     )

@@ -75,7 +75,7 @@ pub struct RestoreArgs {
     revision: Option<i64>,
 
     /// Restore even if v2 keys are lost, a member ID is reused, a record or an object cannot be
-    /// decoded, or the WAL of DIR is not found
+    /// decoded, the WAL of DIR is not found, or the release of etcd is untested
     #[arg(long)]
     force: bool,
 

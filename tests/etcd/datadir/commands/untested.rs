@@ -68,7 +68,7 @@ fn files_dry_runs_and_repairs_are_guarded_too() {
     let said = dead.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
     assert_says(&said, "without --dry-run this is refused");
     assert_says(&dead.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
-    dead.sh("boltfs alone.db --force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
+    dead.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
     assert_eq!(
         dead.sh("boltfs etcd get alone.db -o keys 2>/dev/null"),
         "/old/2\n"
