@@ -6,83 +6,53 @@ use std::sync::LazyLock;
 /// objects.
 pub const ROOTS: [&str; 3] = ["/registry/", "/kubernetes.io/", "/openshift.io/"];
 
-/// The resources that are or were built into kube-apiserver, one per line: plural, kind, API group
-/// and short names. `-` is an empty column.
-const BUILT_IN: &str = "\
-configmaps ConfigMap - cm
-endpoints Endpoints - ep
-events Event - ev
-limitranges LimitRange - limits
-namespaces Namespace - ns
-nodes Node - no
-persistentvolumeclaims PersistentVolumeClaim - pvc
-persistentvolumes PersistentVolume - pv
-pods Pod - po
-podtemplates PodTemplate - -
-replicationcontrollers ReplicationController - rc
-resourcequotas ResourceQuota - quota
-secrets Secret - -
-serviceaccounts ServiceAccount - sa
-services Service - svc
-mutatingadmissionpolicies MutatingAdmissionPolicy admissionregistration.k8s.io -
-mutatingadmissionpolicybindings MutatingAdmissionPolicyBinding admissionregistration.k8s.io -
-mutatingwebhookconfigurations MutatingWebhookConfiguration admissionregistration.k8s.io -
-validatingadmissionpolicies ValidatingAdmissionPolicy admissionregistration.k8s.io -
-validatingadmissionpolicybindings ValidatingAdmissionPolicyBinding admissionregistration.k8s.io -
-validatingwebhookconfigurations ValidatingWebhookConfiguration admissionregistration.k8s.io -
-customresourcedefinitions CustomResourceDefinition apiextensions.k8s.io crd,crds
-apiservices APIService apiregistration.k8s.io -
-controllerrevisions ControllerRevision apps -
-daemonsets DaemonSet apps ds
-deployments Deployment apps deploy
-replicasets ReplicaSet apps rs
-statefulsets StatefulSet apps sts
-auditsinks AuditSink auditregistration.k8s.io -
-horizontalpodautoscalers HorizontalPodAutoscaler autoscaling hpa
-cronjobs CronJob batch cj
-jobs Job batch -
-certificatesigningrequests CertificateSigningRequest certificates.k8s.io csr
-clustertrustbundles ClusterTrustBundle certificates.k8s.io -
-podcertificaterequests PodCertificateRequest certificates.k8s.io -
-leasecandidates LeaseCandidate coordination.k8s.io -
-leases Lease coordination.k8s.io -
-endpointslices EndpointSlice discovery.k8s.io -
-flowschemas FlowSchema flowcontrol.apiserver.k8s.io -
-prioritylevelconfigurations PriorityLevelConfiguration flowcontrol.apiserver.k8s.io -
-storageversions StorageVersion internal.apiserver.k8s.io -
-clustercidrs ClusterCIDR networking.k8s.io cc
-ingressclasses IngressClass networking.k8s.io -
-ingresses Ingress networking.k8s.io ing
-ipaddresses IPAddress networking.k8s.io ip
-networkpolicies NetworkPolicy networking.k8s.io netpol
-servicecidrs ServiceCIDR networking.k8s.io -
-runtimeclasses RuntimeClass node.k8s.io -
-oauthaccesstokens OAuthAccessToken oauth.openshift.io -
-oauthauthorizetokens OAuthAuthorizeToken oauth.openshift.io -
-poddisruptionbudgets PodDisruptionBudget policy pdb
-podsecuritypolicies PodSecurityPolicy policy psp
-clusterrolebindings ClusterRoleBinding rbac.authorization.k8s.io -
-clusterroles ClusterRole rbac.authorization.k8s.io -
-rolebindings RoleBinding rbac.authorization.k8s.io -
-roles Role rbac.authorization.k8s.io -
-deviceclasses DeviceClass resource.k8s.io -
-devicetaintrules DeviceTaintRule resource.k8s.io -
-podschedulingcontexts PodSchedulingContext resource.k8s.io -
-resourceclaims ResourceClaim resource.k8s.io -
-resourceclaimtemplates ResourceClaimTemplate resource.k8s.io -
-resourceclasses ResourceClass resource.k8s.io -
-resourceslices ResourceSlice resource.k8s.io -
-routes Route route.openshift.io -
-priorityclasses PriorityClass scheduling.k8s.io pc
-podpresets PodPreset settings.k8s.io -
-csidrivers CSIDriver storage.k8s.io -
-csinodes CSINode storage.k8s.io -
-csistoragecapacities CSIStorageCapacity storage.k8s.io -
-storageclasses StorageClass storage.k8s.io sc
-volumeattachments VolumeAttachment storage.k8s.io -
-volumeattributesclasses VolumeAttributesClass storage.k8s.io vac
-storageversionmigrations StorageVersionMigration storagemigration.k8s.io -
+/// The resources that are or were in Kubernetes' API, one per line: plural, kind, API group (`-`
+/// for the core group) and scope. `scripts/kubernetes-types/run` generates them with the schema.
+const GENERATED: &str = include_str!("types/resources.txt");
+
+/// The built-in resources whose types are declared outside of `k8s.io/api`, in the same format.
+const OTHERS: &str = "\
+customresourcedefinitions CustomResourceDefinition apiextensions.k8s.io Cluster
+apiservices APIService apiregistration.k8s.io Cluster
+oauthaccesstokens OAuthAccessToken oauth.openshift.io Cluster
+oauthauthorizetokens OAuthAuthorizeToken oauth.openshift.io Cluster
+routes Route route.openshift.io Namespaced
 ";
+
+/// The short names of resources. Only kube-apiserver's code has them, not the API's types.
+const SHORT_NAMES: [(&str, &str); 31] = [
+    ("certificatesigningrequests", "csr"),
+    ("clustercidrs", "cc"),
+    ("configmaps", "cm"),
+    ("cronjobs", "cj"),
+    ("customresourcedefinitions", "crd"),
+    ("customresourcedefinitions", "crds"),
+    ("daemonsets", "ds"),
+    ("deployments", "deploy"),
+    ("endpoints", "ep"),
+    ("events", "ev"),
+    ("horizontalpodautoscalers", "hpa"),
+    ("ingresses", "ing"),
+    ("ipaddresses", "ip"),
+    ("limitranges", "limits"),
+    ("namespaces", "ns"),
+    ("networkpolicies", "netpol"),
+    ("nodes", "no"),
+    ("persistentvolumeclaims", "pvc"),
+    ("persistentvolumes", "pv"),
+    ("poddisruptionbudgets", "pdb"),
+    ("pods", "po"),
+    ("podsecuritypolicies", "psp"),
+    ("priorityclasses", "pc"),
+    ("replicasets", "rs"),
+    ("replicationcontrollers", "rc"),
+    ("resourcequotas", "quota"),
+    ("serviceaccounts", "sa"),
+    ("services", "svc"),
+    ("statefulsets", "sts"),
+    ("storageclasses", "sc"),
+    ("volumeattributesclasses", "vac"),
+];
 
 /// The etcd directories that differ from the name of their resource.
 const DIRECTORIES: [(&str, &str); 8] = [
@@ -96,18 +66,14 @@ const DIRECTORIES: [(&str, &str); 8] = [
     ("services", "services/specs"),
 ];
 
-/// The built-in resources whose objects have no namespace.
-const CLUSTER_SCOPED: &str = "\
-apiservices auditsinks certificatesigningrequests clustercidrs clusterrolebindings clusterroles \
-clustertrustbundles csidrivers csinodes customresourcedefinitions deviceclasses devicetaintrules \
-flowschemas ingressclasses ipaddresses mutatingadmissionpolicies mutatingadmissionpolicybindings \
-mutatingwebhookconfigurations namespaces nodes oauthaccesstokens oauthauthorizetokens \
-persistentvolumes podsecuritypolicies priorityclasses prioritylevelconfigurations resourceclasses \
-resourceslices runtimeclasses servicecidrs storageclasses storageversionmigrations storageversions \
-validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations \
-volumeattachments volumeattributesclasses";
+/// The lines of both tables, split into their four columns.
+static ROWS: LazyLock<Vec<[&str; 4]>> = LazyLock::new(|| {
+    let lines = GENERATED.lines().chain(OTHERS.lines());
+    let columns = |line: &'static str| Vec::from_iter(line.split(' ')).try_into().ok();
+    lines.filter_map(columns).collect()
+});
 
-static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| BUILT_IN.lines().map(built_in).collect());
+static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| ROWS.iter().map(built_in).collect());
 
 /// A resource that kube-apiserver stores in etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,12 +90,10 @@ pub struct Resource {
     pub directory: String,
 }
 
-fn built_in(line: &str) -> Resource {
-    let mut words = line
-        .split(' ')
-        .map(|word| if word == "-" { "" } else { word });
-    let mut next = || words.next().unwrap_or_default();
-    let (name, kind, group, short) = (next(), next(), next(), next());
+fn built_in(row: &[&str; 4]) -> Resource {
+    let [name, kind, group, _] = *row;
+    let group = if group == "-" { "" } else { group };
+    let short = SHORT_NAMES.iter().filter(|(of, _)| *of == name);
     let mut known = DIRECTORIES.iter().filter(|(of, _)| *of == name);
     let directory = match (known.next(), group) {
         (Some((_, directory)), _) => (*directory).to_owned(),
@@ -141,11 +105,7 @@ fn built_in(line: &str) -> Resource {
         name: name.to_owned(),
         kind: kind.to_owned(),
         group: group.to_owned(),
-        short: short
-            .split(',')
-            .filter(|short| !short.is_empty())
-            .map(str::to_owned)
-            .collect(),
+        short: short.map(|(_, short)| (*short).to_owned()).collect(),
         directory,
     }
 }
@@ -158,8 +118,9 @@ impl Resource {
 
     /// Returns false for a built-in resource whose objects have no namespace.
     pub fn is_namespaced(&self) -> bool {
-        static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| CLUSTER_SCOPED.split(' ').collect());
-        !NAMES.contains(&&*self.name)
+        !ROWS
+            .iter()
+            .any(|&[name, .., scope]| scope == "Cluster" && name == self.name)
     }
 
     /// Returns the built-in resource of a kind.

@@ -9,11 +9,19 @@ use serde_json::Value;
 use super::layout::default_roots;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
+use crate::k8s::convert::join;
 use crate::k8s::object_key::Roots;
 use crate::k8s::resources::{ROOTS, Resource};
+use crate::k8s::schema::Schema;
 
 /// The directory of the CustomResourceDefinitions (CRDs).
 const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
+
+/// Returns true if a built-in resource has left alpha and beta.
+fn is_stable(resource: &Resource) -> bool {
+    let version = join(&resource.group, "v1");
+    Schema::get().kind(&version, &resource.kind).is_some()
+}
 
 /// A selection of objects: `KIND`, `KIND/NAME`, or a comma-separated list of kinds. With a
 /// namespace, it matches only objects in that namespace and cluster-scoped objects.
@@ -54,8 +62,9 @@ impl<'a> ResourceSelector<'a> {
                 .iter()
                 .filter(|known| known.is_called(kind));
             let mut found: Vec<Cow<'_, Resource>> = built_in.map(Cow::Borrowed).collect();
-            // A built-in resource takes precedence over a custom resource with the same name.
-            if found.is_empty() {
+            // A built-in resource takes precedence over a custom resource with the same name,
+            // unless few clusters serve it: Kueue has had Workloads for longer than Kubernetes.
+            if !found.iter().any(|known| is_stable(known)) {
                 let custom =
                     custom.get_or_insert_with(|| custom_resources(snapshot, index, &prefixes));
                 let called = custom.iter().filter(|known| known.is_called(kind)).cloned();
