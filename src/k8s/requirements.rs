@@ -30,7 +30,12 @@ pub enum Unmet {
     },
     /// This immutable field was changed.
     Immutable(&'static str),
+    /// A request for the object, whose value has this many bytes, exceeds [`MAX_REQUEST`].
+    TooLarge(usize),
 }
+
+/// The default of etcd's `--max-request-bytes`: 1.5 MiB.
+const MAX_REQUEST: usize = 3 << 19;
 
 impl fmt::Display for Unmet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,6 +65,11 @@ impl fmt::Display for Unmet {
                 f,
                 "{field} is immutable: restore its value, or replace the object with kubectl once \
                  the cluster is up"
+            ),
+            Unmet::TooLarge(len) => write!(
+                f,
+                "the object has {len} bytes, so an update by kube-apiserver would exceed etcd's \
+                 default request limit of 1.5 MiB: make the object smaller"
             ),
         }
     }
@@ -128,6 +138,16 @@ pub fn check(object: &Node, before: Option<&Node>) -> Option<Unmet> {
     new.or_else(|| changed_immutable(object, before?).map(Unmet::Immutable))
 }
 
+/// Checks that kube-apiserver could update the stored `value` at `key`. If `before`, the value that
+/// is replaced, is too large as well, the cluster has a higher limit or is being repaired.
+pub fn check_size(key: &[u8], value: &[u8], before: Option<&[u8]>) -> Option<Unmet> {
+    /// An allowance for the framing of the request, and for encryption.
+    const OVERHEAD: usize = 128;
+    // The Txn of an update has the key in its comparison, its Put and its fallback Range.
+    let exceeds = |value: &[u8]| value.len() + 3 * key.len() + OVERHEAD > MAX_REQUEST;
+    (exceeds(value) && !before.is_some_and(exceeds)).then_some(Unmet::TooLarge(value.len()))
+}
+
 /// Returns an immutable field that differs between two states of an object, if that change would
 /// orphan pods, release a volume or cut off clients. Other immutable fields may be edited: that is
 /// often the reason to edit etcd.
@@ -162,6 +182,7 @@ fn faults(object: &Node) -> Vec<Unmet> {
         }
         "CustomResourceDefinition" => check_definition(object, &mut found),
         "HorizontalPodAutoscaler" => check_metrics(object, &mut found),
+        "Job" => check_job(object, &mut found),
         "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration"
             if object.text_at(&["apiVersion"]).ends_with("/v1") =>
         {
@@ -226,10 +247,12 @@ fn invalid(field: &str, rule: &'static str) -> Unmet {
 
 /// Checks an object that creates pods. `spec` is the path of its pod spec.
 fn check_workload(object: &Node, kind: &str, spec: &str, found: &mut Vec<Unmet>) {
-    if let Some(Value::Number(replicas)) = value(object, "spec.replicas").map(|node| &node.value)
-        && replicas.starts_with('-')
-    {
-        found.push(invalid("spec.replicas", "must not be negative"));
+    for field in ["spec.replicas", "spec.completions", "spec.parallelism"] {
+        if let Some(Value::Number(count)) = value(object, field).map(|node| &node.value)
+            && count.starts_with('-')
+        {
+            found.push(invalid(field, "must not be negative"));
+        }
     }
     let restart = format!("{spec}.restartPolicy");
     let policy = value(object, &restart).and_then(Node::as_text);
@@ -259,6 +282,27 @@ fn check_workload(object: &Node, kind: &str, spec: &str, found: &mut Vec<Unmet>)
     if !is_match {
         let rule = "must match spec.template.metadata.labels";
         found.push(invalid("spec.selector", rule));
+    }
+}
+
+/// Checks the fields that the Job controller dereferences without a test.
+fn check_job(job: &Node, found: &mut Vec<Unmet>) {
+    // Zero is a valid number here.
+    let has = |name| {
+        job.at(&["spec", name])
+            .is_some_and(|it| !scalar::is_null(it))
+    };
+    if job.text_at(&["spec", "completionMode"]) == "Indexed" {
+        // The default of one completion applies only if `parallelism` is missing too.
+        if !has("completions") && has("parallelism") {
+            found.push(Unmet::Required("spec.completions".to_owned()));
+        }
+    } else {
+        let per_index = ["backoffLimitPerIndex", "maxFailedIndexes", "successPolicy"];
+        for name in per_index.into_iter().filter(|name| has(name)) {
+            let rule = "needs `completionMode: Indexed`";
+            found.push(invalid(&format!("spec.{name}"), rule));
+        }
     }
 }
 
@@ -315,6 +359,16 @@ fn check_metrics(object: &Node, found: &mut Vec<Unmet>) {
         };
         if value(metric, member).is_none() {
             found.push(Unmet::Required(format!("spec.metrics[{index}].{member}")));
+        }
+        // The controller dereferences this quantity without a test.
+        let quantity = match (member, metric.text_at(&[member, "target", "type"])) {
+            ("object", "Value") => "value",
+            ("object", "AverageValue") | ("pods", _) => "averageValue",
+            _ => continue,
+        };
+        let path = format!("{member}.target.{quantity}");
+        if metric.at(&[member, "target"]).is_some() && value(metric, &path).is_none() {
+            found.push(Unmet::Required(format!("spec.metrics[{index}].{path}")));
         }
     }
 }

@@ -105,6 +105,12 @@ fn completed(
         Some(was) if is_manifest => replaced::inherit(&mut node, was),
         Some(_) => {}
     }
+    // kubectl prints objects with a resourceVersion and without managedFields. Only an edit of the
+    // stored object, which has no resourceVersion, removes them on purpose.
+    let is_from_kubectl = !written.text_at(&["metadata", "resourceVersion"]).is_empty();
+    if let Some(was) = was.filter(|_| is_manifest || is_copy || is_from_kubectl) {
+        replaced::keep_managed_fields(&mut node, was);
+    }
     match (kind, was) {
         ("Job", _) => job::set_selector(&mut node, was),
         ("Secret", _) => merge_string_data(&mut node),

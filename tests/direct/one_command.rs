@@ -251,7 +251,8 @@ fn a_key_of_etcd_is_known_by_its_own_name() {
     let output = case.sh("key=/registry/configmaps/shop
          boltfs cat db $key/app | sed s/10.0.0.99/10.0.0.11/ | boltfs put db $key/app
          boltfs etcd get db $key/app | grep -q 10.0.0.11
-         boltfs cat db $key/app | sed 's/name: app/name: other/' | boltfs put db $key/other
+         boltfs cat db $key/app | sed 's/name: app/name: other/; /^  uid:/d' >other
+         boltfs put db $key/other <other
          not boltfs mv db $key/other /registry/configmaps/new/other
          boltfs mv --force db $key/other /registry/configmaps/new/other
          boltfs ls db /registry/configmaps/

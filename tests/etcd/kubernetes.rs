@@ -6,6 +6,7 @@ mod custom;
 mod manifests;
 mod prefixes;
 mod redacted;
+mod replaced;
 mod saved_by_people;
 mod stored;
 mod written;

@@ -152,6 +152,8 @@ fn problem(key: &str, value: &[u8], is_given: bool) -> Option<String> {
     match placement::check(key, root, &identity, location.as_ref()) {
         Err(misplaced) if is_given => Some(misplaced.to_string()),
         Err(misplaced) => Some(format!("{misplaced}, or give the key with --key")),
-        Ok(()) => requirements::check(&object, None).map(|unmet| unmet.to_string()),
+        Ok(()) => requirements::check(&object, None)
+            .or_else(|| requirements::check_size(key.as_bytes(), value, None))
+            .map(|unmet| unmet.to_string()),
     }
 }

@@ -45,6 +45,8 @@ pub enum Concern {
         /// True if a server has stored the written Service, which is then being restored.
         is_restored: bool,
     },
+    /// The live object at this key has the same UID.
+    SharedUid(String),
     /// No ServiceCIDR contains a cluster IP of the Service.
     OutOfRange {
         /// The cluster IP.
@@ -77,6 +79,7 @@ impl Concern {
                 | Concern::OtherVersion { .. }
                 | Concern::Misplaced(_)
                 | Concern::Unmet(_)
+                | Concern::SharedUid(_)
                 | Concern::OutOfRange { .. }
                 | Concern::Allocated {
                     is_restored: false,
@@ -120,6 +123,11 @@ impl fmt::Display for Concern {
             Concern::Allocated { what, other, .. } => write!(
                 f,
                 "the Service {other} has the same {what}: choose another, or remove that Service"
+            ),
+            Concern::SharedUid(other) => write!(
+                f,
+                "{other} has the same metadata.uid, so controllers would confuse the two objects: \
+                 remove metadata.uid from the copy, which then gets a new one"
             ),
             Concern::OutOfRange { address, ranges } => write!(
                 f,

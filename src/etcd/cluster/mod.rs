@@ -8,5 +8,6 @@ pub mod layout;
 pub mod manifests;
 pub mod redact;
 pub mod selector;
+mod uids;
 pub mod undelete;
 pub mod validation;

@@ -10,6 +10,7 @@ use std::ops::Range;
 use super::allocations::Allocations;
 pub use super::concern::Concern;
 use super::layout::{Layout, with_identity};
+use super::uids::NewUids;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::mvcc::append::KeyChange;
@@ -56,6 +57,7 @@ pub fn review(
         changes,
         layout: Layout::new(snapshot, index, written.collect()),
         allocations: HashMap::new(),
+        uids: NewUids::default(),
     };
     let mut warnings = Vec::new();
     for (key, change) in changes {
@@ -86,6 +88,12 @@ pub fn review(
             }));
         }
     }
+    let shared = validator.uids.shared(snapshot, index, changes);
+    warnings.extend(shared.into_iter().map(|(key, other)| ObjectWarning {
+        key,
+        concern: Concern::SharedUid(String::from_utf8_lossy(&other).into_owned()),
+    }));
+    warnings.sort_by(|a, b| a.key.cmp(&b.key));
     warnings
 }
 
@@ -97,6 +105,7 @@ struct Validator<'a> {
     layout: Layout<'a>,
     /// The cluster IPs and node ports of each cluster, by its key prefix; loaded on first use.
     allocations: HashMap<String, Allocations>,
+    uids: NewUids,
 }
 
 impl Validator<'_> {
@@ -163,6 +172,7 @@ impl Validator<'_> {
         }
         let mut concerns = Vec::new();
         concerns.extend(self.other_version(key, root, value, (&api_version, &says), before));
+        concerns.extend(requirements::check_size(key, value, before).map(Concern::Unmet));
         // Most edits of most kinds need no decoding.
         if (!is_same || requirements::has_requirements(&says))
             && let Some(node) = object::read(value)
@@ -172,6 +182,7 @@ impl Validator<'_> {
             concerns.extend(requirements::check(&node, before).map(Concern::Unmet));
             concerns.extend(object_concerns(&node, before));
             if let Some(root) = root {
+                self.uids.add(root, key, &node, before);
                 concerns.extend(self.allocated(root, key, &node, before));
                 concerns.extend(self.no_namespace(root, &node).filter(|_| before.is_none()));
             }

@@ -11,13 +11,14 @@ use crate::k8s::node::{Node, Value};
 use crate::k8s::object::built_in_kind;
 use crate::k8s::schema::Schema;
 
-/// The prefixes of the annotations in which Kubernetes' controllers keep state.
-const ANNOTATIONS: [&str; 10] = [
+/// The prefixes of the annotations in which Kubernetes' controllers and Helm keep state.
+const ANNOTATIONS: [&str; 11] = [
     "batch.kubernetes.io/",
     "csi.volume.kubernetes.io/",
     "deployment.kubernetes.io/",
     "deprecated.daemonset.template.generation",
     "kubernetes.io/service-account.",
+    "meta.helm.sh/",
     "node.alpha.kubernetes.io/",
     "pv.kubernetes.io/",
     "volume.beta.kubernetes.io/",
@@ -114,6 +115,23 @@ fn inherit_metadata(manifest: &mut Node, was: &Node) {
         if ANNOTATIONS.iter().any(|prefix| name.starts_with(prefix)) {
             keep(manifest, was, &["metadata", "annotations", name]);
         }
+    }
+    // Helm adds this label with its annotations, and needs all three to recognize its object.
+    let managed_by = ["metadata", "labels", "app.kubernetes.io/managed-by"];
+    if was.text_at(&managed_by) == "Helm" {
+        keep(manifest, was, &managed_by);
+    }
+}
+
+/// Keeps the field managers, as kube-apiserver does for an update that names none. Without them,
+/// the next server-side apply conflicts with the manager `before-first-apply`.
+pub fn keep_managed_fields(written: &mut Node, was: &Node) {
+    let path = ["metadata", "managedFields"];
+    if written.items_at(&path).is_empty()
+        && let Some(managers) = was.at(&path)
+        && let Some(metadata) = written.get_mut("metadata")
+    {
+        metadata.set("managedFields", managers.clone());
     }
 }
 

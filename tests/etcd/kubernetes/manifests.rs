@@ -11,7 +11,7 @@ use crate::store::unpack;
 const POD: &str = "spec: {containers: [{name: c, image: i}]}";
 
 /// Returns a case whose `db` is the sample cluster.
-fn cluster() -> Case {
+pub(super) fn cluster() -> Case {
     Case::with(|db| {
         let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
         fs::copy(sample, db).unwrap();
@@ -19,7 +19,7 @@ fn cluster() -> Case {
 }
 
 /// Returns a manifest. `kind` is `APIVERSION KIND`, and `name` may have a namespace: `shop/web`.
-fn manifest(kind: &str, name: &str, rest: &str) -> String {
+pub(super) fn manifest(kind: &str, name: &str, rest: &str) -> String {
     let (version, kind) = kind.split_once(' ').unwrap();
     let metadata = match name.split_once('/') {
         Some((namespace, name)) => format!("name: {name}, namespace: {namespace}"),
@@ -29,14 +29,14 @@ fn manifest(kind: &str, name: &str, rest: &str) -> String {
 }
 
 #[track_caller]
-fn put(case: &Case, text: &str) -> String {
+pub(super) fn put(case: &Case, text: &str) -> String {
     fs::write(case.join("f"), text).unwrap();
     case.sh("boltfs etcd put db f").expect_success().stderr
 }
 
 /// Runs `lines`, which must fail with `words` and leave the database unchanged.
 #[track_caller]
-fn refused(case: &Case, lines: &str, words: &str) {
+pub(super) fn refused(case: &Case, lines: &str, words: &str) {
     let before = fs::read(case.db()).unwrap();
     let output = case.sh(lines).expect_failure();
     assert!(output.stderr.contains(words), "{words}: {output}");
@@ -44,7 +44,7 @@ fn refused(case: &Case, lines: &str, words: &str) {
 }
 
 #[track_caller]
-fn get(case: &Case, key: &str) -> Value {
+pub(super) fn get(case: &Case, key: &str) -> Value {
     let output = case.boltfs(&["etcd", "get", "db", "-o", "json", key]);
     serde_json::from_str(&output.expect_success().text()).unwrap()
 }
@@ -369,7 +369,7 @@ fn objects_that_a_server_has_stored_are_accepted_as_new_and_over_other_objects()
         boltfs etcd put db all; boltfs check db
         boltfs export --etcd db after; rm -r after/registry/{ranges,peerserverleases}
         diff -r out/registry after/registry
-        sed -i -e 's/^  uid: .*/  uid: other/' -e 's/10\\.0\\.0\\./10.9.0./' all
+        sed -i -e 's/^  uid: /&other-/' -e 's/10\\.0\\.0\\./10.9.0./' all
         boltfs etcd put db all")
         .expect_success();
     let service = get(&case, "/registry/services/specs/default/kubernetes");

@@ -1,0 +1,160 @@
+//! Writes whose harm would show only later: at the next apply, or in a controller.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::manifests::{cluster, get, manifest, put, refused};
+
+const PUT: &str = "boltfs etcd put db f";
+
+// Proves K27.
+#[test]
+fn a_replacement_keeps_the_field_managers_and_the_marks_of_helm() {
+    let case = cluster();
+    let key = "/registry/configmaps/shop/chart";
+    let plain = json!({"apiVersion": "v1", "kind": "ConfigMap",
+                       "metadata": {"name": "chart", "namespace": "shop"}, "data": {"a": "2"}});
+    let mut installed = plain.clone();
+    installed["data"]["a"] = json!("1");
+    let metadata = &mut installed["metadata"];
+    metadata["labels"] = json!({"app.kubernetes.io/managed-by": "Helm"});
+    metadata["annotations"] = json!({"meta.helm.sh/release-name": "shop"});
+    metadata["managedFields"] = json!([{"manager": "helm", "operation": "Apply"}]);
+    put(&case, &installed.to_string());
+    let before = get(&case, key);
+    put(&case, &plain.to_string());
+    let mut object = get(&case, key);
+    assert_eq!(object["metadata"], before["metadata"]);
+    assert_eq!(object["data"]["a"], "2");
+
+    // As kubectl prints the object.
+    let metadata = object["metadata"].as_object_mut().unwrap();
+    metadata.remove("managedFields");
+    let mut printed = object.clone();
+    printed["metadata"]["resourceVersion"] = json!("7");
+    put(&case, &printed.to_string());
+    assert_eq!(get(&case, key)["metadata"], before["metadata"]);
+    // As an edit of the stored object.
+    put(&case, &object.to_string());
+    assert_eq!(get(&case, key), object);
+}
+
+// Proves K37.
+#[test]
+fn two_live_objects_cannot_share_a_uid() {
+    let case = cluster();
+    for key in ["deployments/shop/web", "example.com/databases/shop/orders"] {
+        let key = format!("/registry/{key}");
+        let mut copy = get(&case, &key);
+        copy["metadata"]["name"] = json!("copy");
+        fs::write(case.join("f"), copy.to_string()).unwrap();
+        let words = format!("{key} has the same metadata.uid");
+        refused(&case, PUT, &words);
+        let other_kind = format!("a, uid: {}", copy["metadata"]["uid"]);
+        fs::write(case.join("f"), manifest("v1 Node", &other_kind, "")).unwrap();
+        refused(&case, PUT, &words);
+        copy["metadata"].as_object_mut().unwrap().remove("uid");
+        put(&case, &copy.to_string());
+    }
+    let twins = ["a, uid: u", "b, uid: u"].map(|name| manifest("v1 Node", name, ""));
+    fs::write(case.join("f"), twins.join("---\n")).unwrap();
+    refused(&case, PUT, "/registry/minions/a has the same");
+    // A renamed object is the only one with its UID.
+    case.sh(
+        "boltfs export --etcd db out; cd out/registry/configmaps/shop
+        sed 's/^  name: app/  name: new/' app >new; rm app; cd -; boltfs apply out",
+    )
+    .expect_success();
+}
+
+// Proves K37.
+#[test]
+fn fields_whose_absence_makes_a_controller_panic_are_required() {
+    let case = cluster();
+    let job = |fields: &str| {
+        let pod = "{spec: {restartPolicy: Never, containers: [{name: c}]}}";
+        let name = format!("shop/job{}", fields.len());
+        let spec = format!("spec: {{{fields}, template: {pod}}}");
+        manifest("batch/v1 Job", &name, &spec)
+    };
+    let scaler = "spec: {scaleTargetRef: {kind: Deployment, name: web}, maxReplicas: 2,
+        metrics: [{type: Pods, pods: {metric: {name: m}, target: {type: AverageValue}}}]}";
+    for (text, words) in [
+        (
+            job("completionMode: Indexed, parallelism: 2"),
+            "spec.completions is required",
+        ),
+        (job("backoffLimitPerIndex: 0"), "completionMode: Indexed"),
+        (job("completions: -1"), "must not be negative"),
+        (
+            manifest("autoscaling/v2 HorizontalPodAutoscaler", "shop/a", scaler),
+            "pods.target.averageValue is required",
+        ),
+    ] {
+        fs::write(case.join("f"), text).unwrap();
+        refused(&case, "boltfs etcd encode f", words);
+    }
+    put(&case, &job("completionMode: Indexed"));
+    put(
+        &case,
+        &job("completionMode: Indexed, parallelism: 2, completions: 0"),
+    );
+}
+
+// Proves K37.
+#[test]
+fn an_object_above_the_request_limit_of_etcd_needs_force() {
+    let case = cluster();
+    let sized = |len: usize| {
+        let data = format!("data: {{a: {}}}", "x".repeat(len));
+        manifest("v1 ConfigMap", "shop/large", &data)
+    };
+    put(&case, &sized((3 << 19) - 1000));
+    fs::write(case.join("f"), sized(3 << 19)).unwrap();
+    refused(&case, PUT, "request limit of 1.5 MiB");
+    refused(&case, "boltfs etcd encode f", "request limit of 1.5 MiB");
+    case.sh(&format!("{PUT} --force")).expect_success();
+    // This cluster may have a higher limit.
+    put(&case, &sized((3 << 19) + 1));
+}
+
+// Proves K38.
+#[test]
+fn the_newest_built_in_kinds_have_their_keys_and_hide_no_custom_resource() {
+    let case = cluster();
+    for (kind, key) in [
+        ("scheduling.k8s.io/v1alpha3 Workload", "workloads/shop/a"),
+        ("scheduling.k8s.io/v1alpha3 PodGroup", "podgroups/shop/a"),
+        (
+            "scheduling.k8s.io/v1alpha3 CompositePodGroup",
+            "compositepodgroups/shop/a",
+        ),
+        ("lifecycle.k8s.io/v1alpha1 Eviction", "evictions/shop/a"),
+        (
+            "lifecycle.k8s.io/v1alpha1 EvictionRequest",
+            "evictionrequests/shop/a",
+        ),
+        (
+            "resource.k8s.io/v1alpha3 ResourcePoolStatusRequest",
+            "resourcepoolstatusrequests/a",
+        ),
+    ] {
+        // The sample cluster is too old to serve these versions.
+        fs::write(case.join("f"), manifest(kind, "shop/a", "")).unwrap();
+        let (_, kind) = kind.split_once(' ').unwrap();
+        let found = case.sh(&format!("{PUT} --force; boltfs etcd get db {kind} -o keys"));
+        assert_eq!(found.expect_success().text(), format!("/registry/{key}\n"));
+    }
+    let definition = manifest(
+        "apiextensions.k8s.io/v1 CustomResourceDefinition",
+        "workloads.kueue.x-k8s.io",
+        "spec: {group: kueue.x-k8s.io, scope: Cluster, names: {plural: workloads, kind: Workload},
+          versions: [{name: v1, served: true, storage: true,
+                      schema: {openAPIV3Schema: {type: object}}}]}",
+    );
+    let custom = manifest("kueue.x-k8s.io/v1 Workload", "b", "");
+    put(&case, &format!("{definition}---\n{custom}"));
+    let found = case.sh("boltfs etcd get db workloads -o keys").text();
+    assert!(found.contains("kueue.x-k8s.io/workloads/b"), "{found}");
+}
