@@ -51,6 +51,8 @@ pub struct DbFile {
     file: Arc<File>,
     path: PathBuf,
     writable: bool,
+    /// The path names an archive or a directory that contains the file.
+    is_contained: bool,
     /// A layer that replaces the start and the end of the file for reads.
     layer: Option<Arc<Layer>>,
 }
@@ -71,6 +73,7 @@ impl DbFile {
             file: Arc::new(file),
             path: path.to_owned(),
             writable: write,
+            is_contained: false,
             layer: None,
         })
     }
@@ -81,7 +84,19 @@ impl DbFile {
             file: Arc::new(file),
             path: path.to_owned(),
             writable: true,
+            is_contained: false,
             layer: None,
+        }
+    }
+
+    /// Wraps a file for reading that the archive or directory at `container` holds. The file goes
+    /// by that path, and always counts as [in place](Self::is_in_place).
+    #[doc(hidden)]
+    pub fn contained_in(file: File, container: &Path) -> DbFile {
+        DbFile {
+            writable: false,
+            is_contained: true,
+            ..DbFile::from_file(file, container)
         }
     }
 
@@ -155,6 +170,9 @@ impl DbFile {
     /// # Errors
     /// Any error from `stat(2)`, except that a missing path returns `false`.
     pub fn is_in_place(&self) -> io::Result<bool> {
+        if self.is_contained {
+            return Ok(true);
+        }
         let mine = self.file.metadata()?;
         match std::fs::metadata(&self.path) {
             Ok(there) => Ok((there.dev(), there.ino()) == (mine.dev(), mine.ino())),

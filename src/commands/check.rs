@@ -17,7 +17,7 @@ use self::file::FileCheck;
 use crate::bolt::OpenOptions;
 use crate::bolt::check::Severity;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;
 use crate::host::file::deleted;
 use crate::host::terminal::stdout::print;
@@ -86,7 +86,7 @@ impl CheckArgs {
             return members::run(&paths, &options, self.json);
         }
         let path = &*self.database;
-        let keys = read_keys(&self.keys.key_files)?;
+        let keys = read_keys_for(path, &self.keys.key_files)?;
         options.state = OpenOptions {
             meta: self.meta,
             allow_truncated: true,

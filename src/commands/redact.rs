@@ -7,7 +7,7 @@ use os_display::Quotable;
 
 use super::exit::copied;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::redact::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
@@ -76,7 +76,7 @@ impl RedactArgs {
     /// cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let keys = read_keys(&self.encryption.key_files)?;
+        let keys = read_keys_for(&self.database, &self.encryption.key_files)?;
         let path = open::find(&self.database, &self.wal.options())?;
         let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
         let options = self.wal.opening(&self.lock);

@@ -1,6 +1,7 @@
 //! Reads the files with a cluster's encryption keys (`--encryption-config`).
 
 use std::env;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -10,48 +11,89 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::k8s::encryption::EncryptionKeys;
+use crate::store::archive::{Format, openshift};
 
 /// The environment variable with the colon-separated files, used if no option names any.
 pub const VARIABLE: &str = "BOLTFS_ENCRYPTION_CONFIG";
 /// The most bytes that are read of a file; far more than any real one has.
 const LONGEST: u64 = 16 << 20;
 
-/// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names.
+/// Reads the keys in `files`, or else in the files that the [environment](VARIABLE) names. A backup
+/// folder of OpenShift among `files` adds its keys, if it has any, to either.
 ///
 /// # Errors
 /// A file cannot be read, or has no keys.
 pub fn read_keys(files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
-    let named = match files {
-        [] => env::var_os(VARIABLE).unwrap_or_default(),
-        _ => Default::default(),
-    };
-    let named = env::split_paths(&named).filter(|path| !path.as_os_str().is_empty());
+    let (mut named, mut archives) = (Vec::new(), Vec::new());
+    for file in files {
+        match openshift::backup_in(file)? {
+            Some(backup) => archives.push(backup.resources),
+            None => named.push(file.clone()),
+        }
+    }
+    if named.is_empty() {
+        let variable = env::var_os(VARIABLE).unwrap_or_default();
+        named.extend(env::split_paths(&variable).filter(|path| !path.as_os_str().is_empty()));
+    }
     let mut keys = EncryptionKeys::default();
-    for file in files.iter().cloned().chain(named) {
-        keys.add(read(&file)?);
+    for file in &named {
+        let found = read(file)?;
+        if found.is_empty() && file.to_string_lossy().ends_with(".tar.gz") {
+            return Err(no_keys(file, &"the archive has no encryption-config"));
+        }
+        keys.add(found);
+    }
+    for archive in &archives {
+        keys.add(read(archive)?);
     }
     Ok(Arc::new(keys))
 }
 
+/// Returns `files`, and those of `databases` that are backup folders, which bring their own keys.
+pub fn with_backup_folders(files: &[PathBuf], databases: &[&Path]) -> Vec<PathBuf> {
+    // Opening the database reports a folder with several backups.
+    let is_folder = |path: &&&Path| matches!(openshift::backup_in(path), Ok(Some(_)));
+    let folders = databases.iter().filter(is_folder).map(PathBuf::from);
+    files.iter().cloned().chain(folders).collect()
+}
+
+/// Reads the keys in `files`, and those of `database` if that is a backup folder.
+///
+/// # Errors
+/// As [`read_keys`].
+pub fn read_keys_for(database: &Path, files: &[PathBuf]) -> Result<Arc<EncryptionKeys>> {
+    read_keys(&with_backup_folders(files, &[database]))
+}
+
+/// Reads a key file, or the key files in an archive of OpenShift, which may have none.
 fn read(path: &Path) -> Result<EncryptionKeys> {
-    let shown = path.maybe_quote();
     let unreadable = |e: io::Error| {
         Failure::new(
-            format!("cannot read the key file {shown}: {e}"),
+            format!("cannot read the key file {}: {e}", path.maybe_quote()),
             "Give the cluster's key file, and run boltfs as root if necessary: \
              --encryption-config FILE",
         )
     };
     let file = File::open(path).map_err(unreadable)?;
+    let parse = |bytes: &[u8]| EncryptionKeys::read(bytes).map_err(|e| no_keys(path, &e));
+    if let Some(format) = Format::of(&file) {
+        let mut keys = EncryptionKeys::default();
+        for content in openshift::key_files(&file, format, path)? {
+            keys.add(parse(&content)?);
+        }
+        return Ok(keys);
+    }
     let mut bytes = Vec::new();
     file.take(LONGEST)
         .read_to_end(&mut bytes)
         .map_err(unreadable)?;
-    EncryptionKeys::read(&bytes).map_err(|e| {
-        Failure::new(
-            format!("{shown} contains no keys: {e}"),
-            "Give the file that --encryption-provider-config of kube-apiserver names, or the \
-             machine configuration of Talos.",
-        )
-    })
+    parse(&bytes)
+}
+
+fn no_keys(path: &Path, why: &dyn Display) -> Failure {
+    Failure::new(
+        format!("{} contains no keys: {why}", path.maybe_quote()),
+        "Give the file that --encryption-provider-config of kube-apiserver names, or the \
+         machine configuration of Talos.",
+    )
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use os_display::Quotable;
 
 use super::{Access, Opened, Options, WalMode, open, whole_directory};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::datadir::target::DataDirTarget;
 use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
@@ -46,7 +46,7 @@ impl Opened {
             Some(failure) => return Err(failure),
             None => {}
         }
-        view.keyring = Some(read_keys(&view.key_files)?);
+        view.keyring = Some(read_keys_for(self.file.path(), &view.key_files)?);
         let is_edited =
             !view.read_only && destination.output().is_none() && is_etcd(&self.snapshot);
         let member = self.member.filter(|_| is_edited);

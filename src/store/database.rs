@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use os_display::Quotable;
 
-use crate::bolt::{DbFile, Disk, Map, OpenOptions, Snapshot, empty_database};
+use crate::bolt::{DbFile, Disk, Map, Metas, OpenOptions, Snapshot, empty_database};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::deleted;
 use crate::host::file::lock::{self, Lockable};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
 use crate::programs;
 use crate::store::advice::unusable;
+use crate::store::archive::{self, Format, openshift};
 use crate::store::directory::{self, no_permission};
 
 impl Lockable for DbFile {
@@ -30,8 +31,8 @@ impl Lockable for DbFile {
     }
 }
 
-/// Returns the canonical path of the database at `given`. With `to_edit`, the error for a missing
-/// file suggests `--create`.
+/// Returns the canonical path of the database at `given`, or of the archive or backup folder that
+/// holds it. With `to_edit`, the error for a missing file suggests `--create`.
 ///
 /// # Errors
 /// There is no such regular file.
@@ -60,6 +61,9 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
     if kind.is_dir() {
         if let Some(database) = programs::database_in(&path) {
             return Ok(database);
+        }
+        if openshift::backup_in(given)?.is_some() {
+            return Ok(path);
         }
         return Err(directory::refusal(given, "Give a database file."));
     }
@@ -158,12 +162,42 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
     Ok(snapshot)
 }
 
-/// Opens the file without taking its lock.
+/// Opens the file without taking its lock. For an archive or a backup folder, opens the database
+/// that it holds.
 ///
 /// # Errors
-/// The file cannot be opened.
+/// The file cannot be opened; or it is an archive that cannot be unpacked, or is to be written.
 pub fn open_file(path: &Path, write: bool) -> Result<DbFile> {
-    DbFile::open(path, write).map_err(|e| cannot_open(path, write, &e))
+    let backup = openshift::backup_in(path)?;
+    let inner = backup.as_ref().map_or(path, |backup| &backup.snapshot);
+    let open = |write| DbFile::open(inner, write).map_err(|e| cannot_open(inner, write, &e));
+    let file = open(write);
+    // An archive that the user may not write gets the same refusal as any other.
+    let format = match &file {
+        Ok(file) => archive_format(file),
+        Err(_) => open(false).ok().as_ref().and_then(archive_format),
+    };
+    if format.is_none() && backup.is_none() {
+        return file;
+    }
+    if write {
+        return Err(archive::read_only(path));
+    }
+    let file = file?;
+    let database = match format {
+        Some(format) => archive::unpack(file.file(), format, inner)?,
+        None => (file.file().try_clone()).map_err(|e| cannot_open(inner, write, &e))?,
+    };
+    Ok(DbFile::contained_in(database, path))
+}
+
+/// Returns the format of `file`, if it is an archive and no database.
+fn archive_format(file: &DbFile) -> Option<Format> {
+    // etcd unpacks nothing: in a data directory an archive is damage.
+    let format = Format::of(file.file()).filter(|_| !file.path().ends_with("snap/db"))?;
+    // A misdirected write may have replaced the first page of a database.
+    let has_meta_page = file.map().is_ok_and(|map| Metas::find(&map).is_ok());
+    (!has_meta_page).then_some(format)
 }
 
 fn cannot_open(path: &Path, write: bool, e: &io::Error) -> Failure {

@@ -45,6 +45,10 @@ const LMDB: FileType = FileType {
     next: "boltfs does not read that. Print it with: mdb_dump -a -n {}",
 };
 
+/// The advice for the formats that boltfs unpacks everywhere but in a data directory.
+const IN_DATA_DIR: &str = "etcd cannot start on it. Move it out of the data directory, and make a \
+                           new directory from it: boltfs etcd restore FILE NEW_DIRECTORY";
+
 /// The formats with a magic number. The first ones may contain a bbolt database.
 const KINDS: &[(At, &[u8], FileType)] = &[
     (
@@ -52,7 +56,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         b"\x1f\x8b",
         FileType {
             name: "a gzip file",
-            next: "Unpack it first: gzip -dc {} > copy.db",
+            next: IN_DATA_DIR,
         },
     ),
     (
@@ -60,7 +64,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         b"PK\x03\x04",
         FileType {
             name: "a zip file",
-            next: "Unpack it first (k3s and RKE2 compress snapshots so): unzip -p {} > copy.db",
+            next: IN_DATA_DIR,
         },
     ),
     (
@@ -68,7 +72,7 @@ const KINDS: &[(At, &[u8], FileType)] = &[
         b"\x28\xb5\x2f\xfd",
         FileType {
             name: "a Zstandard file",
-            next: "Unpack it first: zstd -dc {} > copy.db",
+            next: IN_DATA_DIR,
         },
     ),
     (

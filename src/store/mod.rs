@@ -2,6 +2,7 @@
 //! ([`copy`]), damage warnings, and the recovery of a killed mount's edits ([`recovery`]).
 
 pub mod advice;
+pub mod archive;
 pub mod commit;
 pub mod copy;
 pub mod damage;

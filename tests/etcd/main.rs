@@ -4,6 +4,7 @@
 mod common;
 
 mod apiserver;
+mod archives;
 mod as_clients_edit;
 mod bumped;
 mod check;

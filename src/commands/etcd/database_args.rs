@@ -17,7 +17,8 @@ use crate::store::recovery::warn_of_edits;
 // A doc comment here would become the help of the commands.
 #[derive(Debug, Args)]
 pub struct DatabaseArgs {
-    /// Database file, etcd snapshot or etcd data directory
+    /// Database file, etcd snapshot, etcd data directory, or a backup: .gz, .zst, .zip, .tar.gz, or
+    /// the backup folder of OpenShift
     #[arg(value_name = "DB")]
     pub database: PathBuf,
 

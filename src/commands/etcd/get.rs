@@ -16,7 +16,7 @@ use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
 use super::not_found::{Past, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::manifests::{ManifestScope, Manifests};
 use crate::etcd::cluster::selector::ResourceSelector;
 use crate::etcd::mvcc::index::Index;
@@ -49,7 +49,10 @@ impl GetArgs {
         let index = index(&snapshot, self.revision)?;
         let index = match output {
             Output::Raw => index,
-            _ => index.with_keys(&snapshot, &read_keys(&self.encryption.key_files)?),
+            _ => index.with_keys(
+                &snapshot,
+                &read_keys_for(&self.file.database, &self.encryption.key_files)?,
+            ),
         };
         if let Some(referral) = kubectl::referral(&self, &snapshot, &index) {
             return Err(referral);

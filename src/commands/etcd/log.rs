@@ -15,7 +15,7 @@ use self::selection::Selection;
 use super::database_args::{DatabaseArgs, index, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::{Unapplied, old_member};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::selector::joined;
 use crate::etcd::mvcc::history::authorship::is_long_before;
 use crate::etcd::mvcc::history::changes::Changes;
@@ -91,7 +91,7 @@ impl LogArgs {
     /// # Errors
     /// The database cannot be read.
     pub fn run(self) -> Result<u8> {
-        let keys = read_keys(&self.encryption.key_files)?;
+        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
         let database = (opened.file.path(), &opened.snapshot);

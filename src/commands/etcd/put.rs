@@ -9,7 +9,7 @@ use super::database_args::DatabaseArgs;
 use super::encode::read_manifest;
 use crate::commands::args::{KeyFileArgs, NameStyleArgs, ViewArgs};
 use crate::commands::source_args::{EditArgs, SourceArgs};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::Result;
 use crate::host::terminal::prompt;
 use crate::ops::direct::objects::{Manifest, Target, put_objects};
@@ -66,7 +66,7 @@ impl PutArgs {
         if self.manifests.iter().any(|path| path.as_os_str() == "-") {
             prompt::reattach_stdin();
         }
-        let keys = read_keys(&self.encryption.key_files)?;
+        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let target = Target {
             namespace: self.namespace.as_deref(),
             prefix: self.etcd_prefix.as_deref(),

@@ -9,6 +9,7 @@ use os_display::Quotable;
 
 use crate::control::change::ShownChange;
 use crate::control::change_values::ChangeValue;
+use crate::datadir::key_files::with_backup_folders;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{self, Phase, Progress};
@@ -48,6 +49,8 @@ pub fn run_diff_of(
             database,
             view: ViewOptions {
                 wal,
+                // Both sides need the keys, or every encrypted value would differ.
+                key_files: with_backup_folders(&view.key_files, &[old, new]),
                 ..as_stored(view)
             },
             wait,

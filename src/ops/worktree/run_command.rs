@@ -16,7 +16,7 @@ use super::export::export_to;
 use super::exported::Worktree;
 use super::ignored::has_unknown;
 use super::status::is_exported;
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::terminal::logging::say;
@@ -44,7 +44,7 @@ pub struct CommandRequest {
 pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     let path = database::find(&request.source.database, false)?;
     let view = &request.source.view;
-    if view.keys_only && !read_keys(&view.key_files)?.is_empty() {
+    if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
         return Err(Failure::new(
             "nothing can be mounted here, and encrypted objects are not written to temporary files",
             "Export them yourself, and apply what you have edited: boltfs export --etcd, boltfs \

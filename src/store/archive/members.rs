@@ -1,0 +1,186 @@
+//! Walks the files of an archive, and reads each to its end, so that its checksum is verified.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek};
+
+use flate2::read::DeflateDecoder;
+use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
+
+use super::stream::{Gzip, Zstd};
+use super::{Format, LIMIT_GIB, Problem};
+
+/// The most bytes that an archive may unpack to.
+pub const LIMIT: u64 = LIMIT_GIB << 30;
+/// The most bytes of a tar archive between the contents of two files, and after the last one. The
+/// `tar` crate holds long names and extended headers in memory.
+const MAX_TAR_HEADERS: u64 = 16 << 20;
+
+/// A regular file in an archive.
+pub struct Member<'a> {
+    /// The path in the archive; empty for the only file of a gzip or Zstandard stream.
+    pub name: String,
+    /// A lower bound of the size in bytes, at most [`LIMIT`].
+    pub min_len: u64,
+    /// The content. The part that a visitor leaves is skipped.
+    pub content: &'a mut dyn Read,
+}
+
+/// A function that is called for each member.
+pub type Visitor<'v> = dyn FnMut(Member<'_>) -> Result<(), Problem> + 'v;
+
+/// An archive that is open for one walk.
+pub struct Archive<'f> {
+    file: &'f File,
+    format: Format,
+    /// The walk has found a tar archive in the stream.
+    pub is_tar: bool,
+    /// The sum of the sizes that the members so far declare.
+    declared: u64,
+}
+
+impl<'f> Archive<'f> {
+    pub fn new(file: &'f File, format: Format) -> Archive<'f> {
+        Archive {
+            file,
+            format,
+            is_tar: false,
+            declared: 0,
+        }
+    }
+
+    /// Calls `visit` for each regular file. Only a return without an error vouches for the content
+    /// that `visit` has seen. `visit` must consume or refuse the only file of a plain stream,
+    /// whose size no header limits.
+    pub fn walk(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
+        let mut file = self.file;
+        file.rewind()?;
+        let source = BufReader::with_capacity(1 << 17, file);
+        match self.format {
+            Format::Zip => self.walk_zip(visit),
+            Format::Gzip => self.walk_stream(Gzip::new(source), 0, visit),
+            Format::Zstd => {
+                let mut stream = Zstd::new(source);
+                let min_len = stream.start_frame()?.unwrap_or(0);
+                self.walk_stream(stream, min_len, visit)
+            }
+        }
+    }
+
+    /// Counts a member of `len` bytes against the limit, before it is read.
+    fn declare(&mut self, len: u64) -> Result<(), Problem> {
+        /// The size of a tar header, so that empty members count too.
+        const HEADER: u64 = 512;
+        self.declared = self.declared.saturating_add(len).saturating_add(HEADER);
+        if self.declared > LIMIT {
+            return Err(Problem::TooLarge);
+        }
+        Ok(())
+    }
+
+    fn walk_stream(
+        &mut self,
+        mut stream: impl Read,
+        min_len: u64,
+        visit: &mut Visitor<'_>,
+    ) -> Result<(), Problem> {
+        let mut head = Vec::new();
+        stream.by_ref().take(512).read_to_end(&mut head)?;
+        self.is_tar = head.get(257..262) == Some(b"ustar");
+        let mut content = head.as_slice().chain(stream);
+        if self.is_tar {
+            return self.walk_tar(content, visit);
+        }
+        self.declare(min_len)?;
+        visit(Member {
+            name: String::new(),
+            min_len,
+            content: &mut content,
+        })
+    }
+
+    fn walk_tar(&mut self, stream: impl Read, visit: &mut Visitor<'_>) -> Result<(), Problem> {
+        let left = &Cell::new(MAX_TAR_HEADERS);
+        let mut archive = tar::Archive::new(Budgeted { stream, left });
+        for entry in archive.entries()? {
+            let mut entry = entry?;
+            let (len, kind) = (entry.size(), entry.header().entry_type());
+            self.declare(len.saturating_add(MAX_TAR_HEADERS - left.get()))?;
+            left.set(u64::MAX);
+            let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+            let mut content = entry.by_ref().take(len);
+            if kind.is_file() || kind.is_gnu_sparse() {
+                visit(Member {
+                    name,
+                    min_len: len,
+                    content: &mut content,
+                })?;
+            }
+            skip(&mut content)?;
+            if content.limit() > 0 {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+            left.set(MAX_TAR_HEADERS);
+        }
+        // The checksum of the stream follows the end of the archive.
+        skip(&mut archive.into_inner())
+    }
+
+    fn walk_zip(&mut self, visit: &mut Visitor<'_>) -> Result<(), Problem> {
+        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+        let archive = ZipArchive::from_file(self.file.try_clone()?, &mut buffer);
+        let archive = archive.map_err(io::Error::other)?;
+        let mut records = archive.entries(&mut buffer);
+        let mut count = 0;
+        while let Some(record) = records.next_entry().map_err(io::Error::other)? {
+            count += 1;
+            let name = String::from_utf8_lossy(record.file_path().as_ref()).into_owned();
+            let min_len = record.uncompressed_size_hint();
+            self.declare(min_len.max(record.compressed_size_hint()))?;
+            if record.is_dir() {
+                continue;
+            }
+            let entry = archive.get_entry(record.wayfinder());
+            let entry = entry.map_err(io::Error::other)?;
+            let decoded: Box<dyn Read> = match record.compression_method() {
+                _ if record.flags().is_encrypted() => return Err(Problem::Unsupported(name)),
+                CompressionMethod::STORE => Box::new(entry.reader()),
+                CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
+                _ => return Err(Problem::Unsupported(name)),
+            };
+            // This reader fails as soon as the content exceeds its declared size.
+            let mut content = entry.verifying_reader(decoded);
+            visit(Member {
+                name,
+                min_len,
+                content: &mut content,
+            })?;
+            skip(&mut content)?;
+        }
+        if count < archive.entries_hint() {
+            return Err(io::Error::other("files are missing from its directory").into());
+        }
+        Ok(())
+    }
+}
+
+fn skip(content: &mut impl Read) -> Result<(), Problem> {
+    io::copy(content, &mut io::sink())?;
+    Ok(())
+}
+
+/// A stream that fails after a number of bytes, which its owner can change while it is read.
+struct Budgeted<'a, R> {
+    stream: R,
+    left: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Budgeted<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let len = self.stream.read(buffer)?;
+        let left = self.left.get().checked_sub(len as u64);
+        let left = left.ok_or_else(|| io::Error::other("it has too much data outside of files"))?;
+        self.left.set(left);
+        Ok(len)
+    }
+}

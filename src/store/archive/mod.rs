@@ -1,0 +1,168 @@
+//! Reads backups as people keep them: compressed, in an archive, or in OpenShift's backup folder.
+//!
+//! | module | contents |
+//! | --- | --- |
+//! | `stream` | gzip and Zstandard, with their checksums |
+//! | `members` | the files of a tar or zip archive, within the size limit |
+//! | `unpack` | the one database of an archive, written to an unnamed file |
+//! | [`openshift`] | the snapshot and the key file of a backup folder |
+//!
+//! The name of a member is only compared and shown, and never opened. An archive is always read to
+//! its end, so that no byte of it is used before every checksum has been verified.
+
+mod members;
+pub mod openshift;
+mod stream;
+mod unpack;
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::host::failure::Failure;
+use crate::view::visible;
+pub use unpack::unpack;
+
+/// The most bytes that an archive may unpack to, in GiB: twice etcd's largest recommended quota.
+const LIMIT_GIB: u64 = 16;
+
+/// The outer format of an archive. A gzip or Zstandard stream holds one file, or a tar archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// `.gz` and `.tar.gz`
+    Gzip,
+    /// `.zst`
+    Zstd,
+    /// `.zip`
+    Zip,
+}
+
+impl Format {
+    /// Recognizes an archive by its magic number.
+    pub fn of(file: &File) -> Option<Format> {
+        let mut magic = [0; 4];
+        file.read_exact_at(&mut magic, 0).ok()?;
+        match magic {
+            [0x1f, 0x8b, 8, _] => Some(Format::Gzip),
+            // pzstd starts with a skippable frame.
+            [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(Format::Zstd),
+            [b'P', b'K', 3, 4] => Some(Format::Zip),
+            _ => None,
+        }
+    }
+}
+
+/// The reason why an archive yields no database.
+#[derive(Debug)]
+enum Problem {
+    /// The archive is truncated or corrupted, or cannot be read.
+    Unreadable(io::Error),
+    /// A member of a zip archive is encrypted, or compressed with another method than deflate.
+    Unsupported(String),
+    /// The content exceeds [`LIMIT_GIB`].
+    TooLarge,
+    /// The temporary directory has fewer `free` bytes than are `needed`.
+    NoSpace { needed: u64, free: u64 },
+    /// The temporary file cannot be created or written.
+    Unwritable(io::Error),
+    /// No member is a database.
+    NoDatabase,
+    /// These two members, and possibly more, are databases.
+    Several([String; 2]),
+    /// A member is a segment of etcd's WAL, which may have writes that the database lacks.
+    DataDirectory,
+}
+
+impl From<io::Error> for Problem {
+    fn from(e: io::Error) -> Problem {
+        Problem::Unreadable(e)
+    }
+}
+
+/// Returns the command that unpacks the archive at `path` into the new directory `unpacked`.
+fn unpack_command(path: &Path, format: Format, is_tar: bool) -> String {
+    let path = path.maybe_quote();
+    let command = match format {
+        _ if is_tar => format!("tar -xf {path} -C unpacked"),
+        Format::Zip => format!("unzip {path} -d unpacked"),
+        Format::Gzip => format!("gzip -dc {path} >unpacked/db"),
+        Format::Zstd => format!("zstd -dc {path} >unpacked/db"),
+    };
+    format!("mkdir unpacked && {command}")
+}
+
+impl Problem {
+    /// Explains the problem with the archive at `path`. `command` unpacks it by hand.
+    fn explain(&self, path: &Path, command: &str) -> Failure {
+        let shown = path.maybe_quote();
+        let temporary = std::env::temp_dir();
+        let temporary = temporary.maybe_quote();
+        let elsewhere = "Use another directory: TMPDIR=DIRECTORY boltfs …".to_owned();
+        let (what, next) = match self {
+            Problem::Unreadable(e) => (
+                format!("{shown} is truncated or corrupted: {e}"),
+                format!(
+                    "Take another copy of the backup. If there is none, unpack the readable part \
+                     for boltfs salvage: {command}"
+                ),
+            ),
+            Problem::Unsupported(name) => (
+                format!(
+                    "{} in {shown} is encrypted, or compressed with another method than deflate",
+                    visible::line(name)
+                ),
+                format!("Unpack it first: {command}"),
+            ),
+            Problem::TooLarge => (
+                format!("{shown} holds more than {LIMIT_GIB} GiB, the most that boltfs unpacks"),
+                format!("Unpack it first: {command}"),
+            ),
+            Problem::NoSpace { needed, free } => (
+                format!(
+                    "the database in {shown} needs {} MiB, and {temporary} has {} MiB free",
+                    needed.div_ceil(1 << 20),
+                    free >> 20
+                ),
+                elsewhere,
+            ),
+            Problem::Unwritable(e) => (
+                format!("{shown} cannot be unpacked in {temporary}: {e}"),
+                elsewhere,
+            ),
+            Problem::NoDatabase => (
+                format!("{shown} holds no bbolt database"),
+                format!("To see what it holds: {command}"),
+            ),
+            Problem::Several([first, second]) => (
+                format!(
+                    "{shown} holds several databases, such as {} and {}",
+                    visible::line(first),
+                    visible::line(second)
+                ),
+                format!("Unpack it, and give one of them: {command}"),
+            ),
+            Problem::DataDirectory => (
+                format!(
+                    "{shown} holds an etcd data directory, whose last writes may be only in its WAL"
+                ),
+                format!("Unpack it, and give the data directory: {command}"),
+            ),
+        };
+        Failure::new(what, next)
+    }
+}
+
+/// Returns the refusal to write to the archive or backup folder at `path`.
+pub fn read_only(path: &Path) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is an archived backup, which boltfs never changes"),
+        format!(
+            "An edit needs --output FILE, and a mount needs that or -r. For a plain copy of the \
+             database: boltfs snapshot {shown} copy.db"
+        ),
+    )
+}

@@ -1,0 +1,92 @@
+//! The folder that OpenShift's `cluster-backup.sh` writes: `snapshot_DATE.db`, and
+//! `static_kuberesources_DATE.tar.gz` with the files of the control plane's static pods.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::members::Archive;
+use super::{Format, Problem, unpack_command};
+use crate::host::failure::{Failure, Result};
+
+/// The end of the path of kube-apiserver's key file in the archive.
+const KEY_FILE: &str = "/encryption-config/encryption-config";
+/// The most bytes that are read of all key files together; far more than real ones have.
+const LONGEST: u64 = 16 << 20;
+
+/// The two files of a backup.
+pub struct Backup {
+    /// The etcd snapshot.
+    pub snapshot: PathBuf,
+    /// The archive of the static pods' files.
+    pub resources: PathBuf,
+}
+
+/// Finds the backup in `folder`. Returns `None` if that is no backup folder.
+///
+/// # Errors
+/// The folder holds several backups.
+pub fn backup_in(folder: &Path) -> Result<Option<Backup>> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names.collect();
+    names.sort_unstable();
+    let named = |start: &str, ends: &[&str]| {
+        let has_end = |name: &&String| ends.iter().any(|end| name.ends_with(end));
+        let found = names.iter().filter(|name| name.starts_with(start));
+        let paths = found.filter(has_end).map(|name| folder.join(name));
+        Vec::from_iter(paths.filter(|path| path.is_file()))
+    };
+    let mut snapshots = named("snapshot_", &[".db", ".db.gz", ".db.zst", ".db.zip"]);
+    let mut archives = named("static_kuberesources_", &[".tar.gz"]);
+    // The dates in the names sort by time.
+    let (Some(snapshot), Some(resources)) = (snapshots.pop(), archives.pop()) else {
+        return Ok(None);
+    };
+    if !snapshots.is_empty() {
+        return Err(Failure::new(
+            format!(
+                "{} holds {} OpenShift backups",
+                folder.maybe_quote(),
+                snapshots.len() + 1
+            ),
+            format!(
+                "Give the files of one, such as the newest: {} --encryption-config {}",
+                snapshot.maybe_quote(),
+                resources.maybe_quote()
+            ),
+        ));
+    }
+    Ok(Some(Backup {
+        snapshot,
+        resources,
+    }))
+}
+
+/// Returns the key files in `archive`, which was opened at `path`, the newest revision of the
+/// static pod first. A cluster without encryption has none.
+///
+/// # Errors
+/// The archive is truncated, corrupted or too large.
+pub fn key_files(archive: &File, format: Format, path: &Path) -> Result<Vec<Vec<u8>>> {
+    let (mut found, mut left) = (Vec::new(), LONGEST);
+    let mut walk = Archive::new(archive, format);
+    let walked = walk.walk(&mut |member| {
+        if member.name.ends_with(KEY_FILE) {
+            left = left.checked_sub(member.min_len).ok_or(Problem::TooLarge)?;
+            let mut content = Vec::new();
+            member.content.read_to_end(&mut content)?;
+            found.push((member.name, content));
+        }
+        Ok(())
+    });
+    walked.map_err(|problem| {
+        let failure = problem.explain(path, &unpack_command(path, format, walk.is_tar));
+        let next = "Take another copy of the backup, or give its snapshot file alone.";
+        Failure::new(failure.what(), next)
+    })?;
+    // The names differ only in the revision: `kube-apiserver-pod-10` follows `…-pod-9`.
+    found.sort_by(|(a, _), (b, _)| (b.len(), b).cmp(&(a.len(), a)));
+    Ok(found.into_iter().map(|(_, content)| content).collect())
+}

@@ -1,0 +1,126 @@
+//! Writes the one database of an archive to an unnamed file in the temporary directory.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use parking_lot::Mutex;
+
+use super::members::{Archive, LIMIT, Member};
+use super::{Format, Problem, unpack_command};
+use crate::bolt::{Metas, OpenError};
+use crate::host::failure::Result;
+use crate::host::file::new_file::NewFile;
+use crate::host::process::signals;
+use crate::store::last_write::LastWrite;
+
+/// The unit of writing, in bytes. The first chunk has both meta pages of any usual page size.
+const CHUNK: u64 = 256 << 10;
+
+/// The archive that was unpacked last, and its database. A command may open its database more than
+/// once, and nothing writes to the unpacked file.
+static LAST: Mutex<Option<(LastWrite, File)>> = Mutex::new(None);
+
+/// Unpacks the database in `archive`, which was opened at `path`, to an unnamed file with mode
+/// 0600. The member is recognized by its content, whatever its name.
+///
+/// # Errors
+/// The archive is truncated or corrupted, has no database or several, has a data directory, or
+/// exceeds the size limit or the space of the temporary directory.
+pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
+    let stamp = LastWrite::of(archive);
+    let last = LAST.lock().take().filter(|(last, _)| Some(*last) == stamp);
+    let mut walk = Archive::new(archive, format);
+    let database = last.map_or_else(|| find_database(&mut walk), |(_, file)| Ok(file));
+    let database =
+        database.map_err(|it| it.explain(path, &unpack_command(path, format, walk.is_tar)))?;
+    // A mount shows the time of its database.
+    if let Ok(time) = archive.metadata().and_then(|metadata| metadata.modified()) {
+        let _ = database.set_modified(time);
+    }
+    *LAST.lock() = stamp.zip(database.try_clone().ok());
+    Ok(database)
+}
+
+fn find_database(archive: &mut Archive<'_>) -> Result<File, Problem> {
+    let mut found: Option<(String, File)> = None;
+    archive.walk(&mut |member| {
+        if is_wal_segment(&member.name) {
+            return Err(Problem::DataDirectory);
+        }
+        let mut head = Vec::new();
+        member.content.take(CHUNK).read_to_end(&mut head)?;
+        let Some(in_use) = database_size(&head) else {
+            return Ok(());
+        };
+        if let Some((first, _)) = found.take() {
+            return Err(Problem::Several([first, member.name]));
+        }
+        let name = member.name.clone();
+        found = Some((name, write(head, member, in_use)?));
+        Ok(())
+    })?;
+    found.map(|(_, file)| file).ok_or(Problem::NoDatabase)
+}
+
+/// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.
+fn is_wal_segment(name: &str) -> bool {
+    let file = name.rsplit('/').next().unwrap_or_default();
+    let numbers = file.strip_suffix(".wal").and_then(|it| it.split_once('-'));
+    numbers.is_some_and(|(sequence, index)| sequence.len() == 16 && index.len() == 16)
+}
+
+/// Returns the bytes in use of the database that starts with `head`, which is 0 if its meta pages
+/// are damaged. Returns `None` for another kind of file.
+fn database_size(head: &[u8]) -> Option<u64> {
+    match Metas::find(head) {
+        Ok(metas) => {
+            let current = metas.current().and_then(|slot| metas.get(slot));
+            Some(current.and_then(|meta| meta.bytes_in_use()).unwrap_or(0))
+        }
+        Err(
+            OpenError::Empty
+            | OpenError::NotBolt
+            | OpenError::NeverInitialised
+            | OpenError::MetasLost { .. },
+        ) => None,
+        Err(_) => Some(0),
+    }
+}
+
+/// Writes `chunk` and the rest of `member` to an unnamed file. Chunks of zeros become holes.
+fn write(mut chunk: Vec<u8>, member: Member<'_>, in_use: u64) -> Result<File, Problem> {
+    let needed = member.min_len.max(in_use);
+    if needed > LIMIT {
+        return Err(Problem::TooLarge);
+    }
+    signals::survive_limits();
+    let file = unnamed_file().map_err(Problem::Unwritable)?;
+    let disk = rustix::fs::fstatvfs(&file);
+    let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    if needed > free {
+        return Err(Problem::NoSpace { needed, free });
+    }
+    let (mut len, zeros) = (0, vec![0; CHUNK as usize]);
+    while !chunk.is_empty() {
+        if chunk != zeros {
+            let written = file.write_all_at(&chunk, len);
+            written.map_err(Problem::Unwritable)?;
+        }
+        len += chunk.len() as u64;
+        if len > LIMIT {
+            return Err(Problem::TooLarge);
+        }
+        chunk.clear();
+        member.content.take(CHUNK).read_to_end(&mut chunk)?;
+    }
+    file.set_len(len).map_err(Problem::Unwritable)?;
+    Ok(file)
+}
+
+/// Creates a file with mode 0600. On a file system without `O_TMPFILE` it loses its name at once.
+fn unnamed_file() -> io::Result<File> {
+    let place = std::env::temp_dir().join(format!("boltfs-unpacked-{}", std::process::id()));
+    NewFile::start(&place)?.file().try_clone()
+}

@@ -1,0 +1,286 @@
+//! Backups that are compressed, archived, or in OpenShift's backup folder.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::common::case::{Case, assert_failed};
+use crate::common::rng::seeded;
+
+/// Makes each form of backup from `db`. `rke1.zip` also has a state file.
+const PACK: &str = r#"gzip -k db; zstd -q db
+    python3 -c "import zipfile; zipfile.ZipFile('stored.zip', 'w').write('db')"
+    mkdir -p backup etc; cp db backup/etcd; echo '{}' >etc/cluster.rkestate
+    python3 -m zipfile -c rke1.zip etc backup
+    tar -czf db.tar.gz etc backup
+    keys=static-pod-resources/kube-apiserver-pod-7/secrets/encryption-config
+    mkdir -p openshift $keys; cp encryption.yaml $keys/encryption-config
+    cp db openshift/snapshot_2026-01-02_030405.db
+    tar -czf openshift/static_kuberesources_2026-01-02_030405.tar.gz static-pod-resources"#;
+
+const SECRET: &str = "/registry/secrets/shop/db-password";
+
+fn case() -> Case {
+    let example = |name| format!("{}/examples/{name}", env!("CARGO_MANIFEST_DIR"));
+    let case = Case::with(|db| {
+        fs::copy(example("cluster.db"), db).unwrap();
+    });
+    fs::copy(example("encryption.yaml"), case.join("encryption.yaml")).unwrap();
+    case.sh(PACK).expect_success();
+    case
+}
+
+/// What a command does with the backup `$b`.
+enum Use {
+    /// The lines succeed, and print the same as for the plain database.
+    Reads(&'static str),
+    /// The line is refused. With `--output out` it creates that database.
+    Edits(&'static str),
+    /// The lines are refused.
+    Rewrites(&'static str),
+    /// The command takes no database.
+    Unconcerned,
+}
+
+use Use::{Edits, Reads, Rewrites, Unconcerned};
+
+/// The command as `--help` lists it (`mount` for none), and its use.
+const TABLE: &[(&str, Use)] = &[
+    ("mount", Reads("boltfs -r $b -- sh -c 'ls $BOLTFS_MOUNT'")),
+    (
+        "mount",
+        Reads("boltfs -r --snapshot $b -- sh -c 'ls $BOLTFS_MOUNT'"),
+    ),
+    (
+        "mount",
+        Reads("boltfs -o salvage $b -- sh -c 'ls $BOLTFS_MOUNT'"),
+    ),
+    (
+        "mount",
+        Reads("boltfs $b --output out -- sh -c 'echo 1 >$BOLTFS_MOUNT/cluster/x'; boltfs ls out"),
+    ),
+    ("mount", Rewrites("boltfs $b -- true")),
+    ("ls", Reads("boltfs ls $b cluster")),
+    ("cat", Reads("boltfs cat $b cluster/clusterVersion")),
+    ("diff", Reads("boltfs diff $b db; boltfs diff db $b")),
+    ("stats", Reads("boltfs stats $b | grep revision")),
+    ("put", Edits("echo x | boltfs put $b cluster/x")),
+    ("mv", Edits("boltfs mv $b cluster/clusterVersion cluster/x")),
+    ("rm", Edits("boltfs rm $b cluster/clusterVersion")),
+    ("sequence", Reads("boltfs sequence $b cluster")),
+    ("sequence", Edits("boltfs sequence $b cluster 7")),
+    ("export", Reads("boltfs export $b out; ls out")),
+    (
+        "apply",
+        Edits("rm -rf files; boltfs export $b files; touch files/cluster/x; boltfs apply files"),
+    ),
+    ("check", Reads("boltfs check $b >/dev/null")),
+    ("repair", Rewrites("boltfs repair $b")),
+    ("salvage", Reads("boltfs salvage $b out >&2; boltfs ls out")),
+    ("snapshot", Reads("boltfs snapshot $b out; cmp out db")),
+    ("compact", Reads("boltfs compact $b out >&2; boltfs ls out")),
+    ("compact", Rewrites("boltfs compact --in-place $b")),
+    ("wipe", Rewrites("boltfs wipe $b")),
+    ("redact", Reads("boltfs redact $b out >&2; boltfs ls out")),
+    ("etcd status", Reads("boltfs etcd status $b | grep keys")),
+    ("etcd get", Reads("boltfs etcd get $b cm/app -n shop")),
+    ("etcd shell", Reads("boltfs etcd shell $b -- true")),
+    ("etcd log", Reads("boltfs etcd log $b cm/app")),
+    ("etcd du", Reads("boltfs etcd du $b | grep configmaps")),
+    (
+        "etcd put",
+        Edits("echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put $b -"),
+    ),
+    (
+        "etcd undelete",
+        Edits("boltfs etcd undelete $b cm/notes -n shop"),
+    ),
+    (
+        "etcd undelete",
+        Reads(
+            "boltfs rm db .etcd/registry/configmaps/shop/app --output out; boltfs etcd compact out
+             cp db old; boltfs etcd undelete out cm/app -n shop --from ${b/#db/old}
+             boltfs etcd get out cm/app -n shop",
+        ),
+    ),
+    ("etcd compact", Edits("boltfs etcd compact $b")),
+    (
+        "etcd restore",
+        Reads("boltfs etcd restore $b out >&2; boltfs etcd get out -o keys"),
+    ),
+    ("status", Unconcerned),
+    ("journal", Unconcerned),
+    ("commit", Unconcerned),
+    ("discard", Unconcerned),
+    ("umount", Unconcerned),
+    ("etcd decode", Unconcerned),
+    ("etcd encode", Unconcerned),
+    ("generate", Unconcerned),
+    ("name", Unconcerned),
+    ("key", Unconcerned),
+    ("value", Unconcerned),
+];
+
+#[test]
+fn every_command_reads_a_backup_and_none_changes_it() {
+    let case = case();
+    let help = case.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+    let help = help.text();
+    let all: BTreeSet<_> = help.lines().chain(["mount"]).collect();
+    let listed: BTreeSet<_> = TABLE.iter().map(|(name, _)| *name).collect();
+    assert_eq!(listed, all, "each command needs a row");
+
+    // Only the checksum of `bad.gz` is wrong.
+    let mut bad = fs::read(case.join("db.gz")).unwrap();
+    let checksum = bad.len() - 8;
+    bad[checksum] ^= 1;
+    fs::write(case.join("bad.gz"), bad).unwrap();
+    case.sh("sha256sum rke1.zip openshift/* >sums")
+        .expect_success();
+    let run = |backup: &str, lines: &str| case.sh(&format!("rm -rf out; b={backup}; {lines}"));
+    let refused = |backup: &str, lines: &str, words: &str| {
+        let output = run(backup, lines).expect_failure();
+        assert!(output.stderr.contains(words), "{lines}: {output}");
+    };
+    for (_, used) in TABLE {
+        if let Reads(lines) = used {
+            let expected = run("db", lines).expect_success().text();
+            for backup in ["rke1.zip", "openshift"] {
+                let found = run(backup, lines).expect_success().text();
+                assert_eq!(found, expected, "{backup}: {lines}");
+            }
+            refused("bad.gz", lines, "bad.gz is truncated or corrupted");
+        }
+        for backup in ["rke1.zip", "openshift"] {
+            if let Edits(lines) | Rewrites(lines) = used {
+                refused(backup, lines, "An edit needs --output");
+            }
+            if let Edits(line) = used {
+                run(backup, &format!("{line} --output out; boltfs check out")).expect_success();
+            }
+        }
+    }
+    case.sh("sha256sum -c sums; test $(ls -A openshift | wc -l) = 2")
+        .expect_success();
+}
+
+#[test]
+fn each_format_yields_the_same_bytes_and_leaves_no_file() {
+    let case = case();
+    case.sh("for tool in gzip zstd; do
+            (head -c 5000 db | $tool; tail -c +5001 db | $tool) >parts.$tool
+        done
+        (printf 'P*M\\x18\\1\\0\\0\\0x'; cat db.zst) >skippable.zst
+        (cat db.tar.gz; head -c 999 /dev/zero) >padded
+        tar -cf - db | zstd >db.tar.zst
+        tar -czPf climbing.tgz --transform 's,^,../climbed/,' db
+        mkdir -p tmp/below
+        for b in db.gz db.zst *.zip db.tar.* parts.* skippable.zst padded climbing.tgz; do
+            rm -f out; TMPDIR=tmp/below boltfs snapshot $b out; cmp db out
+            test $(stat -c %a out) = 600
+        done
+        rmdir tmp/below tmp")
+        .expect_success();
+}
+
+#[test]
+fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
+    let case = case();
+    let database = fs::read(case.db()).unwrap();
+    seeded(8, |_, rng| {
+        for name in ["db.gz", "db.zst", "db.tar.gz", "rke1.zip", "stored.zip"] {
+            let mut bytes = fs::read(case.join(name)).unwrap();
+            // The checksums and directories are at the end.
+            let reach = *rng.pick(&[12, 200, bytes.len()]);
+            let at = bytes.len() - 1 - rng.below(reach);
+            let is_cut = rng.one_in(2);
+            if is_cut {
+                bytes.truncate(at);
+            } else {
+                bytes[at] ^= 1 << rng.below(8);
+            }
+            fs::write(case.join("bad"), bytes).unwrap();
+            let output = case.sh("rm -f out; boltfs snapshot bad out");
+            // Timestamps and attributes have no checksum.
+            if output.code() == Some(0) && !is_cut {
+                assert!(fs::read(case.join("out")).unwrap() == database, "{name}");
+            } else {
+                assert_failed(&output, 1, "bad");
+            }
+        }
+    });
+}
+
+#[test]
+fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
+    let case = case();
+    case.sh("mkdir -p d/member/{snap,wal}; cp db d/member/snap
+        touch d/member/wal/0000000000000000-0000000000000000.wal
+        tar -czf directory.tgz d; python3 -m zipfile -c two.zip db backup
+        tar -czf none.tgz etc")
+        .expect_success();
+    for (archive, words, member) in [
+        (
+            "directory.tgz",
+            "an etcd data directory",
+            "d/member/snap/db",
+        ),
+        ("two.zip", "such as db and backup/etcd", "backup/etcd"),
+        ("none.tgz", "no bbolt database", "etc/cluster.rkestate"),
+    ] {
+        let output = case.boltfs(&["ls", archive]).expect_failure();
+        assert!(output.stderr.contains(words), "{output}");
+        let (_, command) = output.stderr.rsplit_once(": ").unwrap();
+        case.sh(&format!(
+            "{command}cmp {member} unpacked/{member}; rm -r unpacked"
+        ))
+        .expect_success();
+    }
+    // etcd would not unpack its database, and a database may start with anything after damage.
+    let inside = case.sh("rm -r d/member/wal; cp db.gz d/member/snap/db; boltfs ls d");
+    assert!(inside.expect_failure().stderr.contains("a gzip file"));
+    case.sh("head -c 512 db.gz | dd of=db conv=notrunc status=none; boltfs ls db")
+        .expect_success();
+}
+
+#[test]
+fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
+    let output = case().sh(r#"python3 -c "import sys, tarfile
+member = tarfile.TarInfo('huge'); member.size = 17 << 30
+sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
+        boltfs snapshot huge.tgz out"#);
+    assert_failed(&output, 1, "more than 16 GiB");
+}
+
+#[test]
+fn too_little_space_is_refused_with_the_numbers_as_root() {
+    let output = case().sh_in_namespace(
+        "mkdir small; mount -t tmpfs -o size=16k tmpfs small
+        TMPDIR=small boltfs snapshot db.gz out",
+    );
+    assert_failed(&output, 1, "needs 1 MiB, and small has 0 MiB free");
+}
+
+#[test]
+fn the_archive_of_an_openshift_backup_supplies_the_keys() {
+    let case = case();
+    let expected = case.sh(&format!(
+        "boltfs etcd get db {SECRET} --encryption-config encryption.yaml"
+    ));
+    let expected = expected.expect_success().text();
+    assert!(expected.contains("kind: Secret"));
+    for line in [
+        format!("boltfs etcd get openshift {SECRET}"),
+        format!("boltfs cat openshift .etcd{SECRET}"),
+        format!("boltfs etcd get db {SECRET} --encryption-config openshift/static*"),
+    ] {
+        assert_eq!(case.sh(&line).expect_success().text(), expected, "{line}");
+    }
+    let get = "boltfs etcd get openshift cm/app -n shop";
+    // A cluster without encryption has no key file.
+    case.sh(&format!("tar -czf openshift/static* etc; {get}"))
+        .expect_success();
+    let cut = case.sh(&format!("truncate -s -4 openshift/static*; {get}"));
+    assert!(cut.expect_failure().stderr.contains("truncated"));
+    let two = case.sh(&format!("cp db openshift/snapshot_2025.db; {get}"));
+    assert!(two.expect_failure().stderr.contains("2 OpenShift backups"));
+}
