@@ -1,9 +1,8 @@
 //! `boltfs etcd shell DB [-- COMMAND…]`: runs kubectl, Helm or a shell against a read-only
 //! Kubernetes API that serves the database.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io;
-use std::path::{Path, PathBuf};
 
 use clap::Args;
 use os_display::Quotable;
@@ -12,7 +11,7 @@ use tokio::sync::oneshot;
 use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};
@@ -20,30 +19,17 @@ use crate::host::terminal::logging::say;
 use crate::ops::kube_api::handler::Api;
 use crate::ops::kube_api::http::Server;
 use crate::ops::kube_api::kubeconfig::{self, PrivateDirectory, Secret};
+use crate::ops::kube_api::launch::{Guard, Launch};
 use crate::ops::kube_api::objects::{Objects, roots};
-
-/// Variables that take precedence over the kubeconfig, and would lead a client to another cluster.
-const OVERRIDES: [&str; 3] = ["HELM_KUBEAPISERVER", "HELM_KUBECONTEXT", "HELM_KUBETOKEN"];
-
-/// kubectl's switches for WebSockets, whose library rejects a URL with a password. Without them,
-/// `exec` and `port-forward` reach the server, and print its refusal.
-const WEBSOCKETS: [&str; 2] = [
-    "KUBECTL_REMOTE_COMMAND_WEBSOCKETS",
-    "KUBECTL_PORT_FORWARD_WEBSOCKETS",
-];
-
-/// The startup file of bash. On a control plane node `~/.bashrc` often sets KUBECONFIG, and kubectl
-/// would then talk to the real cluster.
-const BASHRC: &str = r#"[ ! -f ~/.bashrc ] || . ~/.bashrc
-export KUBECONFIG="$BOLTFS_KUBECONFIG"
-PS1="(boltfs) $PS1"
-"#;
 
 /// Run kubectl, Helm or k9s on the database
 ///
 /// Serves the Kubernetes objects as a read-only API on 127.0.0.1, and runs COMMAND, or a shell,
 /// with KUBECONFIG set. Only the holder of that kubeconfig gets an answer. The server ends, and the
 /// kubeconfig is removed, when COMMAND exits. Until then etcd cannot start on the database.
+///
+/// In bash, zsh, fish and sh, kubectl and Helm reach the database whatever the startup files set.
+/// sudo, nested shells and scripts that name a cluster can still reach the live one.
 ///
 /// Exit status: that of COMMAND; 125 boltfs failed; 126 COMMAND cannot be run; 127 COMMAND was not
 /// found.
@@ -90,13 +76,15 @@ impl ShellArgs {
     }
 
     fn open(&self) -> Result<Objects> {
-        let keys = read_keys(&self.encryption.key_files)?;
+        let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_with_wal(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
         let (snapshot, rebuilt) = state_for(opened, self.revision)?;
         let index = index(&snapshot, self.revision)?;
         let roots = roots(&snapshot, &index, self.etcd_prefix.as_deref())?;
         let unnamed = rebuilt.as_ref().and_then(|it| it.unnamed(index.revision()));
+        let mut get_command = self.file.command("etcd get");
+        get_command.extend(self.revision.map(|it| format!(" --revision {it}")));
         let objects = Objects {
             snapshot,
             index,
@@ -104,6 +92,7 @@ impl ShellArgs {
             roots,
             rebuilt,
             is_inexact,
+            get_command,
         };
         // Responses repeat these warnings, but Helm and k9s do not show them.
         for warning in unnamed.into_iter().chain(objects.warnings("")) {
@@ -125,54 +114,40 @@ impl ShellArgs {
         let secret = Secret::new().map_err(failed("read /dev/urandom", "Mount /dev."))?;
         let text = kubeconfig::text(server.address().map_err(no_socket)?, &secret);
         let directory = PrivateDirectory::create(&std::env::temp_dir()).map_err(no_file)?;
-        let config = directory.write("kubeconfig", &text).map_err(no_file)?;
-        let command = match &self.command[..] {
-            [] => self
-                .shell(&directory, objects.index.revision())
-                .map_err(no_file)?,
-            command => command.to_vec(),
-        };
-        // kubectl names its cache after the server's URL, which has the secret.
-        let cache = directory.path().join("cache");
-        let set = [
-            ("KUBECONFIG", &config),
-            ("BOLTFS_KUBECONFIG", &config),
-            ("KUBECACHEDIR", &cache),
-        ];
-        let set = set.map(|(name, path)| (name, Some(path.as_os_str())));
-        let off = WEBSOCKETS.map(|name| (name, Some(OsStr::new("false"))));
-        let environment = [&set[..], &off, &OVERRIDES.map(|name| (name, None))].concat();
+        directory.write("kubeconfig", &text).map_err(no_file)?;
+        let launch = Launch::prepare(&self.command, &directory).map_err(no_file)?;
+        self.announce(&launch, objects.index.revision());
         let (exited, exit) = oneshot::channel();
         let ended = move |status| {
             let _ = exited.send(status);
         };
-        let running = Running::start_with(&command, &environment, ended).map_err(no_process)?;
+        let running = Running::start_with(&launch.command, &launch.environment(), ended);
+        let running = running.map_err(no_process)?;
         interrupt.set_handler(move |signal| running.signal(signal));
         let exit = server.serve_until(Api::new(objects), secret, exit);
         Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit, false).status))
     }
 
-    /// Returns the command line of the user's shell, and prints how to use it.
-    fn shell(&self, directory: &PrivateDirectory, revision: i64) -> io::Result<Vec<OsString>> {
-        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        let shell = shell.map_or_else(|| PathBuf::from("/bin/sh"), PathBuf::from);
-        let is_bash = Path::file_name(&shell) == Some(OsStr::new("bash"));
-        let mut command = vec![shell.into_os_string()];
-        if is_bash {
-            command.extend(["--rcfile".into(), directory.write("bashrc", BASHRC)?.into()]);
+    /// Prints the banner of an interactive shell, and warns if the live cluster may be reached.
+    fn announce(&self, launch: &Launch, revision: i64) {
+        let database = self.file.database.maybe_quote();
+        if launch.is_interactive && launch.guard == Guard::StartupFiles {
+            say(&format!(
+                "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \
+                 {database}. sudo, nested shells and scripts that name a cluster can still reach \
+                 the live one. Leave the shell (exit, Ctrl-D) before you start etcd on that \
+                 database"
+            ));
         }
-        say(&format!(
-            "in this shell, kubectl, helm and k9s read revision {revision} of {}. Leave it (exit, \
-             Ctrl-D) before you start etcd on that database",
-            self.file.database.maybe_quote()
-        ));
-        if !is_bash {
-            say(
-                &"if your shell's startup files set KUBECONFIG, first run: export \
-                  KUBECONFIG=$BOLTFS_KUBECONFIG",
+        if launch.guard == Guard::Unsure {
+            let program = launch.command.first().cloned().unwrap_or_default();
+            log::warn!(
+                "boltfs cannot keep {} from changing KUBECONFIG, so kubectl and helm may reach the \
+                 live cluster instead of {database}. This must print \"boltfs\": kubectl config \
+                 current-context",
+                program.maybe_quote()
             );
         }
-        Ok(command)
     }
 }
 

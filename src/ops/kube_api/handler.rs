@@ -6,6 +6,7 @@ use std::time::Duration;
 use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
+use os_display::Quotable;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 
@@ -106,6 +107,10 @@ impl Api {
 
     /// Answers a request. `body` is empty unless [`needs_body`](Self::needs_body) is true.
     pub(super) fn answer(&self, request: &Parts, body: &[u8]) -> Result<Reply, Status> {
+        let mut headers = request.headers.keys();
+        if headers.any(|name| name.as_str().starts_with("impersonate-")) {
+            return Err(Status::impersonation());
+        }
         if Api::needs_body(request) {
             return access_review(body);
         }
@@ -136,7 +141,10 @@ impl Api {
             Some(_) => self.get(entry, &target, &key, &query, table),
             None => self.list(entry, &target, &key, &query, table),
         };
-        let mut reply = reply.unwrap_or_else(Reply::from);
+        let mut reply = reply.unwrap_or_else(|status| {
+            let (get, prefix) = (&self.objects.get_command, key.maybe_quote());
+            Reply::from(status.with_key_listing(&format!("{get} -o keys {prefix}")))
+        });
         reply.warnings.extend(self.objects.warnings(&key));
         Ok(reply)
     }

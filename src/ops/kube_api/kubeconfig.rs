@@ -2,7 +2,8 @@
 //!
 //! client-go sends the credentials of a kubeconfig only over TLS. But Go's HTTP client sends the
 //! user and password of a URL as basic authentication over any connection, and masks the password
-//! in its errors. So the secret is part of the server's URL.
+//! in its errors. So the secret is part of the server's URL. The Python client does the opposite:
+//! it ignores that part of the URL, and sends the token of the kubeconfig. So the secret is both.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -34,9 +35,17 @@ impl Secret {
 
     /// Returns true if the value of an `Authorization` header has the secret.
     pub fn is_in(&self, authorization: &[u8]) -> bool {
-        let expected = format!("Basic {}", BASE64.encode(format!("{NAME}:{}", self.0)));
+        let Some(space) = authorization.iter().position(|&byte| byte == b' ') else {
+            return false;
+        };
+        let (scheme, credentials) = authorization.split_at(space);
+        let expected = match &*scheme.to_ascii_lowercase() {
+            b"basic" => BASE64.encode(format!("{NAME}:{}", self.0)),
+            b"bearer" => self.0.clone(),
+            _ => return false,
+        };
         // The time of a comparison of hashes reveals nothing about the secret.
-        Sha256::digest(authorization) == Sha256::digest(expected)
+        Sha256::digest(credentials.trim_ascii()) == Sha256::digest(expected)
     }
 }
 
@@ -107,7 +116,7 @@ clusters:
     server: http://{NAME}:{secret}@{address}
 users:
 - name: {NAME}
-  user: {{}}
+  user: {{token: '{secret}'}}
 contexts:
 - name: {NAME}
   context: {{cluster: {NAME}, user: {NAME}}}

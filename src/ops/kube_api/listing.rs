@@ -163,7 +163,7 @@ impl Listing {
         }
         let stored = self.objects.read(position).map_err(|e| {
             let skip = format!("--field-selector 'metadata.name!={name}'");
-            Status::new(e.code, format!("{e} To skip it in a list: {skip}"))
+            e.followed_by(&format!("To skip it in a list: {skip}"))
         })?;
         if !self.labels.matches(&stored) {
             return Ok(());

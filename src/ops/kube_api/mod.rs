@@ -3,6 +3,7 @@
 //! | module | contents |
 //! | --- | --- |
 //! | [`kubeconfig`] | the secret of a run, and the private directory that hands it to clients |
+//! | [`launch`] | the environment and the startup files that keep clients off the live cluster |
 //! | [`http`] | the listener on loopback: authentication, limits, streamed bodies |
 //! | [`handler`], `request`, `status` | the answer to one request; its URL; errors as `Status` |
 //! | `listing` | lists, tables and watch events, in chunks |
@@ -16,6 +17,7 @@ mod discovery;
 pub mod handler;
 pub mod http;
 pub mod kubeconfig;
+pub mod launch;
 mod listing;
 pub mod objects;
 mod request;

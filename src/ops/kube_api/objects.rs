@@ -32,6 +32,8 @@ pub struct Objects {
     pub rebuilt: Option<Arc<HistoryRange>>,
     /// The state was recovered from damage, and is not provably exact.
     pub is_inexact: bool,
+    /// The `boltfs etcd get` command line for the same database and revision, for messages.
+    pub get_command: String,
 }
 
 /// Returns the key prefixes under which kube-apiserver stored its objects, each with a trailing
@@ -107,7 +109,7 @@ impl Objects {
         let key = || visible::key(kv.key);
         let plaintext = self.keys.decrypt(kv.key, kv.value).map_err(|e| {
             let advice = e.advice().unwrap_or_default();
-            Status::unreadable(format!("{} is {e}. {advice}", key()).trim_end())
+            Status::encrypted(format!("{} is {e}. {advice}", key()).trim_end())
         })?;
         let mut object = object::read(&plaintext).ok_or_else(|| {
             Status::unreadable(format!(

@@ -10,13 +10,18 @@ pub struct Status {
     /// The HTTP status.
     pub code: StatusCode,
     message: String,
+    /// An object cannot be decrypted. Its name is in its etcd key, which is not encrypted.
+    is_encrypted: bool,
 }
 
 impl Status {
     /// Creates an error with an HTTP status and a message for the user.
     pub fn new(code: StatusCode, message: impl Into<String>) -> Status {
-        let message = message.into();
-        Status { code, message }
+        Status {
+            code,
+            message: message.into(),
+            is_encrypted: false,
+        }
     }
 
     /// Creates the error for an invalid parameter.
@@ -33,6 +38,37 @@ impl Status {
     /// Creates the error for data that the database does not yield.
     pub fn unreadable(message: impl Into<String>) -> Status {
         Status::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    }
+
+    /// Creates the error for an object that cannot be decrypted.
+    pub fn encrypted(message: impl Into<String>) -> Status {
+        Status {
+            is_encrypted: true,
+            ..Status::unreadable(message)
+        }
+    }
+
+    /// Appends a sentence to the message.
+    pub fn followed_by(mut self, sentence: &str) -> Status {
+        self.message = format!("{}. {sentence}", self.message.trim_end_matches('.'));
+        self
+    }
+
+    /// Adds `command`, which lists the keys, to the error for an object that cannot be decrypted.
+    pub fn with_key_listing(self, command: &str) -> Status {
+        if !self.is_encrypted {
+            return self;
+        }
+        self.followed_by(&format!("To list only the names: {command}"))
+    }
+
+    /// Creates the refusal of a request on behalf of another user. The status is not 403, which
+    /// would read as a verdict of the cluster's RBAC rules.
+    pub fn impersonation() -> Status {
+        Status::bad_request(
+            "boltfs etcd shell does not evaluate RBAC, so it refuses impersonation (--as). Read \
+             the rules instead: kubectl get clusterrolebindings,rolebindings -A -o yaml",
+        )
     }
 
     /// Creates the refusal of a write.

@@ -33,6 +33,9 @@ fn a_request_without_the_secret_of_this_run_gets_nothing() {
         basic(&format!("{user}:{}", &secret[..63])),
         basic(&format!("{user}:{secret}0")),
         "Authorization: ".to_owned(),
+        "Authorization: Bearer ".to_owned(),
+        format!("Authorization: Bearer {}", &secret[..63]),
+        format!("Authorization: Basic {secret}"),
     ];
     let requests = [
         "GET /version",
@@ -53,6 +56,11 @@ fn a_request_without_the_secret_of_this_run_gets_nothing() {
         }
     }
     assert_eq!(shell.names("/api/v1/namespaces/shop/configmaps"), ["app"]);
+    // The Python client sends the token of the kubeconfig, and ignores the password in the URL.
+    let kubeconfig = fs::read_to_string(&shell.kubeconfig).unwrap();
+    assert!(kubeconfig.contains(&format!("token: '{secret}'")));
+    let bearer = format!("Authorization: Bearer {secret}");
+    assert_eq!(shell.send("GET /version", &[&bearer], b"").code, 200);
 
     // The kernel's table of sockets has the listener on 127.0.0.1, not on all interfaces.
     let port: u16 = shell.address.rsplit(':').next().unwrap().parse().unwrap();
@@ -272,4 +280,30 @@ fn a_cluster_below_a_usual_prefix_is_not_served_as_an_empty_one() {
     assert_eq!(shell.names("/api/v1/namespaces/shop/configmaps"), ["app"]);
     let above = case.sh("boltfs etcd shell db --etcd-prefix /kubernetes.io -- true");
     assert_failed(&above, 125, "/kubernetes.io/one/");
+}
+
+// Proves K46.
+#[test]
+fn impersonation_is_refused() {
+    let dir = TempDir::new("shell-impersonation");
+    let shell = Shell::start(&sample(&dir), &[]);
+    for header in ["Impersonate-User: a", "impersonate-group: b"] {
+        for request in [REVIEW, "GET /api/v1/configmaps"] {
+            let response = shell.send(request, &[&shell.authorization(), header], b"");
+            assert!(response.message(400).contains("refuses impersonation"));
+        }
+    }
+}
+
+// Proves K48.
+#[test]
+fn without_the_key_file_the_error_has_the_command_that_lists_the_names() {
+    let case = case();
+    let shell = Shell::start(&case.db(), &[]);
+    for path in ["/api/v1/secrets", "/api/v1/namespaces/shop/secrets"] {
+        let message = shell.error(path, 500);
+        let (_, command) = message.split_once("only the names: ").unwrap();
+        let keys = case.sh(command).expect_success().text();
+        assert_eq!(keys, "/registry/secrets/shop/db-password\n");
+    }
 }

@@ -5,6 +5,7 @@ mod client;
 mod lifecycle;
 mod reads;
 mod selectors;
+mod startup;
 mod versions;
 
 use std::fs::{self, File};

@@ -1,0 +1,138 @@
+//! Real shells whose startup files lead to another cluster. The clients are scripts that print
+//! the context which they would use; `apiserver/shell.rs` has the real kubectl.
+
+use std::fs;
+
+use crate::common::case::Case;
+
+/// Chooses the kubeconfig as kubectl and Helm do: the last flag, or else the environment.
+const CLIENT: &str = r#"#!/bin/sh
+config=${KUBECONFIG-$HOME/live} server=${HELM_KUBEAPISERVER-}
+while [ $# -gt 1 ]; do
+    case $1 in
+    --kubeconfig) config=$2 ;;
+    --kubeconfig=*) config=${1#*=} ;;
+    --server | -s | --context) server=$2 ;;
+    esac
+    shift
+done
+context=$server$(sed -n 's/^current-context: //p' "$config")
+if [ "$1" = current-context ]; then echo "$context"; else echo "$1 $context" >>"$HOME/used"; fi
+"#;
+
+/// The settings of every shell. Only the startup file knows where the clients are.
+const ALIASES: &str = r#"
+alias kubectl="$HOME/rke2/kubectl --kubeconfig $HOME/live"
+alias helm="sudo helm"
+alias k="kubectl --kubeconfig=$HOME/live --context live -s live"
+alias root="sudo -E kubectl"
+alias direct="$HOME/rke2/kubectl --kubeconfig $HOME/live"
+alias harmless="echo harmless >>$HOME/used"
+export KUBECONFIG=$HOME/live HELM_KUBEAPISERVER=live
+export PATH="$HOME/bin"
+"#;
+
+const FUNCTION: &str = "f() { command kubectl --kubeconfig ~/live \"$@\"; }\n";
+const HOOK: &str = "hook() { export KUBECONFIG=~/live; }\n";
+
+const LINES: &str = "kubectl a\nhelm b\nk c\nroot no\ndirect no\nf no\nenv kubectl d\nharmless\n";
+
+fn case() -> Case {
+    let case = Case::with(|db| {
+        fs::copy(super::example("cluster.db"), db).unwrap();
+    });
+    case.sh(
+        "mkdir -p bin rke2 .config/fish .local/share/fish/generated_completions
+        ln -s $(which env grep sed mkdir uname) bin
+        echo 'current-context: live' >live
+        printf '#!/bin/sh\necho sudo >>~/used' >bin/sudo",
+    )
+    .expect_success();
+    for (file, content) in [
+        ("bin/helm", CLIENT),
+        ("rke2/kubectl", CLIENT),
+        ("lines", LINES),
+        ("env", ALIASES),
+        (
+            ".bashrc",
+            &format!("{ALIASES}{FUNCTION}{HOOK}PROMPT_COMMAND='hook;'\nexec sh"),
+        ),
+        (
+            ".zshenv",
+            "skip_global_compinit=1; export KUBECONFIG=~/live",
+        ),
+        (
+            ".zshrc",
+            &format!("{ALIASES}{FUNCTION}{HOOK}precmd_functions+=(hook)"),
+        ),
+        (".config/fish/config.fish", ALIASES),
+    ] {
+        fs::write(case.join(file), content).unwrap();
+    }
+    case.sh("chmod +x bin/helm bin/sudo rke2/kubectl")
+        .expect_success();
+    case
+}
+
+/// Runs `line` with the home of the case. Returns the contexts that were used, and the messages.
+#[track_caller]
+fn run(case: &Case, line: &str) -> (String, String) {
+    let output = case.sh(&format!(
+        "unset ZDOTDIR XDG_CONFIG_HOME XDG_DATA_HOME XDG_CACHE_HOME
+        export HOME=$PWD ENV=$PWD/env; : >used
+        setsid -w boltfs etcd shell db {line} >&2; cat used"
+    ));
+    let output = output.expect_success();
+    (output.text(), output.stderr)
+}
+
+#[test]
+fn clients_reach_the_database_whatever_the_startup_files_set() {
+    let case = case();
+    for line in [
+        "-- bash -i <lines",
+        "-- sh -i <lines",
+        "-- zsh -i <lines",
+        "-- zsh -d -l -i <lines",
+        "-- fish -i -c 'while read line; eval $line; end' <lines",
+    ] {
+        let (used, said) = run(&case, line);
+        let expected = "a boltfs\nb boltfs\nc boltfs\nd boltfs\nharmless\n";
+        assert_eq!(used, expected, "{line}: {said}");
+        assert!(said.contains("root could reach the live"), "{said}");
+        assert!(said.contains("--kubeconfig is ignored"), "{said}");
+        if !line.contains("fish") {
+            assert!(said.contains("sudo, nested shells"), "{said}");
+            assert!(said.matches("(boltfs) ").count() > 1, "{said}");
+        }
+    }
+    for shell in ["zsh", "fish"] {
+        let (used, _) = run(&case, &format!("-- {shell} -c 'bin/helm a'"));
+        assert_eq!(used, "a boltfs\n", "{shell}");
+    }
+}
+
+#[test]
+fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
+    let case = case();
+    case.sh(
+        r#"printf '#!/bin/sh\nexec ~/rke2/kubectl --kubeconfig ~/live "$@"' >bin/kubectl
+        chmod +x bin/kubectl; echo 'kubectl a' >lines"#,
+    )
+    .expect_success();
+    assert_eq!(run(&case, "-- bash -i <lines").0, "a boltfs\n");
+}
+
+#[test]
+fn a_command_that_cannot_be_guarded_gets_a_warning() {
+    let case = case();
+    for (line, warns) in [
+        ("-- bin/sudo kubectl", true),
+        ("-- bash --noprofile -l -c true", true),
+        ("-- bash -c true", false),
+        ("-- true", false),
+    ] {
+        let (_, said) = run(&case, line);
+        assert_eq!(said.contains("may reach the live"), warns, "{said}");
+    }
+}
