@@ -13,6 +13,7 @@ mod chaos;
 mod command_costs;
 mod fuzz_corpus;
 mod growth;
+mod job_queue;
 mod load;
 mod mutations;
 mod names;

@@ -1,5 +1,7 @@
 //! Turns the result of a join into records, and reports everything that the join has not proved.
 
+use std::collections::HashMap;
+
 use super::anchors::Anchors;
 use super::base::Base;
 use super::holes::Hole;
@@ -10,6 +12,9 @@ use super::records::{Origin, PageRecord, Removal};
 use super::report::{Doubt, Report, Unproved};
 use super::tree::Ranges;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
+
+/// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
+const MAX_KEYS_OF_LEAVES: usize = 32;
 
 /// The inputs and the result of a join.
 pub struct Account<'r, 'p, 'a> {
@@ -30,6 +35,10 @@ impl<'a> Account<'_, '_, 'a> {
         // An empty key is the placeholder of a revision bump.
         for (&name, key) in self.joined.keys.iter().filter(|(name, _)| !name.is_empty()) {
             let (kv, doubt) = self.judge(name, key);
+            // The end of a lease deletes its keys, whatever else is unknown of them.
+            let has_expired = |last: &PageRecord<'_>| !leases.may_exist(last.record.kv.lease);
+            let is_gone = kv.is_none() && key.last_record.is_some_and(has_expired);
+            let doubt = doubt.filter(|_| !is_gone);
             let doubt = doubt.or(key.is_contradicted.then_some(Doubt::Contradiction));
             report
                 .doubtful
@@ -55,6 +64,7 @@ impl<'a> Account<'_, '_, 'a> {
             unverified += u64::from(kv.value.len() >= self.page_size && !is_verified());
             live.push(kv);
         }
+        self.summarize_free_pages(report);
         if unverified > 0 {
             report
                 .unproved
@@ -66,6 +76,28 @@ impl<'a> Account<'_, '_, 'a> {
                 .push(Unproved::EstimatedRevisions { keys: estimated });
         }
         in_revision_order(live)
+    }
+
+    /// Replaces the doubts about the keys below a lost branch page with one doubt. Nearly all of
+    /// their leaves are in use, and a list of them would hide the keys that are really in doubt.
+    fn summarize_free_pages(&self, report: &mut Report) {
+        let gap_of = |(name, doubt): &(Vec<u8>, Doubt)| {
+            let key = self.joined.keys.get(&name[..]);
+            let last = key.filter(|_| *doubt == Doubt::FreePage)?.last_record?;
+            let (gaps, revision) = (&self.inputs.pages.gaps.0, last.record.key.revision.main);
+            Some(gaps.partition_point(|gap| gap.1 < revision))
+        };
+        let mut counts: HashMap<usize, usize> = HashMap::new();
+        for gap in report.doubtful.iter().filter_map(gap_of) {
+            *counts.entry(gap).or_default() += 1;
+        }
+        let before = report.doubtful.len();
+        report.doubtful.retain(|doubt| {
+            let count = gap_of(doubt).and_then(|gap| counts.get(&gap));
+            count.is_none_or(|&count| count <= MAX_KEYS_OF_LEAVES)
+        });
+        let keys = (before - report.doubtful.len()) as u64;
+        (report.unproved).extend((keys > 0).then_some(Unproved::UnlinkedKeys { keys }));
     }
 
     /// Returns true if a key counts as live although bucket `lease` lacks its lease.

@@ -8,7 +8,8 @@
 //! since each of its puts is followed by its tombstone, if the key was deleted. But the file does
 //! not prove that the pages belong together, so a state that relies on a graft is never exact.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Bound;
 
 use super::root::Root;
 use crate::bolt::bucket::BucketRef;
@@ -23,6 +24,9 @@ pub const MAX_LEVELS: usize = 8;
 
 /// The number of leaves that outweigh one lost child. An outdated page has many lost children.
 const LOST_CHILD_WEIGHT: i64 = 16;
+
+/// The revisions between two branch pages that are too few to fill a third one.
+const MAX_SEAM: i64 = 32;
 
 /// The pages that are reachable from one page.
 #[derive(Debug, Clone, Copy)]
@@ -59,8 +63,8 @@ pub struct Grafts<'f, 'a> {
     file: &'f RawFile<'a>,
     subtrees: HashMap<u64, Subtree>,
     /// The unused branch pages by their first key, the best last.
-    by_first: HashMap<RecordKey, Vec<u64>>,
-    /// The last revision before the WAL. The WAL replaces later pages.
+    by_first: BTreeMap<RecordKey, Vec<u64>>,
+    /// The last revision before the WAL. The loss of a later page is no reason for a graft.
     before_wal: i64,
     /// The highest revision up to which a compaction can have removed records.
     compacted: i64,
@@ -91,7 +95,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
             .filter_map(|id| Some((*id, subtrees.get(id)?)));
         let mut rated = Vec::from_iter(rated.filter(|(_, subtree)| subtree.score() > 1));
         rated.sort_unstable_by_key(|&(pgid, subtree)| (subtree.score(), subtree.reach, pgid));
-        let mut by_first: HashMap<_, Vec<_>> = HashMap::new();
+        let mut by_first: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (pgid, subtree) in rated {
             by_first.entry(subtree.first).or_default().push(pgid);
         }
@@ -112,11 +116,44 @@ impl<'f, 'a> Grafts<'f, 'a> {
         let named = root.and_then(|root| BucketRef::read(&root.records, 0).ok());
         let named = named.map(|bucket| bucket.root);
         let mut seen = HashSet::new();
-        match self.better_top(named) {
-            Some(top) => self.graft(top, None, 0, &mut seen),
-            None => self.walk(named?, None, 0, &mut seen),
+        let better = self.better_top(named);
+        let top = better.or(named)?;
+        match (self.first_sibling(top), better) {
+            (Some(first), _) => self.graft_siblings(first, &mut seen),
+            (None, Some(_)) => self.graft_siblings(top, &mut seen),
+            (None, None) => self.walk(top, None, 0, &mut seen),
         }
         self.is_grafted.then_some(self.parts)
+    }
+
+    /// Returns the branch page of the oldest revisions, if it ends before `top` begins. Then `top`
+    /// is a lower page, and no version of the top page is left.
+    fn first_sibling(&self, top: u64) -> Option<u64> {
+        let first = *self.by_first.values().next()?.last()?;
+        (self.subtrees.get(&first)?.reach < self.subtrees.get(&top)?.first).then_some(first)
+    }
+
+    /// Walks `first`, and then the branch pages that follow it.
+    fn graft_siblings(&mut self, first: u64, seen: &mut HashSet<u64>) {
+        let mut pgid = first;
+        while let Some(next) = self.sibling_after(pgid) {
+            let to = self.file.page(next).and_then(|page| page.key(0).ok());
+            self.graft(pgid, to, 0, seen);
+            if let [.., last, rest] = &mut self.parts[..]
+                && is_seam(last, rest.to)
+            {
+                last.to = rest.to;
+                self.parts.pop();
+            }
+            pgid = next;
+        }
+        self.graft(pgid, None, 0, seen);
+    }
+
+    fn sibling_after(&self, pgid: u64) -> Option<u64> {
+        let after = Bound::Excluded(self.subtrees.get(&pgid)?.reach);
+        let mut later = self.by_first.range((after, Bound::Unbounded));
+        later.find_map(|(_, pgids)| pgids.last().copied())
     }
 
     /// Returns the page that should replace the top page `named`. A top page that has not reached
@@ -174,7 +211,7 @@ impl<'f, 'a> Grafts<'f, 'a> {
         // Only a compaction rewrites a page of old revisions. The earlier version has puts whose
         // tombstones the compaction has removed from the pages that follow.
         let is_old = to.is_some_and(|to| to.revision.main <= self.compacted);
-        if is_old || from.revision.main > self.before_wal {
+        if is_old || !self.is_grafted && from.revision.main > self.before_wal {
             return None;
         }
         let candidates = self.by_first.get_mut(&from)?;
@@ -204,4 +241,14 @@ fn rate(children: &[(RecordKey, u64)], subtrees: &HashMap<u64, Subtree>) -> Opti
         }
     }
     Some(sum)
+}
+
+/// Returns true if the leaf `last` ends so shortly before the key `next` that no page is missing.
+fn is_seam(last: &Part<'_>, next: Option<&[u8]>) -> bool {
+    let revision = |key: Option<&[u8]>| Some(RecordKey::from_bytes(key?).ok()?.revision.main);
+    let end = (last.leaf).and_then(|leaf| leaf.key(leaf.count().checked_sub(1)?).ok());
+    let distance = revision(next)
+        .zip(revision(end))
+        .map(|(next, end)| next - end);
+    distance.is_some_and(|distance| (0..=MAX_SEAM).contains(&distance))
 }

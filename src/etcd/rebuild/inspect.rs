@@ -4,14 +4,18 @@
 use std::collections::HashSet;
 
 use super::leaf::{Found, Trust};
+use super::records::PageRecord;
 use super::recreated::is_recreated;
 use super::root::Root;
 use super::scan::Survey;
-use super::steps::Steps;
-use super::tree;
+use super::steps::{Attempt, Steps};
+use super::tree::{self, Tree};
 use crate::bolt::Map;
+use crate::bolt::bucket::BucketRef;
 use crate::bolt::raw::RawFile;
+use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::request::{Operation, Put, Request};
 use crate::etcd::wal::verify::{Applied, Verifier};
 
 /// The reason why a database is not etcd's state.
@@ -62,6 +66,10 @@ pub(super) fn inspect_root<'a>(
     if !tree.damaged_pages.is_empty() {
         return Some(Defect::Pages(tree.damaged_pages));
     }
+    if has_stale_top(file, root, wal, &tree, &verifier) {
+        let top = BucketRef::read(&root.records, 0).map_or(0, |bucket| bucket.root);
+        return Some(Defect::Pages(vec![top]));
+    }
     let (buckets, lost) = root.small_buckets(file);
     if let Some(bucket) = lost.into_iter().next() {
         return Some(Defect::Bucket(bucket));
@@ -82,6 +90,67 @@ pub(super) fn inspect_root<'a>(
     changed
         .or_else(|| verifier.first_unreflected(wal, &applied))
         .map(Defect::Write)
+}
+
+/// Returns true if other pages have records that the well-formed `tree` must have: of revisions
+/// between the last compaction and its first record, or of applied entries after its last record.
+/// The top page of bucket `key` then holds a page of an earlier commit.
+fn has_stale_top<'a>(
+    file: &RawFile<'a>,
+    root: &Root<'a>,
+    wal: &Wal<'a>,
+    tree: &Tree,
+    verifier: &Verifier<'a>,
+) -> bool {
+    let first_gap = tree.gaps.first();
+    let first_gap = first_gap.filter(|gap| tree.first.is_some_and(|key| gap.1 < key.revision.main));
+    // A search of all pages is slow, and a B+tree that has one of the last puts does not need it.
+    let is_stored = |put: &Put<'_>| verifier.values(put.key).any(|value| value == put.value);
+    let last_puts = last_puts(wal, root.applied);
+    if first_gap.is_none() && (last_puts.is_empty() || last_puts.iter().any(is_stored)) {
+        return false;
+    }
+    let pages = Survey::of(file, &|| {}).records(file, None, i64::MAX);
+    let steps = Steps::read(wal, u64::MAX);
+    let is_applied = |put: &Attempt<'_>| {
+        let step = steps.steps.get(put.step);
+        step.is_some_and(|step| step.index <= root.applied)
+    };
+    pages.records.iter().any(|PageRecord { record, .. }| {
+        let revision = record.key.revision.main;
+        let puts = steps.puts_of(record.kv.key, Some(record.kv.value));
+        first_gap.is_some_and(|&(first, last)| (first..=last).contains(&revision))
+            || revision > tree.revision(root)
+                && revision == record.kv.mod_revision
+                && !puts.is_empty()
+                && puts.iter().all(is_applied)
+                && wal
+                    .last_entry()
+                    .is_some_and(|last| last.index >= root.applied)
+    })
+}
+
+/// Returns the last few puts of any branch, up to the entry `applied`.
+fn last_puts<'a>(wal: &Wal<'a>, applied: u64) -> Vec<Put<'a>> {
+    const ENTRIES: u64 = 1000;
+    const PUTS: usize = 8;
+    let mut puts = Vec::new();
+    for index in (applied.saturating_sub(ENTRIES)..=applied).rev() {
+        let Some(EntryData::Request(data)) = wal.entry(index).map(|entry| entry.content) else {
+            continue;
+        };
+        for txn in Request::read(data).ok().and_then(Request::into_txn).iter() {
+            txn.visit(&mut |operation| {
+                if let Operation::Put(put) = operation {
+                    puts.push(*put);
+                }
+            });
+        }
+        if puts.len() >= PUTS {
+            break;
+        }
+    }
+    puts
 }
 
 /// The values that may have a zeroed overflow page.

@@ -99,6 +99,8 @@ pub struct JoinedKey<'p, 'a> {
     change_in_gap: i64,
     /// A guess of the lowest `mod_revision` that the key can have.
     lowest: i64,
+    /// A guess of the counters of a key that only a compare shows to exist.
+    unrecorded: Option<KeyValue<'a>>,
 }
 
 impl<'p, 'a> JoinedKey<'p, 'a> {
@@ -262,7 +264,8 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
         };
         (self.earlier_change, self.last_change) = (self.last_change, revision.max);
         if change.is_executed.guess() {
-            self.guess = put.map(|put| record_of_put(&put, self.guess, change.estimate));
+            let before = self.guess.or(self.unrecorded.take());
+            self.guess = put.map(|put| record_of_put(&put, before, change.estimate));
             (self.is_from_wal, self.is_interrupted) = (true, false);
             self.lowest = match put {
                 Some(_) => self
@@ -284,7 +287,14 @@ impl<'p, 'a> JoinedKey<'p, 'a> {
             target if means_absent(target) && has_held == Answer::Yes => {
                 (self.known, self.guess) = (KeyState::Absent, None);
             }
-            CompareTarget::Modified(revision) => self.lowest = self.lowest.max(revision),
+            CompareTarget::Modified(revision) => {
+                self.lowest = self.lowest.max(revision);
+                self.unrecorded = (revision > 0 && self.guess.is_none()).then(|| KeyValue {
+                    create_revision: revision,
+                    version: 1,
+                    ..KeyValue::default()
+                });
+            }
             CompareTarget::Version(version @ 1..) => {
                 self.guess.iter_mut().for_each(|kv| kv.version = version);
             }

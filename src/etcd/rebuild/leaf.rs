@@ -4,9 +4,8 @@
 //! things expose it: the next record does not parse, or the rest of the last page is not zeros, as
 //! bbolt leaves it.
 
-use crate::bolt::Element;
 use crate::bolt::page::Page;
-use crate::etcd::mvcc::record::Record;
+use crate::etcd::mvcc::record::{Record, RecordKey};
 
 /// The number of zeros with which a value must start to count as zeroed from its start.
 const MIN_ZEROS: usize = 512;
@@ -83,7 +82,8 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
         });
         let Some(record) = record else {
             // A wrong key shows that its page is stale, and the previous value ends in that page.
-            let is_stale = key_at > page_size && !is_record_key(&element);
+            let key = RecordKey::from_bytes(element.key).ok();
+            let is_stale = key_at > page_size && key <= previous.map(|one| one.record.key);
             found.truncate(found.len() - usize::from(is_stale && previous.is_some()));
             return false;
         };
@@ -105,8 +105,18 @@ pub fn read<'a>(page: &Page<'a>, page_size: usize, found: &mut Vec<Found<'a>>) -
     is_clean
 }
 
-fn is_record_key(element: &Element<'_>) -> bool {
-    crate::etcd::mvcc::record::RecordKey::from_bytes(element.key).is_ok()
+/// Drops the records of a leaf from a stale overflow page on, if that page is from a leaf of later
+/// revisions with the same layout. A true leaf skips no revision after `compacted`. Returns true if
+/// nothing is dropped.
+pub fn drop_foreign(found: &mut Vec<Found<'_>>, compacted: i64) -> bool {
+    let is_jump = |(one, next): (&Found<'_>, &Found<'_>)| {
+        let last = one.record.key.revision.main.max(compacted);
+        one.trust != Trust::FirstPage && next.record.key.revision.main - 1 > last
+    };
+    let jump = found.iter().zip(found.iter().skip(1)).position(is_jump);
+    // The record before the jump ends in the stale page.
+    found.truncate(jump.unwrap_or(found.len()));
+    jump.is_none()
 }
 
 /// Judges a record whose encoding ends at the offset `end` of the run.

@@ -106,6 +106,7 @@ impl<'a> Rebuilder<'a> {
         let is_old = |(_, doubt): &(_, Doubt)| matches!(doubt, Doubt::FreePage | Doubt::LeftOut);
         let lacks_tree = !report.missing.is_empty()
             || report.unproved.contains(&Unproved::FreePagesOnly)
+            || report.has_unlinked_keys()
             || report.doubtful.iter().any(is_old);
         let base = options.base.and_then(Base::read);
         let base = base.filter(|base| self.can_start_from(base, wal, options.last));
@@ -133,7 +134,7 @@ impl<'a> Rebuilder<'a> {
     /// Returns true if `base` is of this history, and the directory has later writes.
     fn can_start_from(&self, base: &Base<'a>, wal: &Wal<'a>, last: u64) -> bool {
         let has_later_entries = wal.last_entry().is_some() && last > base.applied;
-        let pages = || self.survey.records(&self.file, None, 0);
+        let pages = || self.survey.records(&self.file, None, i64::MAX);
         (has_later_entries || self.last_revision() > base.revision) && base.is_related_to(&pages())
     }
 

@@ -175,7 +175,11 @@ impl<'a> Survey<'a> {
         let mut found = Vec::new();
         for &pgid in &self.leaves {
             if let Some(page) = file.page(pgid).filter(|_| !spans.contains_key(&pgid)) {
-                let is_whole = leaf::read(&page, file.page_size(), &mut found);
+                let mut is_whole = leaf::read(&page, file.page_size(), &mut found);
+                // Without a root, any revision may have been compacted.
+                if !self.roots.is_empty() {
+                    is_whole &= leaf::drop_foreign(&mut found, max_compacted);
+                }
                 spans.extend(Span::of(&found, is_whole).map(|span| (pgid, span)));
                 copies.extend(found.drain(..).map(|found| (found, false)));
             }

@@ -63,6 +63,8 @@ pub struct Tree {
     pub damaged_pages: Vec<u64>,
     /// The revisions whose records may be missing.
     pub gaps: Vec<(i64, i64)>,
+    /// The first record.
+    pub first: Option<RecordKey>,
     /// The last record.
     pub last: Option<RecordKey>,
     /// The last leaf is readable.
@@ -149,6 +151,7 @@ impl Tree {
         if now.main > compacted && now.sub > expected_sub {
             self.gaps.push((now.main, now.main));
         }
+        self.first.get_or_insert(key);
         self.last = Some(key);
     }
 

@@ -48,6 +48,16 @@ pub enum Unproved {
          keys are complete"
     )]
     EarlierBranch,
+    /// No branch page shows that the leaves of many keys are in use.
+    #[error(
+        "{} on pages that the B+tree has lost; a key that was deleted before the WAL begins may be \
+         among them",
+        plural::subject(*.keys, "key")
+    )]
+    UnlinkedKeys {
+        /// The number of keys.
+        keys: u64,
+    },
     /// The state stops before a hole.
     #[error("the write after revision {revision} is lost, so all later writes are left out")]
     Hole {

@@ -1,6 +1,6 @@
 //! `boltfs check` predicts etcd's start, and `boltfs repair` creates a data directory that etcd
 //! starts from. A real etcd writes every directory and judges every result; the damage is
-//! simulated.
+//! simulated, or was recorded on a model of a disk.
 
 mod advice;
 mod audit;
@@ -8,10 +8,12 @@ mod clusters;
 pub mod damage;
 mod faults;
 mod healthy;
+mod holes;
 mod identity;
 mod load;
 mod options;
 mod pages;
+mod power_cuts;
 mod trials;
 mod truncated;
 mod unnoticed;

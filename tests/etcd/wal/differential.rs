@@ -6,7 +6,9 @@ mod member;
 use boltfs::bolt::Map;
 use boltfs::etcd::mvcc::record::Record;
 use boltfs::etcd::rebuild::inspect::{Defect, inspect};
+use boltfs::etcd::rebuild::report::Unproved;
 use boltfs::etcd::rebuild::{JoinOptions, Rebuilder, Rebuilt};
+use boltfs::etcd::wal::replay::ReplayLimit;
 
 use self::member::{Member, PAGE, State, read_wal, write_content};
 use super::history::clients::Words;
@@ -90,4 +92,47 @@ fn a_changed_value_is_found_and_an_intact_one_is_not_reported() {
     });
     println!("{found} of {changed} changed values are found with a WAL that lacks its start");
     assert!(found * 100 >= changed * 80, "{found} of {changed}");
+}
+
+#[test]
+fn a_state_without_doubtful_keys_is_one_that_the_member_had() {
+    let (mut cuts, mut with_base) = (0, 0);
+    seeded(150, |_, rng| {
+        let words = words(rng);
+        let member = Member::random(&words, rng);
+        let database_at = |entry, revision| member.database_at(ReplayLimit { entry, revision });
+        for _ in 0..8 {
+            let first = member.random_start(rng);
+            let last = rng.range(first, member.last_entry() as usize);
+            let segment = member.wal_between(first, last);
+            let wal = read_wal(&segment);
+            let mut file = member.file.clone();
+            for _ in 0..rng.range(1, 4) {
+                let page = rng.range(2, file.len() / PAGE - 1);
+                file[page * PAGE..][..PAGE].fill(0);
+            }
+            let map = Map::from(file);
+            let base = database_at(Some(rng.range(1, last) as u64), None);
+            let options = JoinOptions {
+                base: rng.one_in(2).then_some(&base),
+                ..JoinOptions::up_to(last as u64)
+            };
+            let rebuilt = Rebuilder::new(&map, &wal, &|| {}).join(&wal, options);
+            let report = &rebuilt.report;
+            let is_about_later_writes =
+                |doubt: &Unproved| matches!(doubt, Unproved::Hole { .. } | Unproved::LaterRecords);
+            if report.doubtful.is_empty()
+                && report.missing.is_empty()
+                && report.unproved.iter().all(is_about_later_writes)
+            {
+                let own = State::of(&write_content(&rebuilt.content).snapshot());
+                let truth = State::of(&database_at(None, Some(rebuilt.revision)));
+                assert_eq!(own.keys, truth.keys, "WAL {first} to {last}: {report:?}");
+                cuts += usize::from(report.cut.is_some());
+                with_base += usize::from(rebuilt.has_base);
+            }
+        }
+    });
+    println!("{cuts} states stop before a hole, and {with_base} start from a snapshot");
+    assert!(cuts >= 30 && with_base >= 30, "{cuts}, {with_base}");
 }

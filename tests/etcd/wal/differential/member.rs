@@ -28,7 +28,7 @@ pub const PAGE: usize = 1024;
 #[derive(Debug, PartialEq, Eq)]
 pub struct State {
     revision: i64,
-    keys: Vec<String>,
+    pub keys: Vec<String>,
     leases: Vec<Vec<u8>>,
 }
 
@@ -47,6 +47,8 @@ impl State {
 pub struct Member {
     /// Each request, with the revision before it. The first has the raft index 1.
     requests: Vec<(i64, Vec<u8>)>,
+    /// The WAL without the requests that were denied.
+    permitted: Vec<u8>,
     /// The last entry that the database has applied.
     applied: usize,
     database: Snapshot,
@@ -183,6 +185,7 @@ impl Member {
             database,
             replayed,
             requests: model.wal,
+            permitted: segment.clone(),
         }
     }
 
@@ -202,6 +205,21 @@ impl Member {
 
     pub fn wal_from(&self, first: usize) -> Vec<u8> {
         encode_wal(&self.requests, first)
+    }
+
+    /// Returns a WAL that has lost its entries after `last`.
+    pub fn wal_between(&self, first: usize, last: usize) -> Vec<u8> {
+        encode_wal(&self.requests[..last], first)
+    }
+
+    /// Returns the database after the entries that `limit` allows.
+    pub fn database_at(&self, limit: ReplayLimit) -> Snapshot {
+        let file = write_content(&Content::default());
+        let (base, wal) = (file.snapshot(), read_wal(&self.permitted));
+        let index = Index::latest(&base).unwrap();
+        let replayed = replay(&base, &index, &wal, limit).unwrap();
+        commit_to(&file, &base, replayed.edits());
+        file.snapshot()
     }
 
     /// Returns the puts of the database, each with the offset of its value in the file.

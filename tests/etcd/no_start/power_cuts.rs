@@ -1,0 +1,50 @@
+//! Data directories that a real file system left on a disk that loses and reorders writes. See
+//! `tests/fixtures/etcd/power-cuts/README.md`.
+
+use std::fs;
+
+use super::{Site, boltfs};
+
+/// The number of lines of a report that still fit a glance.
+const MAX_LINES: usize = 12;
+
+// Proves KHOLE.
+#[test]
+fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
+    let site = Site::new();
+    let root = env!("CARGO_MANIFEST_DIR");
+    let archive = format!("'{root}/tests/fixtures/etcd/power-cuts/cuts.tar.xz'");
+    site.sh(&format!("tar --no-same-owner -xJf {archive}"));
+    let names = site.sh("ls cuts");
+    assert!(names.lines().count() >= 5, "{names}");
+    for name in names.lines() {
+        let directory = format!("cuts/{name}/dir");
+        site.exits(1, &format!("check {directory}"));
+        let output = boltfs(&site.case, &format!("repair {directory}"));
+        assert_eq!(output.code(), Some(1), "{name}: {output}");
+        let lines = output.text().lines().count() + output.stderr.lines().count();
+        assert!(lines <= MAX_LINES, "{name}: {output}");
+
+        let (keys, _) = site.serve(&directory);
+        let served = keys.iter().map(|(key, seen)| {
+            format!(
+                "{} {:08x} {} {} {} {}",
+                String::from_utf8_lossy(key),
+                crc32fast::hash(&seen.value),
+                seen.mod_revision,
+                seen.create_revision,
+                seen.version,
+                seen.lease
+            )
+        });
+        let served: Vec<_> = served.collect();
+        let expected = site.case.join(&format!("cuts/{name}/expected.txt"));
+        let expected = fs::read_to_string(expected).unwrap();
+        let first_difference = expected
+            .lines()
+            .zip(&served)
+            .find(|(one, other)| one != other);
+        assert_eq!(first_difference, None, "{name}: {output}");
+        assert_eq!(served.len(), expected.lines().count(), "{name}: {output}");
+    }
+}
