@@ -71,8 +71,6 @@ pub fn recover(
     let served = files.directory.served_revision();
     let served = served.filter(|served| served.revision > best.revision);
     let seen = served.as_ref().map_or(0, |served| served.revision);
-    let mut not_replayed = sources.not_replayed;
-    not_replayed.retain(|(path, _)| best.report.base.as_ref() != Some(path));
     let mut plan = Plan {
         faults: diagnosis.faults.clone(),
         has_sound_database: diagnosis.database.is_some(),
@@ -89,7 +87,7 @@ pub fn recover(
         served,
         highest_revision: seen.max(evidence.revision()),
         inputs: Vec::from_iter(options.inputs.iter().map(|input| input.path.clone())),
-        not_replayed,
+        not_replayed: sources.not_replayed,
         refusals: Vec::new(),
     };
     plan.refusals = refusals(&plan, files, diagnosis);

@@ -139,6 +139,7 @@ impl<'a> Sources<'a> {
                 best = candidate;
             }
         }
+        (self.not_replayed).retain(|(path, _)| best.report.base.as_ref() != Some(path));
         Ok(self.with_doubts(best, diagnosis, is_new_wal))
     }
 

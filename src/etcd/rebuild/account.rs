@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use super::anchors::Anchors;
 use super::base::Base;
 use super::holes::Hole;
-use super::join::{Inputs, Joined, Start};
+use super::join::{Inputs, Joined};
 use super::joined_key::JoinedKey;
 use super::leases::Leases;
 use super::records::{Origin, PageRecord, Removal};
 use super::report::{Doubt, Report, Unproved};
+use super::steps::Start;
 use super::tree::Ranges;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 

@@ -8,9 +8,8 @@
 
 use std::collections::HashMap;
 
-use super::join::Start;
-use super::records::PageRecord;
-use super::steps::Steps;
+use super::steps::{Start, Steps};
+use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::request::Put;
 
 const DISTRUSTED: usize = 2;
@@ -34,10 +33,13 @@ pub struct Anchors<'a> {
 
 impl<'a> Anchors<'a> {
     /// Finds the anchors among `records`.
-    pub fn find(steps: &Steps<'a>, records: &[PageRecord<'a>], start: Start) -> Anchors<'a> {
+    pub fn find(
+        steps: &Steps<'a>,
+        records: impl Iterator<Item = Record<'a>>,
+        start: Start,
+    ) -> Anchors<'a> {
         let mut by_step = HashMap::new();
         let before = start.revision().unwrap_or(0);
-        let records = records.iter().map(|one| one.record);
         for record in records.filter(|one| !one.key.is_tombstone && one.key.revision.main > before)
         {
             if let [only] = steps.puts_of(record.kv.key, Some(record.kv.value))
@@ -74,22 +76,23 @@ impl<'a> Anchors<'a> {
         }
     }
 
-    /// Returns true if a readable request must have created `record`, and none has its value.
-    pub fn rule_out(&self, record: &PageRecord<'a>, steps: &Steps<'a>) -> bool {
-        let (key, kv) = (record.record.key, record.record.kv);
-        let next = self
-            .anchors
-            .partition_point(|anchor| anchor.revision < key.revision.main);
-        let before = next.checked_sub(1).and_then(|at| self.anchors.get(at));
+    /// Returns the last step that can have created `record`, if a readable request must have, and
+    /// none has its value.
+    pub fn rule_out(&self, record: Record<'a>, steps: &Steps<'a>) -> Option<usize> {
+        let Record { key, kv } = record;
+        let next = (self.anchors).partition_point(|anchor| anchor.revision < key.revision.main);
+        let (before, after) = (
+            self.anchors.get(next.checked_sub(1)?)?,
+            self.anchors.get(next)?,
+        );
         let holes_before =
             |anchor: &Anchor<'_>| steps.unreadable.partition_point(|&hole| hole < anchor.step);
-        let is_in_wal = before
-            .zip(self.anchors.get(next))
-            .is_some_and(|(before, after)| holes_before(before) == holes_before(after));
-        is_in_wal
+        let is_ruled_out = holes_before(before) == holes_before(after)
             && !key.is_tombstone
             && steps.puts_of(kv.key, Some(kv.value)).is_empty()
-            && steps.puts_of(kv.key, None).is_empty()
+            && steps.puts_of(kv.key, None).is_empty();
+        let later = usize::try_from(after.revision - key.revision.main).unwrap_or(0);
+        is_ruled_out.then(|| after.step.saturating_sub(later))
     }
 }
 

@@ -16,16 +16,31 @@ pub struct Hole {
     pub after_entry: u64,
 }
 
+/// The treatment of a record whose value may have a stale overflow page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Suspects {
+    /// The record counts as lost. A wrong suspicion costs only the writes that the WAL lacks.
+    AreLost,
+    /// The record is kept, and is doubtful. Without a WAL, a hole can cost hours of writes.
+    AreKept,
+}
+
 /// Returns the holes in the `unseen` periods up to the revision `end`, in order. No compaction went
 /// beyond `compacted`.
-pub fn find(pages: &PageRecords<'_>, unseen: &[Unseen], compacted: i64, end: i64) -> Vec<Hole> {
+pub fn find(
+    pages: &PageRecords<'_>,
+    unseen: &[Unseen],
+    compacted: i64,
+    end: i64,
+    suspects: Suspects,
+) -> Vec<Hole> {
     if unseen.is_empty() {
         return Vec::new();
     }
     // Up to the last compaction a revision may have no record, so only the leaves can vouch for it.
     let old = Ranges::new(vec![(0, compacted)]);
     let old = old.without(&pages.gaps.without(&pages.covered));
-    let mut accounted = whole_revisions(pages, compacted);
+    let mut accounted = whole_revisions(pages, compacted, suspects);
     accounted.extend(old.0);
     let accounted = Ranges::new(accounted);
 
@@ -43,7 +58,7 @@ pub fn find(pages: &PageRecords<'_>, unseen: &[Unseen], compacted: i64, end: i64
 }
 
 /// Returns the revisions after `compacted` of which the pages have all records, undamaged.
-fn whole_revisions(pages: &PageRecords<'_>, compacted: i64) -> Vec<(i64, i64)> {
+fn whole_revisions(pages: &PageRecords<'_>, compacted: i64, suspects: Suspects) -> Vec<(i64, i64)> {
     let revision = |one: &PageRecord<'_>| one.record.key.revision;
     let start = (pages.records).partition_point(|one| revision(one).main <= compacted);
     let later = pages.records.get(start..).unwrap_or_default();
@@ -64,7 +79,8 @@ fn whole_revisions(pages: &PageRecords<'_>, compacted: i64) -> Vec<(i64, i64)> {
             || sub == 0 && !last.record.key.is_tombstone;
         let has_end = pages.closed.overlaps(main, main)
             || is_likely_end && !pages.is_continued(revision(last));
-        if has_all_so_far && has_end && group.iter().all(|one| !one.is_suspect) {
+        let is_intact = suspects == Suspects::AreKept || group.iter().all(|one| !one.is_suspect);
+        if has_all_so_far && has_end && is_intact {
             whole.push((main, main));
         }
     }

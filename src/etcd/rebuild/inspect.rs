@@ -3,12 +3,13 @@
 
 use std::collections::HashSet;
 
+use super::anchors::Anchors;
 use super::leaf::{Found, Trust};
 use super::records::PageRecord;
 use super::recreated::is_recreated;
 use super::root::Root;
 use super::scan::Survey;
-use super::steps::{Attempt, Steps};
+use super::steps::{Attempt, Start, Steps};
 use super::tree::{self, Tree};
 use crate::bolt::Map;
 use crate::bolt::bucket::BucketRef;
@@ -89,7 +90,22 @@ pub(super) fn inspect_root<'a>(
     let changed = changed.last().map(|value| value.entry);
     changed
         .or_else(|| verifier.first_unreflected(wal, &applied))
+        .or_else(|| changed_before_gap(file, root, wal))
         .map(Defect::Write)
+}
+
+/// Returns an entry whose value the B+tree has with other bytes, if damage has split `wal` into
+/// several runs. The [`Verifier`] compares only one of them.
+fn changed_before_gap<'a>(file: &RawFile<'a>, root: &Root<'a>, wal: &Wal<'a>) -> Option<u64> {
+    wal.runs().nth(1)?;
+    let mut records = Vec::new();
+    tree::walk(file, root, &mut |leaf| {
+        records.extend(leaf.records.iter().map(|found| found.record));
+    });
+    let steps = Steps::read(wal, u64::MAX);
+    let anchors = Anchors::find(&steps, records.iter().copied(), Start::of(wal));
+    let step = (records.into_iter()).find_map(|record| anchors.rule_out(record, &steps))?;
+    steps.steps.get(step).map(|step| step.index)
 }
 
 /// Returns true if other pages have records that the well-formed `tree` must have: of revisions

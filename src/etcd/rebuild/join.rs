@@ -23,7 +23,7 @@ use super::joined_key::{Change, JoinedKey, Moment};
 use super::joined_keys::{JoinedKeys, KeyMap};
 use super::leases::{LeaseChange, LeaseRequest};
 use super::records::{PageRecord, PageRecords};
-use super::steps::{Step, Steps};
+use super::steps::{Start, Step, Steps};
 use super::tree::Ranges;
 use crate::etcd::wal::alarms::Alarms;
 use crate::etcd::wal::answer::Answer;
@@ -40,26 +40,6 @@ use crate::etcd::wal::timeline::{Interval, Timeline};
 const UNBOUNDED: i64 = i64::MAX / 4;
 /// Each round narrows the timeline for the next. Stopping early only leaves more guesses.
 const MAX_ROUNDS: usize = 3;
-
-/// The state before the first step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
-    /// An empty etcd.
-    Empty,
-    /// A snapshot of this revision.
-    After(i64),
-    Unknown,
-}
-
-impl Start {
-    pub fn revision(self) -> Option<i64> {
-        match self {
-            Start::Empty => Some(1),
-            Start::After(revision) => Some(revision.min(UNBOUNDED)),
-            Start::Unknown => None,
-        }
-    }
-}
 
 /// Requests that the WAL lacks.
 #[derive(Debug, Clone, Copy)]
@@ -137,7 +117,7 @@ fn first_timeline(inputs: &Inputs<'_, '_>) -> Timeline {
     let limits = steps.iter().map(|step| step.max_revisions).collect();
     let mut timeline = Timeline::open(limits, UNBOUNDED);
     let last = last_revision(inputs.pages);
-    if let Some(revision) = inputs.start.revision() {
+    if let Some(revision) = inputs.start.revision().map(|start| start.min(UNBOUNDED)) {
         timeline.at_least(0, revision);
         timeline.at_most(0, revision);
     } else if inputs.anchors.is_empty() {

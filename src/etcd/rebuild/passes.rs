@@ -9,14 +9,14 @@ use std::collections::HashMap;
 use super::account::Account;
 use super::anchors::Anchors;
 use super::base::Base;
-use super::holes::{self, Hole};
-use super::join::{Inputs, Start, Unseen, join};
+use super::holes::{self, Hole, Suspects};
+use super::join::{Inputs, Unseen, join};
 use super::leases::Leases;
 use super::records::PageRecords;
 use super::report::{Cut, Doubt, Fragment, Report, Unproved};
 use super::root::Root;
 use super::state::{Content, Rebuilder};
-use super::steps::Steps;
+use super::steps::{Start, Steps};
 use super::tree::Ranges;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
@@ -140,20 +140,13 @@ impl<'a> Rebuilder<'a> {
 
     fn run(&self, wal: &Wal<'a>, options: JoinOptions<'a>, pass: Pass<'_, 'a>) -> Outcome<'a> {
         let continued = pass.base.filter(|base| base.is_reached_by(wal));
-        let (start, steps) = match continued {
-            Some(base) => (
-                Start::After(base.revision),
-                Steps::after(wal, base.applied, pass.last),
-            ),
-            None if wal.begins_with_cluster() => (Start::Empty, Steps::read(wal, pass.last)),
-            None => (Start::Unknown, Steps::read(wal, pass.last)),
-        };
+        let (start, steps) = steps_after(continued, wal, pass.last);
         let root = self.survey.roots.first();
         let compacted = (steps.compacted)
             .max(root.map_or(0, |root| root.compacted))
             .max(pass.base.map_or(0, |base| base.compacted));
         let mut pages = self.pages_of(pass, compacted, continued.map(|_| &steps));
-        let anchors = Anchors::find(&steps, &pages.records, start);
+        let anchors = Anchors::find(&steps, pages.records.iter().map(|one| one.record), start);
         drop_corrupted(&mut pages, wal, &steps, &anchors);
         let mut report = Report::default();
         let mut buckets = self.buckets_with(pass.base, wal, &steps, options.auth, &mut report);
@@ -185,9 +178,7 @@ impl<'a> Rebuilder<'a> {
         let requests = &joined.lease_requests;
         let mut leases = Leases::update(&mut buckets, requests, &steps, start == Start::Empty);
         let records = account.live_records(&leases, &mut report);
-        for record in &records {
-            leases.require(record.kv.lease);
-        }
+        (records.iter()).for_each(|record| leases.require(record.kv.lease));
         report.unproved.extend(leases.doubts());
         if steps.changes_auth && root.is_some_and(Root::has_auth_pages) {
             report.unproved.push(Unproved::AuthPages);
@@ -242,12 +233,12 @@ impl<'a> Rebuilder<'a> {
     fn holes(&self, account: &Account<'_, '_, 'a>, wal: &Wal<'a>, pass: Pass<'_, 'a>) -> Vec<Hole> {
         let joined = account.joined;
         // Without a WAL, only a root shows from which revision on no record was compacted.
-        let after = if wal.last_entry().is_some() {
-            joined.wal_revision
+        let (after, suspects) = if wal.last_entry().is_some() {
+            (joined.wal_revision, Suspects::AreLost)
         } else if self.survey.roots.is_empty() {
             return Vec::new();
         } else {
-            account.compacted.max(1)
+            (account.compacted.max(1), Suspects::AreKept)
         };
         let mut unseen = joined.unseen.clone();
         unseen.extend((after < joined.revision).then_some(Unseen {
@@ -256,7 +247,24 @@ impl<'a> Rebuilder<'a> {
         }));
         // All revisions of a base are accounted for, whether or not it has their records.
         let old = (account.compacted).max(pass.base.map_or(0, |base| base.revision));
-        holes::find(account.inputs.pages, &unseen, old, joined.revision)
+        holes::find(
+            account.inputs.pages,
+            &unseen,
+            old,
+            joined.revision,
+            suspects,
+        )
+    }
+}
+
+/// Reads the steps after `base`, or else all, up to the entry `last`.
+fn steps_after<'a>(base: Option<&Base<'_>>, wal: &Wal<'a>, last: u64) -> (Start, Steps<'a>) {
+    match base {
+        Some(base) => (
+            Start::After(base.revision),
+            Steps::after(wal, base.applied, last),
+        ),
+        None => (Start::of(wal), Steps::read(wal, last)),
     }
 }
 
@@ -309,7 +317,7 @@ fn drop_corrupted<'a>(
         let is_changed = changed
             .binary_search_by_key(&one.record.key, |value| value.record)
             .is_ok();
-        let is_corrupted = is_changed || anchors.rule_out(one, steps);
+        let is_corrupted = is_changed || anchors.rule_out(one.record, steps).is_some();
         let revision = one.record.key.revision.main;
         gaps.extend(is_corrupted.then_some((revision, revision)));
         !is_corrupted

@@ -7,6 +7,34 @@ use crate::etcd::wal::entry::EntryData;
 use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::request::{Operation, Put, Request};
 
+/// The state before the first step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// An empty etcd.
+    Empty,
+    /// A snapshot of this revision.
+    After(i64),
+    Unknown,
+}
+
+impl Start {
+    pub fn of(wal: &Wal<'_>) -> Start {
+        if wal.begins_with_cluster() {
+            Start::Empty
+        } else {
+            Start::Unknown
+        }
+    }
+
+    pub fn revision(self) -> Option<i64> {
+        match self {
+            Start::Empty => Some(1),
+            Start::After(revision) => Some(revision),
+            Start::Unknown => None,
+        }
+    }
+}
+
 /// A request, or consecutive entries that are unreadable.
 pub struct Step<'a> {
     /// The raft index of the last entry.

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::damage::{PAGE, Victim, poke};
+use super::damage::{PAGE, Victim, flip, poke};
 use super::{Site, assert_contains, assert_exact, boltfs, fill, read, save};
 use crate::store::Keys;
 use crate::wal::gateway::Gateway;
@@ -227,5 +227,24 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     let plan = repair(&site, "d");
     assert_eq!(plan["doubtful_keys"], serde_json::json!([]));
     assert_contains(&plan["doubts"].to_string(), "its earlier version");
+    assert_exact(&truth, &site.serve("d").0);
+}
+
+// Proves K58.
+#[test]
+fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
+    let site = Site::new();
+    let etcd = site.start("d", &[]);
+    fill(&Gateway::new(&etcd), 0..100);
+    let (truth, _) = read(&Gateway::new(&etcd));
+    etcd.stop();
+    let d = Victim(site.case.join("d"));
+    d.garble_record("value080-");
+    let database = fs::read(d.db()).unwrap();
+    let copies = (0..database.len()).filter(|&at| database[at..].starts_with(b"value040-"));
+    copies.for_each(|at| flip(&d.db(), at + 20));
+
+    let output = boltfs(&site.case, "repair d");
+    assert!(matches!(output.code(), Some(0 | 1)), "{output}");
     assert_exact(&truth, &site.serve("d").0);
 }
