@@ -10,7 +10,8 @@
 //! | `scan`, `records` | the records of all pages, used or free |
 //! | `graft`, `base` | substitutes for lost branch pages, and for lost records |
 //! | `steps`, `anchors` | the WAL's requests, and the revisions that records pin them to |
-//! | `joined_key`, `joined_keys`, `join`, `leases` | those requests, executed on the records; the proof |
+//! | `joined_key`, `joined_keys` | the possible states of each key |
+//! | `join`, `leases` | the requests, executed on the records; the proof |
 //! | `account` | the live keys, and whether the proof is complete |
 //! | `holes`, `passes` | the first lost revision, and the state before it |
 //! | [`salvage`] | the records of a database without a WAL, with their history |

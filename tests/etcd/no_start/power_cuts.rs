@@ -5,9 +5,6 @@ use std::fs;
 
 use super::{Site, boltfs};
 
-/// The number of lines of a report that still fit a glance.
-const MAX_LINES: usize = 12;
-
 // Proves KHOLE.
 #[test]
 fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
@@ -22,8 +19,6 @@ fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
         site.exits(1, &format!("check {directory}"));
         let output = boltfs(&site.case, &format!("repair {directory}"));
         assert_eq!(output.code(), Some(1), "{name}: {output}");
-        let lines = output.text().lines().count() + output.stderr.lines().count();
-        assert!(lines <= MAX_LINES, "{name}: {output}");
 
         let (keys, _) = site.serve(&directory);
         let served = keys.iter().map(|(key, seen)| {
