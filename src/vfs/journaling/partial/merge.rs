@@ -208,7 +208,7 @@ impl<'m, 'a> Merge<'m, 'a> {
         })
     }
 
-    /// Returns true if the database has the value that the user has left at `at`; `None` if unknown.
+    /// Returns true if the database has the user's final value at `at`; `None` if unknown.
     fn is_ours(&self, at: SlotId) -> Option<bool> {
         let (ours, dir) = (self.file_at(at)?, self.directory_of(at));
         let theirs = self.value_at(at)?;
