@@ -13,6 +13,7 @@ use super::restore::{Bump, MemberOptions, Purpose, Restore};
 use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
+use crate::datadir::outlook::Outlook;
 use crate::datadir::plan::{Backup, Invocation, Plan, Source, not_repaired};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
@@ -84,6 +85,7 @@ impl DirectoryRepair {
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
+            self.warn_of_obstacle(&files, &diagnosis)?;
             if self.output.is_none() {
                 let note = files.directory.repair_access(self.dry_run)?;
                 if let Some(note) = note {
@@ -197,6 +199,23 @@ impl DirectoryRepair {
         words.extend(self.options_of_plan());
         full_disk::failure(files, inputs, self.output.as_deref(), &words.join(" "))
             .unwrap_or(failure)
+    }
+
+    /// Warns if etcd does not serve from the undamaged directory, so that "nothing to repair" does
+    /// not pass for "all is well".
+    fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
+        let Some((_, database)) = &diagnosis.database else {
+            return Ok(());
+        };
+        let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);
+        let obstacle = match outlook.alarms.first() {
+            _ if outlook.is_removed => "this member was removed from its cluster".to_owned(),
+            Some(alarm) => format!("the alarm {} is active, so etcd refuses writes", alarm.kind),
+            None => return Ok(()),
+        };
+        let check = self.options.wal.command("check", &self.directory);
+        log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
+        Ok(())
     }
 
     fn refuse_existing_output(&self) -> Result<()> {

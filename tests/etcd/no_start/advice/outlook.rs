@@ -27,6 +27,7 @@ fn an_alarm_is_named_even_if_only_the_wal_has_it() {
     etcd.kill();
     let report = site.exits(0, "check d");
     assert_contains(&report, "NOSPACE");
+    assert_contains(&site.exits(0, "repair d"), "the alarm NOSPACE is active");
     site.sh(printed(&report, "boltfs etcd compact"));
     assert!(!site.exits(0, "check d").contains("alarm"));
 
@@ -76,4 +77,5 @@ fn the_peers_for_quorum_and_a_removed_member_are_named() {
     let _ = Gateway::new(&third).call("cluster/member/remove", &json!({"ID": id}));
     third.wait_for_exit();
     assert_contains(&exits(case, 1, "check m2"), "was removed");
+    assert_contains(&exits(case, 0, "repair m2"), "was removed");
 }

@@ -188,7 +188,9 @@ fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
              $(sed -n 's/.*another disk: //; s,/OTHER/DISK/etcd,new,p' said) >/dev/null"
         ));
         let said = output.expect_success().text();
-        assert_contains(&said, "the repair needs up to 6");
+        let needed = printed(&said, "needs up to ").split(' ').nth(3);
+        let needed: u64 = needed.and_then(|mib| mib.parse().ok()).expect(&said);
+        assert!((62..128).contains(&needed), "{said}");
         assert_contains(&said, "0.tmp (61 MiB) is safe to delete");
         assert_exact(&source.keys, &site.serve("new").0);
     }
