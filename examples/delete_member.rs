@@ -1,4 +1,4 @@
-//! Deletes a member from a copy of an etcd database: `delete_member COPY 920c1b791dddb17e`.
+//! Deletes a member from a copy of an etcd database: `delete_member COPY dd212e7b59732e04`.
 use boltfs::bolt::Db;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

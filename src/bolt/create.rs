@@ -1,6 +1,13 @@
 //! Creation of an empty database.
 
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use super::file::DbFile;
 use super::limits::MIN_FILE;
+use super::map;
 use super::meta::Meta;
 use super::page::{FREELIST, HEADER, Header, LEAF};
 
@@ -39,4 +46,24 @@ pub fn empty_database(page_size: u32) -> Vec<u8> {
     .concat();
     bytes.resize(bytes.len().max(MIN_FILE as usize), 0);
     bytes
+}
+
+/// Creates the locked file `path` with an empty database, durably. Leaves no file after an error.
+pub(super) fn create_file(path: &Path) -> io::Result<DbFile> {
+    let mut options = File::options();
+    options.read(true).write(true).create_new(true).mode(0o600);
+    let mut file = options.open(path)?;
+    // If another program was faster to lock the empty file, the file is left to that program.
+    file.try_lock()?;
+    let page_size = u32::try_from(map::unit()).unwrap_or(4096);
+    let written = file
+        .write_all(&empty_database(page_size))
+        .and_then(|()| file.sync_all())
+        .and_then(|()| File::open(Path::new(".").join(path).with_file_name("."))?.sync_all());
+    if let Err(e) = written {
+        // The error of the write is the one to report.
+        let _ = fs::remove_file(path);
+        return Err(e);
+    }
+    Ok(DbFile::from_file(file, path))
 }

@@ -1,11 +1,13 @@
 //! The high-level API: open a database, then read and update it in transactions.
 
 use super::check::{Report, check};
+use super::create::create_file;
 use super::edit::{BucketEdit, Changes, Edit, Edits, Source};
 use super::error::{EditError, Error, Result};
 use super::file::{DbFile, Disk};
 use super::free::FreePages;
 use super::limits;
+use super::map::Map;
 use super::snapshot::{Bucket, OpenOptions, Snapshot};
 use super::writer::{CommitError, CommitOptions, Committed, commit};
 use std::borrow::Cow;
@@ -33,6 +35,20 @@ enum Proof {
 }
 
 impl Db {
+    /// Creates an empty database, and opens it for reading and writing. As in bbolt, the page size
+    /// is that of the system. Only the owner can read the file (mode 0600).
+    ///
+    /// # Errors
+    /// [`Error::Io`] if the file cannot be created, with [`io::ErrorKind::AlreadyExists`] if `path`
+    /// exists. An existing file is never changed.
+    pub fn create(path: impl AsRef<Path>) -> Result<Db> {
+        let path = path.as_ref();
+        let cannot = |e| Error::io(format!("create {}", path.display()), e);
+        let file = create_file(path).map_err(cannot)?;
+        let map = file.map().map_err(cannot)?;
+        Db::with(file, map)
+    }
+
     /// Opens a database for reading and writing.
     ///
     /// # Errors
@@ -56,7 +72,13 @@ impl Db {
         if !file.try_lock().map_err(cannot)? {
             return Err(cannot(io::ErrorKind::WouldBlock.into()));
         }
-        let snapshot = Snapshot::open(file.map().map_err(cannot)?, OpenOptions::default())?;
+        let map = file.map().map_err(cannot)?;
+        Db::with(file, map)
+    }
+
+    /// Opens the current state in `map`, the content of the locked `file`.
+    fn with(file: DbFile, map: Map) -> Result<Db> {
+        let snapshot = Snapshot::open(map, OpenOptions::default())?;
         Ok(Db {
             file,
             snapshot,

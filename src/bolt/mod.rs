@@ -1,18 +1,10 @@
 //! A library that reads, writes and checks bbolt (BoltDB) files. bbolt is the embedded
 //! copy-on-write B+tree key/value store of etcd, containerd, Consul and many others.
 //!
-//! ```no_run
-//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! use boltfs::bolt::Db;
+//! This program runs as it is in a new project, after `cargo add boltfs --no-default-features`:
 //!
-//! let mut db = Db::open("app.db")?;
-//! db.update(|root| root.create_bucket_if_missing(b"config")?.put(b"colour", b"blue"))?;
-//! let colour = db.view(|root| {
-//!     let config = root.bucket(b"config")?;
-//!     let colour = config.map(|config| config.value(b"colour")).transpose()?;
-//!     Ok(colour.flatten().map(<[u8]>::to_vec))
-//! })?;
-//! # Ok(()) }
+//! ```
+#![doc = include_str!("../../examples/first.rs")]
 //! ```
 //!
 //! # Guarantees
@@ -49,6 +41,7 @@ pub(crate) mod file;
 pub(crate) mod layer;
 pub(crate) mod layered;
 pub(crate) mod map;
+pub(crate) mod range;
 #[cfg(feature = "cli")]
 pub(crate) mod raw;
 pub(crate) mod snapshot;
@@ -83,5 +76,6 @@ pub use map::{Map, survive_lost_bytes};
 pub use meta::{Meta, Metas};
 pub use page::Element;
 pub use pageset::PageSet;
+pub use range::Range;
 pub use snapshot::{Bucket, OpenOptions, Snapshot};
 pub use writer::{CommitError, CommitOptions, Committed, commit};

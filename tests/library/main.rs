@@ -1,12 +1,19 @@
 //! The library alone, as `cargo test --no-default-features` builds it.
 
-use boltfs::bolt::{Db, Error, empty_database};
+mod range;
+
+use std::io::ErrorKind;
+
+use boltfs::bolt::{Db, Error};
 
 #[test]
 fn a_database_is_made_changed_and_read() -> Result<(), Box<dyn std::error::Error>> {
     let path = std::env::temp_dir().join(format!("boltfs-library-{}", std::process::id()));
-    std::fs::write(&path, empty_database(4096))?;
-    let mut db = Db::open(&path)?;
+    let mut db = Db::create(&path)?;
+    let has_kind =
+        |opened, kind| matches!(opened, Err(Error::Io { source, .. }) if source.kind() == kind);
+    assert!(has_kind(Db::create(&path), ErrorKind::AlreadyExists));
+    assert!(has_kind(Db::open(&path), ErrorKind::WouldBlock));
     db.update(|root| {
         let mut bucket = root.create_bucket(b"b")?;
         (0..1000).try_for_each(|n| bucket.put(format!("k{n:04}").as_bytes(), b"value"))
