@@ -67,6 +67,7 @@ pub fn request(cli: &Cli) -> Option<CommandRequest> {
             view: look(cli, ViewOptions::default()),
             wait,
             force: cli.force,
+            snapshot: false,
         },
         command: cli.run.clone(),
         apply: ApplyRequest {

@@ -9,7 +9,7 @@ use clap::Args;
 use os_display::Quotable;
 
 use super::exit::{FAILURE, SUCCESS};
-use super::source_args::SourceArgs;
+use super::source_args::{SnapshotArgs, SourceArgs};
 use crate::decoded::key_line;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
@@ -22,6 +22,7 @@ use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
 use crate::view::name::Decoded;
 use crate::view::text::is_text;
+use crate::view::visible::line;
 
 /// Size of the output buffer in bytes: the capacity of a pipe.
 const OUTPUT_BUFFER: usize = 64 << 10;
@@ -34,13 +35,17 @@ const DECODED: &str = ".boltfs/decoded";
 
 /// Print the values of keys
 ///
-/// Needs no mount, and prints values as a mount shows them. Exit status: 0 done; 1 a path does not
-/// exist, is a bucket or cannot be read (the other values are still printed).
+/// Needs no mount, and prints values as a mount shows them. On a terminal, each of several values
+/// is preceded by its path. Exit status: 0 done; 1 a path does not exist, is a bucket or cannot be
+/// read (the other values are still printed).
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs cat db members/dd212e7b59732e04")]
 pub struct CatArgs {
     #[command(flatten)]
     source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
 
     /// Keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH", required = true)]
@@ -57,7 +62,8 @@ impl CatArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let store = self.source.source().open_to_look()?;
+        let store = self.snapshot.source(&self.source).open_to_look();
+        let store = store.map_err(|failure| self.snapshot.advise(failure))?;
         let mut cat = Cat {
             store: &store,
             vfs: &store.vfs(),
@@ -66,6 +72,8 @@ impl CatArgs {
             out: BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock()),
             written: Ok(()),
             has_failed: false,
+            has_several: self.paths.len() > 1,
+            has_heading: false,
         };
         for path in &self.paths {
             let mut path = path.clone();
@@ -90,6 +98,10 @@ struct Cat<'a> {
     written: io::Result<()>,
     /// At least one path or value could not be printed.
     has_failed: bool,
+    /// More than one key was asked for.
+    has_several: bool,
+    /// A heading was printed.
+    has_heading: bool,
 }
 
 impl Cat<'_> {
@@ -98,13 +110,15 @@ impl Cat<'_> {
     fn all(&mut self, path: &OsStr) {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         let found = find_each(self.store, path, &mut |entry| {
-            bytes += entry.attr.size;
-            batch.push(entry);
+            // A full batch waits for the next match, so a second key is known in time.
+            self.has_several |= !batch.is_empty();
             if bytes >= OUTPUT_BUFFER as u64 || batch.len() == BATCH {
                 self.values(&batch, bytes);
                 batch.clear();
                 bytes = 0;
             }
+            bytes += entry.attr.size;
+            batch.push(entry);
             self.written.is_ok()
         });
         self.values(&batch, bytes);
@@ -186,10 +200,31 @@ impl Cat<'_> {
             ));
         }
         if self.written.is_ok() {
-            let written = each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
-            self.written = written.map_err(unreadable)?;
+            self.written = self.print(entry).map_err(unreadable)?;
         }
         Ok(())
+    }
+
+    /// Prints one value. On a terminal, one of several gets a heading as from head(1), and ends
+    /// with a newline. A pipe gets the bytes alone.
+    fn print(&mut self, entry: &PathEntry) -> vfs::Result<io::Result<()>> {
+        if !(self.is_terminal && self.has_several) {
+            return each_piece(self.vfs, entry, &mut |piece| self.out.write_all(piece));
+        }
+        let gap = if self.has_heading { "\n" } else { "" };
+        self.has_heading = true;
+        let in_decoded = entry.path.strip_prefix(DECODED).filter(|_| self.decoded);
+        let path = in_decoded.map_or(&*entry.path, |path| path.trim_start_matches('/'));
+        if let Err(e) = writeln!(self.out, "{gap}==> {} <==", line(path)) {
+            return Ok(Err(e));
+        }
+        let mut last = b'\n';
+        let written = each_piece(self.vfs, entry, &mut |piece| {
+            last = piece.last().copied().unwrap_or(last);
+            self.out.write_all(piece)
+        })?;
+        let end: &[u8] = if last == b'\n' { b"" } else { b"\n" };
+        Ok(written.and_then(|()| self.out.write_all(end)))
     }
 }
 

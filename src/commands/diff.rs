@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::commands::args::{LockArgs, NameStyleArgs, ViewArgs};
 use crate::commands::mounted;
+use crate::commands::source_args::SnapshotArgs;
 use crate::host::failure::Result;
 use crate::ops::diff::databases::run_diff_of;
 use crate::ops::worktree::status;
@@ -19,6 +20,7 @@ use crate::ops::worktree::status;
 #[command(after_help = "Example: boltfs diff mnt; boltfs diff db1 db2")]
 #[command(mut_arg("raw", |raw| raw.requires("new")))]
 #[command(mut_arg("name_style", |names| names.requires("new")))]
+#[command(mut_arg("snapshot", |snapshot| snapshot.requires("new")))]
 pub struct DiffArgs {
     /// Mount point, directory created by boltfs export, or database
     #[arg(value_name = "MOUNTPOINT")]
@@ -31,6 +33,9 @@ pub struct DiffArgs {
     /// Show only the number of changed lines and bytes
     #[arg(long)]
     stat: bool,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
 
     #[command(flatten)]
     view: ViewArgs,
@@ -51,7 +56,15 @@ impl DiffArgs {
         let (old, stat) = (&self.old, self.stat);
         let view = self.names.applied_to(self.view.view());
         match &self.new {
-            Some(new) => run_diff_of(old, new, &view, stat, self.lock.wait),
+            Some(new) => run_diff_of(
+                old,
+                new,
+                &view,
+                stat,
+                self.lock.wait,
+                self.snapshot.snapshot,
+            )
+            .map_err(|failure| self.snapshot.advise(failure)),
             None if status::is_exported(old) => status::run_diff(old, self.view.values, stat),
             None => mounted::run_diff(old, self.view.values, stat),
         }

@@ -7,7 +7,7 @@ use clap::Args;
 use os_display::Quotable;
 
 use super::exit::copied;
-use super::source_args::SourceArgs;
+use super::source_args::{SnapshotArgs, SourceArgs};
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
 use crate::ops::worktree::export::export_to;
@@ -22,6 +22,9 @@ use crate::view::plural;
 pub struct ExportArgs {
     #[command(flatten)]
     source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
 
     /// The new directory (must not exist)
     #[arg(value_name = "DIRECTORY")]
@@ -42,9 +45,10 @@ impl ExportArgs {
     /// # Errors
     /// As [`export_to`].
     pub fn run(self) -> Result<u8> {
-        let mut source = self.source.source();
+        let mut source = self.snapshot.source(&self.source);
         source.view.keys_only = self.etcd;
-        let exported = export_to(&source, &self.directory, &self.buckets)?;
+        let exported = export_to(&source, &self.directory, &self.buckets);
+        let exported = exported.map_err(|failure| self.snapshot.advise(failure))?;
         let shown = self.directory.maybe_quote();
         let what = if self.buckets.is_empty() {
             "all"

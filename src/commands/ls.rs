@@ -9,16 +9,17 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{ArgAction, Args};
 use serde_json::{Value, json};
 
-use super::source_args::SourceArgs;
+use super::source_args::{SnapshotArgs, SourceArgs};
 use crate::commands::size::size;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
+use crate::ops::direct::compare::sequence;
 use crate::ops::direct::path::{PathEntry, each_inside, find, root};
 use crate::ops::direct::refused;
 use crate::ops::direct::value::content;
 use crate::store::open_store::Store;
-use crate::vfs::Vfs;
+use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
 
 /// List buckets and keys
@@ -31,6 +32,9 @@ use crate::view::visible::line;
 pub struct LsArgs {
     #[command(flatten)]
     source: SourceArgs,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
 
     /// Buckets and keys, as a mount names them; '*', '?' and '[…]' match names and key bytes
     #[arg(value_name = "PATH")]
@@ -60,7 +64,7 @@ pub struct LsArgs {
     #[arg(short = 'R', long)]
     recursive: bool,
 
-    /// Print one line of JSON for each entry, with its stored value
+    /// Print one line of JSON for each entry, with its stored value or its sequence
     #[arg(long, conflicts_with = "long")]
     json: bool,
 }
@@ -72,10 +76,11 @@ impl LsArgs {
     /// # Errors
     /// The database cannot be opened, or a write to standard output fails.
     pub fn run(self) -> Result<u8> {
-        let mut source = self.source.source();
+        let mut source = self.snapshot.source(&self.source);
         // JSON output always has the stored bytes.
         source.view.raw |= self.json;
-        let store = source.open_to_look()?;
+        let store = source.open_to_look();
+        let store = store.map_err(|failure| self.snapshot.advise(failure))?;
         let vfs = store.vfs();
         let mut list = List {
             request: &self,
@@ -161,10 +166,8 @@ impl List<'_> {
         };
         self.written = match (self.request.json, self.request.long) {
             (true, _) => {
-                let object = match content(self.vfs, entry) {
-                    Ok(content) => as_json(entry, content.as_deref()),
-                    Err(e) => json!({ "path": entry.path, "error": e.to_string() }),
-                };
+                let object = as_json(self.vfs, entry)
+                    .unwrap_or_else(|e| json!({ "path": entry.path, "error": e.to_string() }));
                 writeln!(self.out, "{object}")
             }
             (false, true) if entry.is_bucket() => writeln!(self.out, "{:>12}  {shown}", "-"),
@@ -181,10 +184,16 @@ impl List<'_> {
 }
 
 /// Returns an entry as JSON. A value that is not UTF-8 is encoded in base64.
-fn as_json(entry: &PathEntry, value: Option<&[u8]>) -> Value {
-    match value.map(|value| (str::from_utf8(value), value)) {
-        None => json!({ "path": entry.path, "bucket": true }),
-        Some((Ok(text), _)) => json!({ "path": entry.path, "text": text }),
-        Some((Err(_), value)) => json!({ "path": entry.path, "base64": STANDARD.encode(value) }),
-    }
+fn as_json(vfs: &Vfs, entry: &PathEntry) -> vfs::Result<Value> {
+    let Some(value) = content(vfs, entry)? else {
+        // A directory of etcd's keys has no sequence.
+        return Ok(match sequence(vfs, entry)? {
+            Some(sequence) => json!({ "path": entry.path, "bucket": true, "sequence": sequence }),
+            None => json!({ "path": entry.path, "bucket": true }),
+        });
+    };
+    Ok(match str::from_utf8(&value) {
+        Ok(text) => json!({ "path": entry.path, "text": text }),
+        Err(_) => json!({ "path": entry.path, "base64": STANDARD.encode(&value) }),
+    })
 }

@@ -8,10 +8,12 @@ mod commit;
 pub mod compact;
 pub mod diff;
 mod discard;
+mod dump;
 pub mod etcd;
 pub mod exit;
 mod export;
 mod journal;
+mod load;
 mod ls;
 #[cfg(mounts)]
 pub mod mounted;
@@ -43,6 +45,7 @@ table::commands!(Command {
     "Look" {
         Ls(ls::LsArgs),
         Cat(cat::CatArgs),
+        Dump(dump::DumpArgs),
         Diff(diff::DiffArgs) or_trouble,
         Stats(stats::StatsArgs) or_trouble,
         Status(status::StatusArgs),
@@ -53,6 +56,7 @@ table::commands!(Command {
         Mv(mv::MvArgs),
         Rm(rm::RmArgs),
         Sequence(sequence::SequenceArgs),
+        Load(load::LoadArgs),
         Export(export::ExportArgs),
         Apply(apply::ApplyArgs),
         Commit(commit::CommitArgs),

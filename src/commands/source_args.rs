@@ -1,13 +1,14 @@
 //! Arguments that the commands without a mount share.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use crate::commands::args::{LockArgs, NameStyleArgs, StrictArgs, ViewArgs, destination};
 use crate::commands::exit::reported;
 use crate::control::policy::CommitPolicy;
-use crate::host::failure::Result;
+use crate::host::failure::{Failure, FailureKind, Result};
+use crate::open::{self, Access, Opened, WalMode};
 use crate::ops::direct::Source;
 use crate::ops::direct::commit::edit_and_commit;
 use crate::store::commit::destination::Destination;
@@ -39,7 +40,51 @@ impl SourceArgs {
             view: self.names.applied_to(self.view.view()),
             wait: self.lock.wait,
             force: false,
+            snapshot: false,
         }
+    }
+}
+
+// For the commands that only read a database.
+#[derive(Debug, Args)]
+pub struct SnapshotArgs {
+    /// Read a temporary copy (in TMPDIR) of a DB that is in use
+    #[arg(long)]
+    pub snapshot: bool,
+}
+
+impl SnapshotArgs {
+    /// Returns the database of `args`, to be read as this option says.
+    pub fn source(&self, args: &SourceArgs) -> Source {
+        Source {
+            snapshot: self.snapshot,
+            ..args.source()
+        }
+    }
+
+    /// Opens the database at `path`, or a copy of it.
+    ///
+    /// # Errors
+    /// As [`open::open`] and [`open::in_use`].
+    pub fn open(
+        &self,
+        path: &Path,
+        access: Access,
+        wal: WalMode,
+        options: &open::Options,
+    ) -> Result<Opened> {
+        if self.snapshot {
+            return open::in_use(path, access, wal, options);
+        }
+        open::open(path, access, wal, options).map_err(|failure| self.advise(failure))
+    }
+
+    /// Names the option in the failure for a held lock.
+    pub fn advise(&self, failure: Failure) -> Failure {
+        if self.snapshot || failure.kind() != FailureKind::InUse {
+            return failure;
+        }
+        failure.with_alternative("\nTo read a copy meanwhile, add --snapshot.")
     }
 }
 
@@ -99,6 +144,11 @@ impl EditArgs {
     /// # Errors
     /// The database cannot be opened, or `stage` fails.
     pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        edit_and_commit(&source.source(), &self.destination(), self.policy(), stage).map(reported)
+        self.run_on(&source.source(), stage)
+    }
+
+    /// Like [`run`](Self::run), for a command that has no view options.
+    pub fn run_on(&self, source: &Source, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
+        edit_and_commit(source, &self.destination(), self.policy(), stage).map(reported)
     }
 }

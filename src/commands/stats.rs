@@ -7,6 +7,7 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::size::size;
+use super::source_args::SnapshotArgs;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::bolt::{Bucket, Snapshot};
 use crate::commands::args::{LockArgs, WalArgs};
@@ -53,6 +54,9 @@ pub struct StatsArgs {
     json: bool,
 
     #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
     wal: WalArgs,
 
     #[command(flatten)]
@@ -69,7 +73,9 @@ impl StatsArgs {
         let path = database::find(&self.database, false)?;
         let mut options = self.wal.opening(&self.lock);
         options.state.allow_truncated = true;
-        let opened = open::open(&path, Access::Read, WalMode::Leave, &options)?;
+        let opened = self
+            .snapshot
+            .open(&path, Access::Read, WalMode::Leave, &options)?;
         let snapshot = opened.snapshot;
         warn_of_edits(&path);
         let (names, bucket) = match &self.bucket {

@@ -11,6 +11,8 @@ use std::fmt;
 pub struct Failure {
     what: String,
     next: String,
+    /// An alternative to `next`, which a caller may replace by a better one.
+    alternative: String,
     kind: FailureKind,
 }
 
@@ -52,6 +54,7 @@ impl Failure {
         Failure {
             what: what.into(),
             next: next.into(),
+            alternative: String::new(),
             kind: FailureKind::Other,
         }
     }
@@ -66,6 +69,14 @@ impl Failure {
     pub fn with_words_after(self, words: &str, addition: &str) -> Self {
         let next = self.next.replace(words, &format!("{words}{addition}"));
         Failure { next, ..self }
+    }
+
+    /// Sets a sentence that follows the advice, after a space or its own line feed.
+    pub fn with_alternative(self, alternative: impl Into<String>) -> Self {
+        Failure {
+            alternative: alternative.into(),
+            ..self
+        }
     }
 
     /// Returns the statement alone, for a caller that gives other advice.
@@ -101,15 +112,16 @@ pub fn plain(text: &str) -> Cow<'_, str> {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.next.starts_with('\n') {
-            return write!(f, "{}{}", plain(&self.what), plain(&self.next));
-        }
-        // A cause that ends in a full stop of its own (fusermount3's do) must not get a second one.
         let what = plain(&self.what);
-        let what = what.trim_end().trim_end_matches('.');
-        write!(f, "{what}.")?;
-        if !self.next.is_empty() {
-            write!(f, " {}", plain(&self.next))?;
+        if self.next.starts_with('\n') {
+            f.write_str(&what)?;
+        } else {
+            // A cause that ends in a full stop (fusermount3's do) must not get a second one.
+            write!(f, "{}.", what.trim_end().trim_end_matches('.'))?;
+        }
+        for advice in [&self.next, &self.alternative] {
+            let is_apart = advice.is_empty() || advice.starts_with('\n');
+            write!(f, "{}{}", if is_apart { "" } else { " " }, plain(advice))?;
         }
         Ok(())
     }

@@ -185,7 +185,7 @@ fn open(
             let (file, snapshot) = created.open(source, options.state)?;
             Opened::alone(file, snapshot)
         }
-        None if request.snapshot => open::in_use(source, &options)?,
+        None if request.snapshot => open::in_use(source, access, WalMode::Replay, &options)?,
         None => open::open(source, access, WalMode::Replay, &options)?,
     };
     Ok((opened, None))

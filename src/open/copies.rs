@@ -26,20 +26,23 @@ use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
 ///
 /// # Errors
 /// No consistent copy can be made.
-pub fn in_use(path: &Path, options: &Options) -> Result<Opened> {
+pub fn in_use(path: &Path, access: Access, wal: WalMode, options: &Options) -> Result<Opened> {
     let at_once = Options {
         wait: Duration::ZERO,
         ..options.clone()
     };
-    if let Idle::Recovered(opened) = diagnose_if_idle(path, &at_once)? {
-        return Ok(*opened);
-    }
+    let plan = match diagnose_if_idle(path, &at_once)? {
+        Idle::Recovered(opened) => return Ok(*opened),
+        Idle::Replayable(plan) => Some(*plan),
+        Idle::NoDamage => None,
+    };
     let (original, copy, snapshot) = in_use::open_copy(path, options.wait.max(live::PATIENCE))?;
     let opened = Opened {
         original: Some(original),
+        plan,
         ..Opened::alone(copy, snapshot)
     };
-    opened.with_data_dir(Access::Read, WalMode::Replay, options)
+    opened.with_data_dir(access, wal, options)
 }
 
 /// Opens a temporary database with all that can be salvaged of the one at `path`.

@@ -20,8 +20,8 @@ mod store;
 mod untested;
 
 #[cfg(mounts)]
-pub use copies::{in_use, salvaged};
-pub use copies::{salvage, snapshot};
+pub use copies::salvaged;
+pub use copies::{in_use, salvage, snapshot};
 pub use damaged::{
     Diagnosed, Idle, diagnose_if_idle, directory_files, find, refusal, require_database,
     warn_of_damage, whole_directory,

@@ -4,7 +4,9 @@
 pub mod defragment;
 pub mod diff;
 pub mod direct;
+pub mod dump;
 pub mod kube_api;
+pub mod load;
 pub mod redact;
 pub mod repair;
 pub mod repair_file;

@@ -52,7 +52,7 @@ impl Committing<'_> {
         let StagedSnapshot { staged, last, .. } = &self.snapshot;
         let appended = overlay::appended(vfs.merged(staged), vfs.rules(last))?;
         let changes = overlay::changes(vfs.merged(staged), vfs.rules(last), appended.as_deref())?;
-        let done = commit(disk, vfs.snapshot(), changes)?;
+        let done = commit(disk, vfs.snapshot(), vfs.with_bulk_content(changes))?;
         *vfs.key_stats.lock() = appended
             .as_ref()
             .and_then(|appended| appended.since(last.appended()));
@@ -124,7 +124,7 @@ impl Vfs {
         };
         let appended = overlay::appended(self.merged(&staged), rules)?;
         let changes = overlay::changes(self.merged(&staged), rules, appended.as_deref())?;
-        let done = write(disk, self.snapshot(), changes)?;
+        let done = write(disk, self.snapshot(), self.with_bulk_content(changes))?;
         *self.key_stats.lock() = appended
             .as_ref()
             .and_then(|appended| appended.since(last.appended()));

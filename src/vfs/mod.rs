@@ -72,4 +72,4 @@ pub use ops::dir::DirEntry;
 pub use ops::rename::RenameMode;
 pub use ops::xattr::SetXattr;
 pub use options::{Space, VfsOptions};
-pub use state::Vfs;
+pub use state::{BulkContent, Vfs};

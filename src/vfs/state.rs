@@ -7,14 +7,21 @@ use super::edit_lock::EditLock;
 use super::journaling::journal_file::ActiveJournal;
 use super::shared_tree::{Reading, SharedTree};
 use super::{Error, Invalidations, Result, VfsOptions};
-use crate::bolt::Snapshot;
 use crate::bolt::check::Counts;
+use crate::bolt::{Changes, Edits, Snapshot};
 use crate::keyspace::objects::ObjectFormat;
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::{Attrs, Base, Form, Ino, Kind, LastCommit, Merged, ObjectCache, Staged};
 use crate::sync::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+
+/// Content of new buckets that is too large to stage. A commit stores it, but it is not shown, not
+/// listed as pending, and not in the journal. So it is only for a command that commits once.
+pub trait BulkContent: Send + Sync {
+    /// Returns `edits`, the edits of the root bucket, with the content added.
+    fn add_to<'a>(&'a self, edits: Edits<'a>) -> Edits<'a>;
+}
 
 /// The file system over one snapshot.
 pub struct Vfs {
@@ -42,6 +49,7 @@ pub struct Vfs {
     pub(super) recovered_bump: OnceLock<i64>,
     /// The bucket and key counts of the base. `None` if counting would take too long.
     pub(super) counts: OnceLock<Option<Counts>>,
+    bulk_content: OnceLock<Box<dyn BulkContent>>,
 }
 
 impl Vfs {
@@ -63,7 +71,21 @@ impl Vfs {
             texts: Texts::default(),
             recovered_bump: OnceLock::new(),
             counts: OnceLock::new(),
+            bulk_content: OnceLock::new(),
         }
+    }
+
+    /// Sets the content that the commit adds to new buckets. Only the first call has an effect.
+    pub fn set_bulk_content(&self, content: Box<dyn BulkContent>) {
+        self.bulk_content.get_or_init(|| content);
+    }
+
+    /// Returns `changes` with the [`BulkContent`], if there is any.
+    pub(super) fn with_bulk_content<'a>(&'a self, mut changes: Changes<'a>) -> Changes<'a> {
+        if let Some(content) = self.bulk_content.get() {
+            changes.edits = content.add_to(changes.edits);
+        }
+        changes
     }
 
     /// Returns the mounted snapshot.

@@ -8,6 +8,7 @@
 //! - [`remark`]: remarks on an edit: [leftover files](leftover), [rounded numbers](number),
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
 //!   [IDs](ids).
+//! - [`dump`]: keys and values as JSON Lines, and back.
 //! - [`table`]: text tables with aligned columns.
 //! - [`visible`]: text that is safe for a terminal.
 //! - [`side_file`]: names of files next to the database.
@@ -16,6 +17,7 @@
 
 pub mod binary_number;
 pub mod broken;
+pub mod dump;
 pub mod encoding;
 pub mod escapes;
 pub mod ids;

@@ -8,6 +8,7 @@ mod common;
 mod advice;
 mod check_json;
 mod databases;
+mod dump;
 mod exported;
 mod foreign_files;
 mod interrupted;

@@ -63,6 +63,12 @@ const TABLE: &[(&str, Use)] = &[
     ("cat", Reads("boltfs cat $b cluster/clusterVersion")),
     ("diff", Reads("boltfs diff $b db; boltfs diff db $b")),
     ("stats", Reads("boltfs stats $b | grep revision")),
+    ("dump", Reads("boltfs dump $b | sha256sum")),
+    ("dump", Reads("boltfs dump --snapshot $b | sha256sum")),
+    (
+        "load",
+        Edits(r#"echo '{"path":"cluster/x","text":""}' | boltfs load $b"#),
+    ),
     ("put", Edits("echo x | boltfs put $b cluster/x")),
     ("mv", Edits("boltfs mv $b cluster/clusterVersion cluster/x")),
     ("rm", Edits("boltfs rm $b cluster/clusterVersion")),

@@ -77,6 +77,11 @@ fn names() {
 }
 
 #[test]
+fn dump() {
+    replay("dump", targets::dump::run);
+}
+
+#[test]
 fn log() {
     replay("log", targets::log::run);
 }

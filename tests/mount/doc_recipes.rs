@@ -94,17 +94,14 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     (
         "docs/use.md",
         "boltfs cat db 'members/*'",
-        After(
-            "boltfs db mnt; mkdir mnt/config; touch mnt/config/{'*',www}.example.org
-             boltfs umount mnt",
-        ),
-        "test \"$(boltfs ls db 'config/[*].example.*')\" = 'config/*.example.org'",
+        Sample,
+        "test \"$(boltfs ls db members | wc -l)\" = 2",
     ),
     (
         "docs/use.md",
         "boltfs ls db members",
-        After("boltfs mv db members/dd212e7b59732e04 members/920c1b791dddb17e --force || true"),
-        "not boltfs cat db members/920c1b791dddb17e",
+        Sample,
+        "not boltfs cat db members/dd212e7b59732e04",
     ),
     (
         "docs/use.md",
@@ -135,11 +132,22 @@ const BLOCKS: &[(&str, &str, Place, &str)] = &[
     (
         "docs/use.md",
         "boltfs db -- sh -c 'sed",
-        After(
-            "boltfs db -- sh -c 'mkdir \"$BOLTFS_MOUNT\"/config'
-             printf http://old.example | boltfs put db config/url",
-        ),
-        "test \"$(boltfs cat db config/url)\" = http://new.example",
+        Sample,
+        "boltfs cat db 'members/*' | grep 10.0.0.13",
+    ),
+    (
+        "docs/use.md",
+        "boltfs load fixture.db",
+        Sample,
+        "test \"$(boltfs cat fixture.db config/greeting)\" = hello
+         boltfs cat --raw fixture.db 'users/*' | grep -Fx '{\"name\":\"alice\",\"admin\":true}'
+         test \"$(boltfs sequence fixture.db users)\" = 1",
+    ),
+    (
+        "docs/use.md",
+        "boltfs dump db",
+        Sample,
+        "boltfs diff db copy.db; test \"$(boltfs ls -R members.db | wc -l)\" = 3",
     ),
     (
         "docs/damage.md",

@@ -74,6 +74,7 @@ impl UndeleteArgs {
     pub fn run(self) -> Result<u8> {
         let source = Source {
             force: self.edit.force,
+            snapshot: false,
             database: self.file.database.clone(),
             view: ViewOptions {
                 key_files: self.encryption.key_files.clone(),

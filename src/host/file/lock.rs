@@ -70,7 +70,9 @@ pub fn take(file: &dyn Lockable, patience: Duration) -> Result<()> {
 }
 
 /// The commands that hold a lock no longer than they need.
-const SHORT_COMMANDS: [&str; 8] = ["ls", "cat", "put", "mv", "rm", "apply", "status", "diff"];
+const SHORT_COMMANDS: [&str; 10] = [
+    "ls", "cat", "dump", "load", "put", "mv", "rm", "apply", "status", "diff",
+];
 
 /// Returns how long to wait for the lock on `file` without `--wait`; `None` if its holder may keep
 /// it indefinitely.
@@ -159,20 +161,25 @@ fn in_use(file: &dyn Lockable, waited: Duration) -> Failure {
         1 => "It still has the lock after 1 second.".to_owned(),
         n => format!("It still has the lock after {n} seconds."),
     };
-    let look = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
-    let next = if processes.iter().any(|process| process.is_hidden_mount) {
-        format!(
+    let what = format!("{shown} is in use by {}", named(&processes));
+    if processes.iter().any(|process| process.is_hidden_mount) {
+        let next = format!(
             "It was unmounted. Its daemon commits and exits as soon as no process uses the mount \
              any more. {wait}"
-        )
-    } else if may_hold_deleted_wal(file.path(), &processes) {
-        format!("No WAL is next to it. {}", deleted::IF_HIDDEN)
-    } else if processes.iter().any(|process| process.name == "etcd") {
-        format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait} {look}")
+        );
+        return Failure::new(what, next);
+    }
+    if may_hold_deleted_wal(file.path(), &processes) {
+        let next = format!("No WAL is next to it. {}", deleted::IF_HIDDEN);
+        return Failure::new(what, next);
+    }
+    let next = if processes.iter().any(|process| process.name == "etcd") {
+        format!("Stop etcd first, or edit a copy: boltfs snapshot {shown} COPY. {wait}")
     } else {
-        format!("Stop that process first. {wait} {look}")
+        format!("Stop that process first. {wait}")
     };
-    Failure::new(format!("{shown} is in use by {}", named(&processes)), next)
+    let look = format!("To look meanwhile: boltfs -r --snapshot {shown} MOUNTPOINT");
+    Failure::new(what, next).with_alternative(look)
 }
 
 /// Returns true if `database` is etcd's, has no WAL segment at the default place, and the open

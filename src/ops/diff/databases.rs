@@ -26,7 +26,8 @@ use crate::vfs::{self, Vfs};
 use crate::view::visible::line;
 
 /// Prints the differences between `old` and `new`; with `stat`, only a summary. Two etcd databases
-/// are compared by keys and objects, not by MVCC records. Returns the exit status.
+/// are compared by keys and objects, not by MVCC records. With `snapshot`, temporary copies are
+/// compared. Returns the exit status.
 ///
 /// # Errors
 /// A database cannot be opened or read.
@@ -36,6 +37,7 @@ pub fn run_diff_of(
     view: &ViewOptions,
     stat: bool,
     wait: Duration,
+    snapshot: bool,
 ) -> Result<u8> {
     let open = |database: PathBuf| {
         // `--wal-dir` is for the side that has no WAL of its own.
@@ -54,6 +56,7 @@ pub fn run_diff_of(
                 ..as_stored(view)
             },
             wait,
+            snapshot,
         };
         source.open_to_look()
     };

@@ -40,6 +40,8 @@ pub struct Source {
     pub wait: Duration,
     /// Edit a damaged etcd data directory as it is.
     pub force: bool,
+    /// Read a temporary copy, since the database may be in use. Has no effect on edits.
+    pub snapshot: bool,
 }
 
 impl Source {
@@ -137,7 +139,12 @@ impl Source {
             ..open::Options::default()
         };
         let access = Access::of(&view, destination);
-        let opened = open::open(&self.find()?, access, WalMode::Replay, &options)?;
+        let path = self.find()?;
+        let opened = if self.snapshot && read_only {
+            open::in_use(&path, access, WalMode::Replay, &options)?
+        } else {
+            open::open(&path, access, WalMode::Replay, &options)?
+        };
         Ok((opened, view))
     }
 }

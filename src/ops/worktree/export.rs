@@ -156,6 +156,7 @@ fn export(
     // Export from the base copy, so that the files match it even if the database changes now.
     let mut base = Source {
         database: metadata_dir.path().join(BASE),
+        snapshot: false,
         ..how.source.clone()
     };
     // The base copy already includes the writes of the WAL.

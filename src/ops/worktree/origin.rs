@@ -138,6 +138,7 @@ impl Origin {
             view: self.view.clone(),
             wait,
             force: false,
+            snapshot: false,
         }
     }
 

@@ -154,7 +154,10 @@ impl Vfs {
     }
 
     /// Sets the sequence number of the bucket `ino`, or the lease of a key in a key tree.
-    pub(in crate::vfs) fn set_sequence(&self, ino: Ino, sequence: u64) -> Result<()> {
+    ///
+    /// # Errors
+    /// The node does not exist, or cannot be edited.
+    pub fn set_sequence(&self, ino: Ino, sequence: u64) -> Result<()> {
         self.must_be_editable(ino)?;
         let plan = self.plan()?;
         let ino = self.node_of(&plan.tree(), ino)?;

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::server::{await_widgets, start_new};
 use super::{KINDS, OBJECTS, everything, known_to, resources};
 use crate::common::TempDir;
+use crate::common::case::Case;
 
 const PAGE: &str = include_str!("../../../docs/kubernetes.md");
 const APP: &str = "/registry/configmaps/shop/app";
@@ -85,4 +86,19 @@ fn recipes_bring_a_lost_cluster_into_a_living_one() {
         app.contains("10.0.0.11") && !app.contains("10.0.0.99"),
         "{app}"
     );
+}
+
+#[test]
+#[ignore = "needs kubectl: scripts/test-kubernetes"]
+fn the_first_kubectl_example_of_each_page_shows_an_object_of_the_sample() {
+    let case = Case::with(|db| {
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+        std::fs::copy(sample, db).expect("the sample can be copied");
+    });
+    for page in [include_str!("../../../README.md"), PAGE] {
+        let is_example = |code: &&str| code.starts_with("boltfs etcd shell db -- kubectl");
+        let example = page.split('`').find(is_example).expect("an example");
+        let output = case.sh(&format!("HOME=$PWD {example}")).expect_success();
+        assert!(output.text().contains("web"), "{output}");
+    }
 }

@@ -56,6 +56,17 @@ const TABLE: &[(&str, &str, Expected)] = &[
         Prints("found"),
     ),
     ("diff", "not boltfs diff before.db d", Prints("new/3")),
+    ("dump", "boltfs dump d | boltfs load out", Copies("out")),
+    (
+        "dump",
+        "boltfs dump --snapshot d | boltfs load out",
+        Copies("out"),
+    ),
+    (
+        "load",
+        r#"echo '{"path":"cluster/x","text":""}' | boltfs load d"#,
+        Serves("d"),
+    ),
     ("stats", "boltfs stats d", Leaves),
     (
         "status",

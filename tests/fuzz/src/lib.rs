@@ -7,6 +7,7 @@
 pub mod commit;
 pub mod common;
 pub mod decoded;
+pub mod dump;
 pub mod edits;
 pub mod etcd;
 pub mod input;

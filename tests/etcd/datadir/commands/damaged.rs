@@ -53,6 +53,16 @@ const TABLE: &[(&str, &str, Expected)] = &[
     ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
     ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
     ("diff", "boltfs diff d intact", Shows("")),
+    (
+        "dump",
+        "boltfs dump d >lines; dumped=$?; boltfs load out lines; exit $dumped",
+        Copies,
+    ),
+    (
+        "load",
+        r#"echo '{"path":"cluster/x","text":""}' | boltfs load d {}"#,
+        Refuses,
+    ),
     ("stats", "boltfs stats d", Warns),
     ("put", "echo x | boltfs put d cluster/x {}", Refuses),
     (

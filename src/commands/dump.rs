@@ -1,0 +1,78 @@
+//! `boltfs dump`: prints a whole database as JSON Lines.
+
+use std::io::{self, BufWriter};
+use std::path::PathBuf;
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{LockArgs, WalArgs};
+use super::exit::SUCCESS;
+use super::source_args::SnapshotArgs;
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::stdout::printed;
+use crate::open::{self, Access, WalMode};
+use crate::ops::dump::{Doubt, DumpError, damaged, dump, examine};
+use crate::store::recovery::warn_of_edits;
+
+/// Size of the output buffer in bytes: the capacity of a pipe.
+const OUTPUT_BUFFER: usize = 64 << 10;
+
+/// Print all buckets, keys and sequences as JSON Lines
+///
+/// Each line has a path, and a sequence or a value: as JSON, text or base64. boltfs load reads the
+/// lines back byte for byte. Exit status: 0 the dump is complete; 1 the database cannot be read in
+/// full, or may have lost writes.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: boltfs dump db > db.jsonl")]
+pub struct DumpArgs {
+    /// Database file, etcd snapshot or etcd data directory
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    #[command(flatten)]
+    snapshot: SnapshotArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl DumpArgs {
+    /// Prints the dump. Returns the exit status.
+    ///
+    /// # Errors
+    /// The database is damaged or cannot be opened, or a write to standard output fails.
+    pub fn run(self) -> Result<u8> {
+        let mut options = self.wal.opening(&self.lock);
+        options.state.allow_truncated = true;
+        let path = open::find(&self.database, &options.wal)?;
+        let opened = self
+            .snapshot
+            .open(&path, Access::Copy, WalMode::Replay, &options)?;
+        warn_of_edits(&path);
+        let doubt = examine(&self.database, &opened)?;
+        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER, io::stdout().lock());
+        match dump(&opened.snapshot, &mut out) {
+            Ok(()) => {}
+            Err(DumpError::Write(e)) => printed(Err(e))?,
+            Err(DumpError::Read(e)) => return Err(damaged(&self.database, &e.to_string())),
+        }
+        doubt.map_or(Ok(SUCCESS), |doubt| Err(self.doubtful(doubt)))
+    }
+
+    fn doubtful(&self, doubt: Doubt) -> Failure {
+        let why = match doubt {
+            Doubt::DataDirectory => "the data directory is damaged",
+            Doubt::LostCommit => "the meta page of the last commit is damaged",
+            Doubt::LostWrite => "the freelist does not match the B+tree",
+            Doubt::SnapshotHash => "the SHA-256 of the etcd snapshot is wrong",
+        };
+        Failure::new(
+            format!("the dump was written, but may lack writes: {why}"),
+            format!("Details: boltfs check {}", self.database.maybe_quote()),
+        )
+    }
+}

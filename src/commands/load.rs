@@ -1,0 +1,138 @@
+//! `boltfs load`: creates or fills a database from JSON Lines, in one transaction.
+
+use std::fs::File;
+use std::io::{self, BufReader, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use os_display::Quotable;
+
+use super::args::{LockArgs, WalArgs};
+use super::exit::SUCCESS;
+use super::source_args::EditArgs;
+use crate::host::failure::{Failure, Result};
+use crate::host::process::signals;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::prompt;
+use crate::ops::direct::Source;
+use crate::ops::load::spool::{MissingSequence, Spool};
+use crate::ops::load::{create, fill, input};
+use crate::overlay::ViewOptions;
+use crate::store::commit::destination::Destination;
+use crate::view::plural::count;
+
+/// Size of the input buffer in bytes.
+const INPUT_BUFFER: usize = 256 << 10;
+
+const AFTER_HELP: &str = r#"Each line is one of:
+    {"path":"users/alice","json":{"age":30}}
+    {"path":"users/bob","text":"away"}
+    {"path":"users/0x0001","base64":"AAE="}
+    {"path":"users","bucket":true,"sequence":2}
+
+Example: boltfs dump db | boltfs load copy.db"#;
+
+/// Create or fill a database from JSON Lines
+///
+/// Reads the output of boltfs dump, or lines with a path and a value in any order, and stores them
+/// in one transaction. Missing buckets are created. In an existing database, other keys are kept
+/// and no sequence is lowered. Exit status: 0 done; 1 nothing was written.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct LoadArgs {
+    /// Database to create or fill
+    #[arg(value_name = "DB")]
+    database: PathBuf,
+
+    /// File with the lines (default: standard input)
+    #[arg(value_name = "FILE")]
+    file: Option<PathBuf>,
+
+    #[command(flatten)]
+    edit: EditArgs,
+
+    #[command(flatten)]
+    wal: WalArgs,
+
+    #[command(flatten)]
+    lock: LockArgs,
+}
+
+impl LoadArgs {
+    /// Loads the input, and prints the report. Returns the exit status.
+    ///
+    /// # Errors
+    /// The input is not valid, or the database cannot be opened or created. Nothing was written.
+    pub fn run(self) -> Result<u8> {
+        signals::survive_limits();
+        let destination = self.edit.destination();
+        let spool = self.read(destination.output().unwrap_or(&self.database))?;
+        let found = self.database.symlink_metadata();
+        if found.is_err_and(|e| e.kind() == io::ErrorKind::NotFound) {
+            return self.create(&spool, &destination);
+        }
+        let source = Source {
+            database: self.database,
+            view: ViewOptions {
+                raw: true,
+                wal: self.wal.options(),
+                ..ViewOptions::default()
+            },
+            wait: self.lock.wait,
+            force: false,
+            snapshot: false,
+        };
+        self.edit.run_on(&source, |store| fill::stage(store, spool))
+    }
+
+    fn read(&self, near: &Path) -> Result<Spool> {
+        let Some(file) = self.file.as_deref().filter(|file| *file != Path::new("-")) else {
+            if io::stdin().is_terminal() {
+                say(&"type the lines, and end them with Ctrl-D");
+            }
+            let lines = BufReader::with_capacity(INPUT_BUFFER, io::stdin());
+            let spool = input::read(lines, "standard input", near)?;
+            prompt::reattach_stdin();
+            return Ok(spool);
+        };
+        let name = file.maybe_quote().to_string();
+        let file = File::open(file).map_err(|e| input::unreadable(&name, &e))?;
+        input::read(BufReader::with_capacity(INPUT_BUFFER, file), &name, near)
+    }
+
+    fn create(&self, spool: &Spool, destination: &Destination) -> Result<u8> {
+        let shown = self.database.maybe_quote();
+        if destination.output().or(destination.backup()).is_some() {
+            return Err(Failure::new(
+                format!("{shown} does not exist, so there is nothing to copy"),
+                "Check the path; or, to create the database, leave out --output and --backup.",
+            ));
+        }
+        if let Some(MissingSequence { path, highest }) = &spool.summary.missing_sequence {
+            let line = serde_json::json!({ "path": path, "sequence": highest });
+            let damage = Failure::new(
+                format!(
+                    "{} has IDs up to {highest} but no sequence, so the application would assign \
+                     them again",
+                    path.maybe_quote()
+                ),
+                format!("Add this line to the input: {line}"),
+            );
+            if self.edit.policy().strict {
+                say(&"--strict: nothing was written");
+                return Err(damage);
+            }
+            log::warn!("{damage}");
+        }
+        let verb = if *destination == Destination::DryRun {
+            "dry run: would create"
+        } else {
+            create::create(&self.database, spool)?;
+            "created"
+        };
+        let buckets = count(spool.summary.buckets, "bucket");
+        let keys = count(spool.summary.keys, "key");
+        say(&format!("{verb} {shown}: {buckets}, {keys}"));
+        Ok(SUCCESS)
+    }
+}

@@ -1,0 +1,114 @@
+//! Writes all content of a database as JSON Lines, in key order. Memory use grows only with the
+//! depth of the buckets.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::check::Kind;
+use crate::bolt::{self, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::host::terminal::progress::Progress;
+use crate::open::Opened;
+use crate::store::commit::lost_commit::damaged_newer_meta;
+use crate::store::lost_writes;
+use crate::view::dump::{path, write};
+
+/// A reason why a state that is readable in full may not be the one that was last written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Doubt {
+    /// The state was taken from a damaged etcd data directory.
+    DataDirectory,
+    /// The meta page of a newer commit is damaged.
+    LostCommit,
+    /// The freelist does not match the B+tree, so a page of the tree may be stale.
+    LostWrite,
+    /// The SHA-256 at the end of an etcd snapshot is wrong.
+    SnapshotHash,
+}
+
+/// The reason why a dump ended before its last line.
+#[derive(Debug, thiserror::Error)]
+pub enum DumpError {
+    /// The database cannot be read.
+    #[error(transparent)]
+    Read(#[from] bolt::Error),
+    /// The output cannot be written.
+    #[error(transparent)]
+    Write(#[from] io::Error),
+}
+
+/// Checks the database at `path` before it is dumped. A cursor alone would miss a stale page.
+///
+/// # Errors
+/// Content is damaged.
+pub fn examine(path: &Path, opened: &Opened) -> Result<Option<Doubt>> {
+    let found = lost_writes::examine(&opened.snapshot, &Progress::shown(path));
+    if found.is_tree_damaged() {
+        let first = found.report.findings.iter().next();
+        let first = first.map(|first| format!("{}: {}", first.place, first.text));
+        return Err(damaged(path, &first.unwrap_or_default()));
+    }
+    // A single hint may be the application's doing, and `boltfs check` only warns of it as well.
+    if let Some(hint) = found.hints.first() {
+        let (shown, place, text) = (path.maybe_quote(), &hint.place, &hint.text);
+        log::warn!("{place}: {text}. Details: boltfs check {shown}");
+    }
+    Ok(if opened.is_inexact() {
+        Some(Doubt::DataDirectory)
+    } else if damaged_newer_meta(&opened.snapshot).is_some() {
+        Some(Doubt::LostCommit)
+    } else if found.has(Kind::SnapshotHash) {
+        Some(Doubt::SnapshotHash)
+    } else if found.is_freelist_lost() || (found.hints.is_empty() && !found.is_verified()) {
+        Some(Doubt::LostWrite)
+    } else {
+        None
+    })
+}
+
+/// Returns the failure for a database whose content cannot be read in full.
+pub fn damaged(path: &Path, why: &str) -> Failure {
+    let shown = path.maybe_quote();
+    Failure::new(
+        format!("{shown} is damaged, so a dump would be incomplete: {why}"),
+        format!("Salvage it, and dump the result: boltfs salvage {shown} saved.db"),
+    )
+}
+
+/// Writes the dump of `state`, which has passed [`examine`], and flushes `out`.
+///
+/// # Errors
+/// A read or a write fails. The dump then lacks its last line.
+pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), DumpError> {
+    write::start(out)?;
+    let mut path = Vec::new();
+    // The buckets from the root down, each with its cursor and the length of its path.
+    let mut open = vec![(state.root().iter(), 0)];
+    while let Some((cursor, len)) = open.last_mut() {
+        let Some(element) = cursor.next().transpose()? else {
+            open.pop();
+            continue;
+        };
+        path.truncate(*len);
+        let at_root = path.is_empty();
+        if !at_root {
+            path.push(b'/');
+        }
+        path::push_name(&mut path, element.key, at_root);
+        if element.is_bucket() {
+            let bucket = state.bucket(state.bucket_ref(&element)?);
+            write::bucket(out, &path, bucket.sequence())?;
+            open.push((bucket.iter(), path.len()));
+        } else {
+            write::key(out, &path, element.value)?;
+        }
+        // Bytes that another program has cut off read as zeros.
+        if state.map().has_lost_since(0) {
+            return Err(bolt::Error::lost().into());
+        }
+    }
+    write::end(out)?;
+    Ok(out.flush()?)
+}

@@ -1,0 +1,52 @@
+//! Bulk-loads a new database. The file gets its name only when it is complete and verified.
+
+use std::path::Path;
+
+use super::spool::Spool;
+use crate::bolt::check::Report;
+use crate::bolt::writer::{Shape, write_whole};
+use crate::bolt::{CommitError, Disk, Error, OpenOptions, Snapshot};
+use crate::host::failure::Result;
+use crate::host::file::new_file::{PutError, Replace};
+use crate::host::terminal::progress::{Phase, Progress};
+use crate::store::copy;
+use crate::store::proof::prove;
+use crate::store::recovery::refuse_if_journal_exists;
+
+/// Creates the database `path` with the content of `spool`. An existing file is never replaced.
+///
+/// # Errors
+/// The file cannot be created, or a journal has edits for an earlier file of that name.
+pub fn create(path: &Path, spool: &Spool) -> Result<()> {
+    refuse_if_journal_exists(path)?;
+    write(path, spool).map_err(|e| copy::failed(path, &e))
+}
+
+fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
+    let (new, file) = copy::start_empty(path)?;
+    let shape = Shape {
+        // bbolt also uses the page size of the system.
+        page_size: u32::try_from(rustix::param::page_size()).unwrap_or(4096),
+        txid: 1,
+        fill: 100,
+    };
+    let (buckets, keys) = (spool.summary.buckets, spool.summary.keys);
+    let progress = Progress::shown(path);
+    let mut tick = progress.each(Phase::Writing, buckets + keys);
+    write_whole(&file, shape, spool.root().edits(), &mut tick)?;
+
+    let map = file.map().map_err(|e| Error::io("map the new file", e))?;
+    let has_all = |_: &Snapshot, report: &Report| {
+        let found = &report.counts;
+        if (found.buckets + found.inline_buckets, found.keys) == (buckets, keys) {
+            return Ok(());
+        }
+        Err("the numbers of keys and buckets differ from the input".to_owned())
+    };
+    let written = Snapshot::open(map, OpenOptions::default())?;
+    prove(&written, &has_all, &progress)?;
+    new.put(Replace::Nothing).map_err(|e| {
+        let (PutError::Not(e) | PutError::Unknown(e)) = e;
+        Error::io("give the new file its name", e).into()
+    })
+}

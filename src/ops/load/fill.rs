@@ -1,0 +1,195 @@
+//! Stages the input of a load in an existing database, for the same commit as any other edit.
+//!
+//! A change of an existing bucket is staged key by key, so that the commit can judge it. A new
+//! bucket is staged empty, and the commit streams its content from the spool.
+
+use std::sync::Arc;
+
+use os_display::Quotable;
+
+use super::spool::{Kind, Record, Records, Spool, bad_line};
+use super::spool_writer::cannot_spool;
+use crate::bolt::limits::MAX_KEY;
+use crate::bolt::{self, Bucket, Edit, Edits, Source};
+use crate::host::failure::{Failure, Result};
+use crate::ops::direct::refused;
+use crate::overlay::Ino;
+use crate::programs;
+use crate::store::open_store::Store;
+use crate::vfs::{self, BulkContent, Vfs};
+use crate::view::name;
+
+/// A bucket whose records are being staged.
+struct Level<'a> {
+    /// The bucket's key; empty for the root.
+    key: &'a [u8],
+    ino: Ino,
+    /// The bucket in the database; `None` for a new one.
+    base: Option<Bucket<'a>>,
+    records: Records<'a>,
+}
+
+/// The reason why a record cannot be staged.
+enum Refusal {
+    /// The line contradicts the database. The text follows the path in the message.
+    Conflict(&'static str),
+    Failed(vfs::Error),
+}
+
+impl<E: Into<vfs::Error>> From<E> for Refusal {
+    fn from(e: E) -> Refusal {
+        Refusal::Failed(e.into())
+    }
+}
+
+/// Stages `spool` in `store`, whose view must be raw. Keys that the input lacks are kept.
+///
+/// # Errors
+/// A line has a key where the database has a bucket, or the reverse; or the database is damaged
+/// there.
+pub fn stage(store: &Store, spool: Spool) -> Result<()> {
+    let vfs = store.vfs();
+    // The commit must see each key of an application that boltfs knows, and IDs without a sequence.
+    let streams =
+        programs::of(vfs.snapshot()).is_none() && spool.summary.missing_sequence.is_none();
+    let mut stager = Stager {
+        vfs: &vfs,
+        streams,
+        kept_sequences: 0,
+    };
+    let mut open = vec![Level {
+        key: &[],
+        ino: Ino::ROOT,
+        base: Some(vfs.snapshot().root()),
+        records: spool.root(),
+    }];
+    while let Some(level) = open.last_mut() {
+        let Some(record) = level.records.next() else {
+            open.pop();
+            continue;
+        };
+        let record = record.map_err(|e| cannot_spool(&e))?;
+        match stager.record(level, record) {
+            Ok(below) => open.extend(below),
+            Err(refusal) => return Err(failure(store, &spool, &open, record, refusal)),
+        }
+    }
+    if stager.kept_sequences > 0 {
+        log::warn!(
+            "sequences that are higher in the database than in the input are kept ({}), so that no \
+             ID is assigned twice. To lower one, see: boltfs sequence --help",
+            stager.kept_sequences
+        );
+    }
+    if streams {
+        vfs.set_bulk_content(Box::new(spool));
+    }
+    Ok(())
+}
+
+fn failure(
+    store: &Store,
+    spool: &Spool,
+    open: &[Level<'_>],
+    record: Record<'_>,
+    refusal: Refusal,
+) -> Failure {
+    let above = open.iter().skip(1).map(|level| level.key);
+    let keys: Vec<_> = above.chain([record.key]).collect();
+    let path = name::path(keys.into_iter());
+    match refusal {
+        Refusal::Conflict(why) => {
+            let why = format!("{} {why}", path.maybe_quote());
+            bad_line(&spool.name, record.line, &why)
+        }
+        Refusal::Failed(e) => {
+            let place = format!("line {} of {}: {path}", record.line, spool.name);
+            refused(store, &place, &e)
+        }
+    }
+}
+
+struct Stager<'a> {
+    vfs: &'a Vfs,
+    /// The content of new buckets is left to the commit.
+    streams: bool,
+    /// The number of buckets for which the input has a lower sequence than the database.
+    kept_sequences: u64,
+}
+
+impl<'a> Stager<'a> {
+    /// Stages one record of `level`. Returns the bucket whose records come next, if any.
+    fn record(
+        &mut self,
+        level: &Level<'a>,
+        record: Record<'a>,
+    ) -> std::result::Result<Option<Level<'a>>, Refusal> {
+        let (vfs, key) = (self.vfs, record.key);
+        let old = level.base.map(|base| base.get(key)).transpose()?.flatten();
+        let base = match (record.kind, old) {
+            (Kind::Value, Some(old)) if old.is_bucket() => {
+                return Err(Refusal::Conflict("is a bucket in the database, not a key"));
+            }
+            (Kind::Value, Some(old)) if old.value == record.body => return Ok(None),
+            (Kind::Value, _) => {
+                vfs.put_key(level.ino, key, Arc::new(record.body.to_vec().into()))?;
+                return Ok(None);
+            }
+            (_, Some(old)) if !old.is_bucket() => {
+                return Err(Refusal::Conflict("is a key in the database, not a bucket"));
+            }
+            (_, Some(old)) => Some(vfs.snapshot().bucket(vfs.snapshot().bucket_ref(&old)?)),
+            (_, None) if level.ino.is_root() && self.is_key_tree(key) => {
+                return Err(Refusal::Conflict("is a view of etcd's keys, not a bucket"));
+            }
+            (_, None) if key.len() > MAX_KEY => {
+                return Err(Refusal::Conflict(
+                    "has a name so long that it needs a new database",
+                ));
+            }
+            (_, None) => None,
+        };
+        let ino = vfs.bucket_by_key(level.ino, key)?;
+        let current = base.map_or(0, |base| base.sequence());
+        match record.kind.sequence() {
+            Some(sequence) if sequence > current => vfs.set_sequence(ino, sequence)?,
+            Some(sequence) if sequence < current => self.kept_sequences += 1,
+            _ => {}
+        }
+        let is_streamed = self.streams && base.is_none();
+        Ok((!is_streamed).then(|| Level {
+            key,
+            ino,
+            base,
+            records: record.inside(),
+        }))
+    }
+
+    fn is_key_tree(&self, key: &[u8]) -> bool {
+        programs::of(self.vfs.snapshot()).is_some() && programs::is_tree(key)
+    }
+}
+
+impl BulkContent for Spool {
+    fn add_to<'a>(&'a self, edits: Edits<'a>) -> Edits<'a> {
+        with_content(edits, self.root())
+    }
+}
+
+/// Returns `edits`, with the content of `records` in each new bucket. Both are in key order, and
+/// each edit was staged for one of the records.
+fn with_content<'a>(edits: Edits<'a>, mut records: Records<'a>) -> Edits<'a> {
+    Box::new(edits.map(move |edit| {
+        let (key, edit) = edit?;
+        let Edit::Bucket(mut bucket) = edit else {
+            return Ok((key, edit));
+        };
+        let record = records.find(|record| !matches!(record, Ok(record) if *record.key != *key));
+        let record = record.ok_or_else(|| bolt::Error::other("a bucket is not in the input"))??;
+        if matches!(bucket.source, Source::New) {
+            return Ok((key, record.edit()));
+        }
+        bucket.edits = with_content(bucket.edits, record.inside());
+        Ok((key, Edit::Bucket(bucket)))
+    }))
+}

@@ -1,0 +1,177 @@
+//! Reads the input of a load into a [`Spool`]. Lines in the order of a dump are streamed; from the
+//! first line that is out of order, all lines are held in memory and sorted.
+
+use std::io::{self, BufRead, Read};
+use std::path::Path;
+
+use super::spool::{Kind, Spool, bad_line};
+use super::spool_writer::{Numbered, SpoolWriter, cannot_spool};
+use crate::bolt::limits::MAX_VALUE;
+use crate::host::failure::{Failure, Result};
+use crate::view::dump::parse::{Content, Entry, Line, LineError, parse, verify_start};
+
+/// The number of bytes after which the start of a line is verified, before more of it is read.
+const START: u64 = 1 << 20;
+
+/// Maximum length of a line in bytes. A dump escapes a byte of a value with at most two.
+const MAX_LINE: u64 = 2 * MAX_VALUE + START;
+
+/// Reads and validates all of `input`. `name` is its name for messages. The spool is created next
+/// to the path `near`.
+///
+/// # Errors
+/// The input is unreadable, empty or truncated, or has a bad line; or the spool cannot be written.
+pub fn read(input: impl BufRead, name: &str, near: &Path) -> Result<Spool> {
+    let mut lines = Lines {
+        input,
+        name,
+        buffer: Vec::new(),
+        number: 0,
+        is_empty: true,
+        unfinished_dumps: 0,
+    };
+    let mut writer = SpoolWriter::new(name, near)?;
+    while let Some(next) = lines.next_entry()? {
+        if writer.accepts(&next.entry) {
+            writer.push(next)?;
+            continue;
+        }
+        let mut all = entries(&writer.finish()?)?;
+        all.push(next);
+        while let Some(next) = lines.next_entry()? {
+            all.push(next);
+        }
+        // The sort is stable, so a duplicate is reported at its later line.
+        all.sort_by(|a, b| a.entry.path.cmp(&b.entry.path));
+        writer = SpoolWriter::new(name, near)?;
+        all.into_iter().try_for_each(|next| writer.push(next))?;
+        break;
+    }
+    lines.verify_complete()?;
+    writer.finish()
+}
+
+/// Returns the entries from which `spool` was written.
+fn entries(spool: &Spool) -> Result<Vec<Numbered>> {
+    let (mut all, mut path) = (Vec::new(), Vec::new());
+    let mut open = vec![spool.root()];
+    while let Some(records) = open.last_mut() {
+        let Some(record) = records.next() else {
+            open.pop();
+            continue;
+        };
+        let record = record.map_err(|e| cannot_spool(&e))?;
+        path.truncate(open.len() - 1);
+        path.push(record.key.to_vec());
+        if record.kind != Kind::Value {
+            open.push(record.inside());
+        }
+        let content = match record.kind {
+            Kind::Implied => continue,
+            Kind::Bucket(sequence) => Content::Bucket { sequence },
+            Kind::Value => Content::Value(record.body.to_vec()),
+        };
+        let (line, path) = (record.line, path.clone());
+        let entry = Entry { path, content };
+        all.push(Numbered { line, entry });
+    }
+    Ok(all)
+}
+
+/// The lines of the input.
+struct Lines<'a, R> {
+    input: R,
+    name: &'a str,
+    /// The current line.
+    buffer: Vec<u8>,
+    /// The number of the current line, from 1.
+    number: u64,
+    /// All lines so far were blank.
+    is_empty: bool,
+    /// First lines of dumps minus last lines. A count, because dumps may be joined and sorted.
+    unfinished_dumps: i64,
+}
+
+impl<R: BufRead> Lines<'_, R> {
+    /// Returns the next bucket or key; `None` at the end of the input.
+    fn next_entry(&mut self) -> Result<Option<Numbered>> {
+        while self.read_line()? {
+            let parsed = parse(&self.buffer).map_err(|why| self.refusal(&why))?;
+            self.is_empty &= parsed == Line::Blank;
+            match parsed {
+                Line::Blank => {}
+                Line::Start => self.unfinished_dumps += 1,
+                Line::End => self.unfinished_dumps -= 1,
+                Line::Entry(entry) => {
+                    let line = self.number;
+                    return Ok(Some(Numbered { line, entry }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads the next line into the buffer. Returns false at the end of the input.
+    fn read_line(&mut self) -> Result<bool> {
+        self.buffer.clear();
+        self.number += 1;
+        while self.read_piece()? == START && !self.buffer.ends_with(b"\n") {
+            let start = self.buffer.get(..START as usize).unwrap_or_default();
+            verify_start(start).map_err(|why| self.refusal(&why))?;
+            if self.buffer.len() as u64 > MAX_LINE {
+                return Err(self.refusal(&LineError::ValueTooLong));
+            }
+            let reserved = self.buffer.try_reserve(START as usize);
+            reserved.map_err(|_| unreadable(self.name, &io::ErrorKind::OutOfMemory.into()))?;
+        }
+        Ok(!self.buffer.is_empty())
+    }
+
+    /// Appends at most [`START`] bytes of the current line to the buffer. Returns their number.
+    fn read_piece(&mut self) -> Result<u64> {
+        let mut piece = self.input.by_ref().take(START);
+        let read = piece.read_until(b'\n', &mut self.buffer);
+        Ok(read.map_err(|e| unreadable(self.name, &e))? as u64)
+    }
+
+    fn refusal(&self, why: &LineError) -> Failure {
+        let is_last = !self.buffer.ends_with(b"\n");
+        if *why == LineError::Unfinished && is_last && self.unfinished_dumps > 0 {
+            return self.truncated(self.number);
+        }
+        bad_line(self.name, self.number, why)
+    }
+
+    fn truncated(&self, line: u64) -> Failure {
+        Failure::new(
+            format!(
+                "{} is truncated at line {line}: the last line of the dump is missing",
+                self.name
+            ),
+            "Nothing was written. Dump again; or, to load a part on purpose, remove the line with \
+             \"format\".",
+        )
+    }
+
+    /// Refuses an input that a failed command or a full disk has left incomplete.
+    fn verify_complete(&self) -> Result<()> {
+        if self.is_empty {
+            return Err(Failure::new(
+                format!("{} is empty", self.name),
+                "Nothing was written. See the format of the lines: boltfs load --help",
+            ));
+        }
+        if self.unfinished_dumps > 0 {
+            return Err(self.truncated(self.number - 1));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the failure for an input that cannot be opened or read.
+pub fn unreadable(name: &str, e: &io::Error) -> Failure {
+    Failure::new(
+        format!("cannot read {name}: {e}"),
+        "Nothing was written. Give the database first, then the file: boltfs load DB FILE",
+    )
+}

@@ -1,0 +1,180 @@
+//! The spool: the validated input of a load, as a tree of records in a mapped temporary file.
+//!
+//! ```text
+//! 0 u64 kind | 8 u64 line | 16 u64 sequence | 24 u64 key length | 32 u64 body length | key | body
+//! ```
+//!
+//! The body of a key is its value. The body of a bucket is the records of its content, sorted.
+
+use std::borrow::Cow;
+
+use crate::bolt::page::u64_at;
+use crate::bolt::{BucketEdit, Edit, Edits, Error, Map, Source};
+use crate::host::failure::Failure;
+
+/// Length of a record's header in bytes.
+pub(super) const HEADER: usize = 40;
+/// Offset of the body length in a header.
+pub(super) const BODY_LEN: usize = 32;
+
+/// The type of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A key.
+    Value,
+    /// A bucket that has no line of its own.
+    Implied,
+    /// A bucket with a line, and the sequence in that line.
+    Bucket(Option<u64>),
+}
+
+impl Kind {
+    /// Returns the header of a record of this kind.
+    pub fn header(self, line: u64, key_len: usize, body_len: usize) -> [[u8; 8]; HEADER / 8] {
+        let (tag, sequence) = match self {
+            Kind::Value => (1, 0),
+            Kind::Implied => (2, 0),
+            Kind::Bucket(None) => (3, 0),
+            Kind::Bucket(Some(sequence)) => (4, sequence),
+        };
+        [tag, line, sequence, key_len as u64, body_len as u64].map(u64::to_le_bytes)
+    }
+
+    fn read(header: &[u8]) -> Option<Kind> {
+        match u64_at(header, 0)? {
+            1 => Some(Kind::Value),
+            2 => Some(Kind::Implied),
+            3 => Some(Kind::Bucket(None)),
+            4 => Some(Kind::Bucket(Some(u64_at(header, 16)?))),
+            _ => None,
+        }
+    }
+
+    /// Returns the sequence that the input gives for a bucket.
+    pub fn sequence(self) -> Option<u64> {
+        match self {
+            Kind::Bucket(sequence) => sequence,
+            Kind::Value | Kind::Implied => None,
+        }
+    }
+}
+
+/// A bucket with IDs as keys, for which the input has no sequence.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingSequence {
+    /// The bucket's path, for a message.
+    pub path: String,
+    /// The highest ID in the bucket.
+    pub highest: u64,
+}
+
+/// A summary of the input.
+#[derive(Debug, Clone, Default)]
+pub struct Summary {
+    /// The number of buckets, including those that have no line.
+    pub buckets: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// The first bucket that seems to lack its sequence.
+    pub missing_sequence: Option<MissingSequence>,
+}
+
+/// The complete input of a load.
+pub struct Spool {
+    pub(super) map: Map,
+    /// The name of the input, for messages.
+    pub(super) name: String,
+    /// The summary of the input.
+    pub summary: Summary,
+}
+
+impl Spool {
+    /// Returns the records of the root bucket.
+    pub(super) fn root(&self) -> Records<'_> {
+        Records {
+            map: &self.map,
+            rest: &self.map,
+        }
+    }
+}
+
+/// Returns the failure for line number `line` of the input `name`.
+pub(super) fn bad_line(name: &str, line: u64, why: &dyn std::fmt::Display) -> Failure {
+    Failure::new(
+        format!("line {line} of {name}: {why}"),
+        "Nothing was written. Correct that line, and load again.",
+    )
+}
+
+/// A key or a bucket.
+#[derive(Clone, Copy)]
+pub(super) struct Record<'a> {
+    map: &'a Map,
+    pub kind: Kind,
+    /// The number of the record's line; for an implied bucket, of the first line inside it.
+    pub line: u64,
+    pub key: &'a [u8],
+    pub body: &'a [u8],
+}
+
+impl<'a> Record<'a> {
+    /// Returns the content of a bucket.
+    pub fn inside(&self) -> Records<'a> {
+        Records {
+            map: self.map,
+            rest: self.body,
+        }
+    }
+
+    /// Returns the edit that creates this key, or this bucket with all its content.
+    pub fn edit(&self) -> Edit<'a> {
+        if self.kind == Kind::Value {
+            return Edit::Put(Cow::Borrowed(self.body));
+        }
+        Edit::Bucket(BucketEdit {
+            source: Source::New,
+            sequence: self.kind.sequence(),
+            edits: self.inside().edits(),
+        })
+    }
+}
+
+/// An iterator over the records of one bucket. An item is an error if the disk of the spool fails.
+pub(super) struct Records<'a> {
+    map: &'a Map,
+    rest: &'a [u8],
+}
+
+impl<'a> Records<'a> {
+    /// Returns the edits that fill an empty bucket with these records.
+    pub fn edits(self) -> Edits<'a> {
+        Box::new(self.map(|record| record.map(|record| (Cow::Borrowed(record.key), record.edit()))))
+    }
+
+    fn read(&mut self) -> Option<Record<'a>> {
+        let (header, rest) = std::mem::take(&mut self.rest).split_at_checked(HEADER)?;
+        let length = |offset| usize::try_from(u64_at(header, offset)?).ok();
+        let (key, rest) = rest.split_at_checked(length(24)?)?;
+        let (body, rest) = rest.split_at_checked(length(BODY_LEN)?)?;
+        self.rest = rest;
+        Some(Record {
+            map: self.map,
+            kind: Kind::read(header)?,
+            line: u64_at(header, 8)?,
+            key,
+            body,
+        })
+    }
+}
+
+impl<'a> Iterator for Records<'a> {
+    type Item = Result<Record<'a>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let unreadable = || Error::other("the temporary copy of the input cannot be read");
+        if self.map.has_lost_since(0) {
+            return Some(Err(unreadable()));
+        }
+        (!self.rest.is_empty()).then(|| self.read().ok_or_else(unreadable))
+    }
+}

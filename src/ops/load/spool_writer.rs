@@ -1,0 +1,215 @@
+//! Writes a [`Spool`] from entries in key order, and finds the entries that contradict each other.
+//!
+//! In that order a bucket is directly followed by its content. So a duplicate, and an entry below a
+//! key, are both next to the entry that they contradict.
+
+use std::fmt::Display;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use os_display::Quotable;
+
+use super::spool::{BODY_LEN, HEADER, Kind, MissingSequence, Spool, Summary, bad_line};
+use crate::bolt::Map;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::NewFile;
+use crate::store::copy;
+use crate::view::dump::parse::{Content, Entry};
+use crate::view::{ids, name, side_file};
+
+/// The buffer is written to the file when it has this many bytes.
+const BUFFER: usize = 256 << 10;
+
+/// An entry, and the number of its line.
+pub(super) struct Numbered {
+    pub line: u64,
+    pub entry: Entry,
+}
+
+/// A bucket whose content is being written.
+struct OpenBucket {
+    kind: Kind,
+    /// The file offsets of the record, and of its body.
+    start: u64,
+    body: u64,
+    /// The highest key so far that looks like an ID; 0 if there is none.
+    highest_id: u64,
+}
+
+/// An unfinished spool.
+pub(super) struct SpoolWriter {
+    file: NewFile,
+    name: String,
+    /// The bytes after the first `written` ones. A header is either whole in here or in the file.
+    buffer: Vec<u8>,
+    written: u64,
+    /// The buckets along `last_path`, from the root down.
+    open: Vec<OpenBucket>,
+    last_path: Vec<Vec<u8>>,
+    last_line: u64,
+    summary: Summary,
+}
+
+impl SpoolWriter {
+    /// Starts the spool for the input `name`, next to `near` if possible: the temporary directory
+    /// is often small, or in memory.
+    pub fn new(name: &str, near: &Path) -> Result<SpoolWriter> {
+        let file = NewFile::start(&side_file::path(near, ".boltfs-load"));
+        let file = file.or_else(|_| NewFile::start(&copy::temporary()));
+        Ok(SpoolWriter {
+            file: file.map_err(|e| cannot_spool(&e))?,
+            name: name.to_owned(),
+            buffer: Vec::new(),
+            written: 0,
+            open: Vec::new(),
+            last_path: Vec::new(),
+            last_line: 0,
+            summary: Summary::default(),
+        })
+    }
+
+    /// Returns true if `entry` does not come before the last one in key order.
+    pub fn accepts(&self, entry: &Entry) -> bool {
+        entry.path >= self.last_path
+    }
+
+    /// Appends an entry that the writer [`accepts`](Self::accepts).
+    pub fn push(&mut self, numbered: Numbered) -> Result<()> {
+        let Numbered { line, entry } = numbered;
+        let pairs = entry.path.iter().zip(&self.last_path);
+        let shared = pairs.take_while(|(new, last)| new == last).count();
+        self.verify(line, entry.path.len(), shared)?;
+        self.close_below(shared)?;
+        let Some((key, above)) = entry.path.split_last() else {
+            return Ok(());
+        };
+        for bucket in above.iter().skip(shared) {
+            self.open_bucket(Kind::Implied, line, bucket)?;
+        }
+        if let (Some(bucket), 8) = (self.open.last_mut(), key.len()) {
+            bucket.highest_id = bucket.highest_id.max(binary_id(key).unwrap_or(0));
+        }
+        match &entry.content {
+            Content::Bucket { sequence } => self.open_bucket(Kind::Bucket(*sequence), line, key)?,
+            Content::Value(value) => {
+                self.summary.keys += 1;
+                self.record(Kind::Value, line, key, value)?;
+            }
+        }
+        (self.last_path, self.last_line) = (entry.path, line);
+        Ok(())
+    }
+
+    /// Refuses a path of `depth` keys that contradicts the last one, with which it has the first
+    /// `shared` keys in common.
+    fn verify(&self, line: u64, depth: usize, shared: usize) -> Result<()> {
+        let last_is_key = self.open.len() < self.last_path.len();
+        if shared < self.last_path.len() || (depth > shared && !last_is_key) {
+            return Ok(());
+        }
+        let (path, other) = (self.shown(shared), self.last_line);
+        let path = path.maybe_quote();
+        let why = if depth == shared {
+            format!("{path} is on line {other} already")
+        } else {
+            format!("{path} is a bucket here, but a key on line {other}")
+        };
+        Err(bad_line(&self.name, line, &why))
+    }
+
+    /// Returns the first `depth` keys of the last path, for a message.
+    fn shown(&self, depth: usize) -> String {
+        name::path(self.last_path.iter().take(depth).map(Vec::as_slice))
+    }
+
+    fn open_bucket(&mut self, kind: Kind, line: u64, key: &[u8]) -> Result<()> {
+        let start = self.len();
+        self.record(kind, line, key, &[])?;
+        self.summary.buckets += 1;
+        self.open.push(OpenBucket {
+            kind,
+            start,
+            body: start + (HEADER + key.len()) as u64,
+            highest_id: 0,
+        });
+        Ok(())
+    }
+
+    /// Ends all open buckets but the first `depth`, and fills in their lengths.
+    fn close_below(&mut self, depth: usize) -> Result<()> {
+        while self.open.len() > depth
+            && let Some(bucket) = self.open.pop()
+        {
+            let lacks_sequence = bucket.highest_id > 0 && bucket.kind.sequence().is_none();
+            if lacks_sequence && self.summary.missing_sequence.is_none() {
+                self.summary.missing_sequence = Some(MissingSequence {
+                    path: self.shown(self.open.len() + 1),
+                    highest: bucket.highest_id,
+                });
+            }
+            let len = (self.len() - bucket.body).to_le_bytes();
+            let offset = bucket.start + BODY_LEN as u64;
+            let buffered = offset.checked_sub(self.written);
+            match buffered.and_then(|at| self.buffer.get_mut(at as usize..)?.first_chunk_mut()) {
+                Some(field) => *field = len,
+                None => self.write_at(&len, offset)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, kind: Kind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
+        let header = kind.header(line, key.len(), body.len());
+        self.buffer.extend_from_slice(header.as_flattened());
+        self.buffer.extend_from_slice(key);
+        if self.buffer.len() + body.len() < BUFFER {
+            self.buffer.extend_from_slice(body);
+            return Ok(());
+        }
+        self.flush()?;
+        self.write_at(body, self.written)?;
+        self.written += body.len() as u64;
+        Ok(())
+    }
+
+    fn len(&self) -> u64 {
+        self.written + self.buffer.len() as u64
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.write_at(&self.buffer, self.written)?;
+        self.written = self.len();
+        self.buffer.clear();
+        Ok(())
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
+        let written = self.file.file().write_all_at(bytes, offset);
+        written.map_err(|e| cannot_spool(&e))
+    }
+
+    /// Ends the spool, and maps it for reading.
+    pub fn finish(mut self) -> Result<Spool> {
+        self.close_below(0)?;
+        self.flush()?;
+        Ok(Spool {
+            map: Map::of(self.file.file()).map_err(|e| cannot_spool(&e))?,
+            name: self.name,
+            summary: self.summary,
+        })
+    }
+}
+
+/// Returns the ID in `key` if that is a big-endian uint64 that a new bucket would assign.
+fn binary_id(key: &[u8]) -> Option<u64> {
+    let id = u64::from_be_bytes(key.try_into().ok()?);
+    ids::ahead_of(0, key).filter(|&ahead| ahead == id)
+}
+
+/// Returns the failure for an I/O error of the spool.
+pub(super) fn cannot_spool(e: &dyn Display) -> Failure {
+    Failure::new(
+        format!("cannot keep a temporary copy of the input: {e}"),
+        "Nothing was written. Free as much space as the input has, next to the database.",
+    )
+}

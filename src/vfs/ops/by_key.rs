@@ -1,0 +1,53 @@
+//! Edits that address an entry by its key. Unlike a file name, a key of any length can be created.
+
+use std::sync::Arc;
+
+use super::dir::EntryRef;
+use crate::overlay::{Content, Ino, Kind};
+use crate::vfs::{Result, SetAttr, Vfs};
+
+impl Vfs {
+    /// Returns the bucket `key` in `dir`, and creates it if it is missing.
+    ///
+    /// # Errors
+    /// As [`mkdir`](Self::mkdir).
+    pub fn bucket_by_key(&self, dir: Ino, key: &[u8]) -> Result<Ino> {
+        match self.find_key(dir, key)? {
+            Some(ino) => Ok(ino),
+            None => self.make_key(dir, key, Kind::Directory),
+        }
+    }
+
+    /// Sets the content of the new or existing `key` in `dir`.
+    ///
+    /// # Errors
+    /// As [`create`](Self::create) and [`fill`](Self::fill).
+    pub fn put_key(&self, dir: Ino, key: &[u8], content: Arc<Content>) -> Result<()> {
+        let empty = SetAttr {
+            size: Some(0),
+            ..SetAttr::default()
+        };
+        let ino = match self.find_key(dir, key)? {
+            Some(ino) => self.setattr(ino, empty)?.ino,
+            None => self.make_key(dir, key, Kind::File)?,
+        };
+        self.fill(ino, content)
+    }
+
+    fn find_key(&self, dir: Ino, key: &[u8]) -> Result<Option<Ino>> {
+        let staged = self.read_staged();
+        let found = self.merged(&staged).find(dir, key)?;
+        Ok(found.map(|found| found.ino))
+    }
+
+    fn make_key(&self, dir: Ino, key: &[u8], kind: Kind) -> Result<Ino> {
+        let options = &self.options;
+        let mode = match kind {
+            Kind::File => options.file_mode,
+            Kind::Directory => options.dir_mode,
+        };
+        let entry = EntryRef::Key(key);
+        let made = self.make(dir, entry, kind, mode.into(), options.uid, options.gid)?;
+        Ok(made.ino)
+    }
+}

@@ -1,0 +1,124 @@
+//! Every fixture is dumped in full, or the exit status says that it was not.
+
+use std::fs;
+
+use super::{content, load};
+use crate::common::case::{Case, assert_failed, while_in_use};
+use crate::common::{Fixture, Oracle, read};
+
+// Proves U11, U12.
+#[test]
+fn dump_and_load_give_equal_content_for_every_readable_fixture() {
+    let readable = Fixture::all().filter(|fixture| fixture.class() != "corrupt");
+    // boltfs does not read the byte order of other machines.
+    for fixture in readable.filter(|fixture| fixture.name() != "big-endian-s390x.db") {
+        let case = Case::new();
+        let (name, file) = (fixture.name(), fixture.copy_to(case.dir()));
+        let dump = case.boltfs(&["dump", name]);
+        let is_doubtful = dump.stderr.contains("may lack writes");
+        assert_eq!(dump.is_success(), !is_doubtful, "{name}: {}", dump.stderr);
+        assert!(!is_doubtful || fixture.class() != "healthy", "{name}");
+        // bbolt panics on some of the files that are not healthy.
+        let mut expected = match fixture.class() {
+            "healthy" => Oracle::shared().dump(&file).unwrap(),
+            _ => read::read_all(&file),
+        };
+        load(&case, &["new"], &dump.stdout).expect_success();
+        expected.assert_same(&content(&case, "new"), name);
+
+        case.boltfs(&["mv", "db", "b", "kept"]).expect_success();
+        expected.nodes.extend(case.content().nodes);
+        let filled = load(&case, &["db"], &dump.stdout);
+        // bbolt does not limit the name of a bucket, but an edit does.
+        if name == "long-keys.db" {
+            assert_failed(&filled, 1, "needs a new database");
+            continue;
+        }
+        assert!(filled.is_success(), "{name}: {}", filled.stderr);
+        expected.assert_same(&case.content(), name);
+    }
+}
+
+// Proves U12.
+#[test]
+fn the_databases_of_real_programs_survive_dump_and_load() {
+    let root = env!("CARGO_MANIFEST_DIR");
+    let mut files = vec![format!("{root}/examples/cluster.db")];
+    let programs = fs::read_dir(format!("{root}/tests/fixtures/programs")).unwrap();
+    files.extend(programs.map(|file| file.unwrap().path().display().to_string()));
+    for file in files {
+        let case = Case::new();
+        let lines = format!("gzip -dcf '{file}' >db; boltfs dump db | boltfs load new");
+        case.sh(&lines).expect_success();
+        let original = Oracle::shared().dump(&case.db()).unwrap();
+        original.assert_same(&content(&case, "new"), &file);
+        let again = case.sh("boltfs dump db | boltfs load db").expect_success();
+        assert!(again.stderr.contains("nothing to commit"), "{again}");
+    }
+}
+
+// Proves U11.
+#[test]
+fn a_corrupted_fixture_is_never_dumped_with_exit_status_0() {
+    let case = Case::new();
+    let mut passed = Vec::new();
+    for fixture in Fixture::of_class("corrupt") {
+        fixture.copy_to(case.dir());
+        if case.boltfs(&["dump", fixture.name()]).code() != Some(1) {
+            passed.push(fixture.name());
+        }
+    }
+    assert_eq!(passed, [""; 0]);
+    let piped = case.sh("boltfs dump page-zeroed.db | boltfs load new");
+    assert_failed(&piped, 1, "boltfs salvage page-zeroed.db saved.db");
+    assert!(!case.join("new").exists());
+}
+
+// Proves U11.
+#[test]
+fn a_dump_that_may_lack_the_last_commit_or_cannot_be_written_fails() {
+    let case = Case::new();
+    Fixture::named("meta-active-torn.db").copy_to(case.dir());
+    let older = case.boltfs(&["dump", "meta-active-torn.db"]);
+    assert_failed(&older, 1, "may lack writes");
+    assert_failed(&case.sh("boltfs dump db >/dev/full"), 1, "incomplete");
+}
+
+// Proves U11.
+#[test]
+fn both_json_listings_have_the_sequence_and_can_be_loaded() {
+    let case = Case::rich();
+    let lines = "boltfs sequence db c/deep 18446744073709551615
+        boltfs ls -R --json db | boltfs load new; boltfs dump db";
+    let dump = case.sh(lines).expect_success().text();
+    assert!(dump.contains(r#"{"path":"c/deep","bucket":true,"sequence":18446744073709551615}"#));
+    assert!(dump.contains(r#"{"path":"b/json","json":{"id":9223940723929199765,"name":"x"}}"#));
+    case.content().assert_same(&content(&case, "new"), "ls");
+}
+
+// Proves U14.
+#[test]
+fn each_reading_command_names_snapshot_for_a_held_lock_and_works_with_it() {
+    let commands = [
+        ("boltfs ls db b", "b/text"),
+        ("boltfs cat db b/text", "some text"),
+        ("boltfs dump db", "some text"),
+        ("boltfs stats db", "b"),
+        ("boltfs export db files", ""),
+        ("boltfs diff db same", ""),
+        ("boltfs diff same db", ""),
+    ];
+    let case = Case::rich();
+    fs::copy(case.db(), case.join("same")).unwrap();
+    while_in_use(&case.db(), || {
+        for (line, printed) in commands {
+            let refused = case.sh(line).expect_failure();
+            assert!(refused.stderr.ends_with("add --snapshot.\n"), "{refused}");
+            let read = case.sh(&format!("{line} --snapshot")).expect_success();
+            assert!(read.text().contains(printed), "{read}");
+        }
+    });
+    let apply = "printf new >files/b/text; boltfs apply files";
+    case.sh(apply).expect_success();
+    assert_eq!(case.value("b", "text").unwrap(), "new");
+}

@@ -1,0 +1,78 @@
+//! Seeded properties of the writer and the parser of lines, through the fuzzer's checks.
+
+#[path = "../../fuzz/src/dump.rs"]
+mod target;
+
+use boltfs::view::dump::parse::{Content, Entry};
+
+use crate::common::Rng;
+use crate::common::rng::seeded;
+
+#[rustfmt::skip]
+const KEY_PARTS: [&[u8]; 14] = [
+    b"/", b"%", b"%2F", b"0x", b"00ff", b".", b".bak", b"\0boltfs", b".boltfs", b"\"\\", b"\xff",
+    "é\u{85}".as_bytes(), b"%~0123456789abcdef", &[b'k'; 130],
+];
+
+#[rustfmt::skip]
+const SCALARS: [&str; 10] = [
+    "18446744073709551617", "1e400", "-0.10", "null", "true", r#""\u003c\/""#, r#""\ud800""#,
+    r#""}\",""#, "\"\u{7f}\u{9b}\"", "\"é\u{2028}\"",
+];
+
+#[rustfmt::skip]
+const LINE_PARTS: [&str; 12] = [
+    "{", "}", ",", ":", "\"", "\\", " ", "\r", "[", r#","sequence":7"#, r#","newline":true"#, "%",
+];
+
+fn key(rng: &mut Rng) -> Vec<u8> {
+    let parts = (0..rng.range(1, 4)).map(|_| {
+        let len = *rng.pick(&[1, 8, 200]);
+        if rng.one_in(5) {
+            return rng.bytes(len);
+        }
+        rng.pick(&KEY_PARTS).to_vec()
+    });
+    parts.flatten().collect()
+}
+
+fn json(rng: &mut Rng, depth: usize, space: &str) -> String {
+    if depth == 0 {
+        return (*rng.pick(&SCALARS)).to_owned();
+    }
+    let (open, name, close) = match rng.below(2) {
+        0 => ('[', String::new(), ']'),
+        _ => ('{', format!("\"a\":{space}"), '}'),
+    };
+    let members = (0..rng.below(4)).map(|_| name.clone() + &json(rng, depth - 1, space));
+    let members = members.collect::<Vec<_>>().join(&format!(",{space}"));
+    format!("{open}{members}{close}")
+}
+
+// Proves U11.
+#[test]
+fn any_key_and_value_are_parsed_as_they_were_written() {
+    seeded(3000, |_, rng| {
+        let (depth, space) = (rng.below(4), *rng.pick(&["", "", " ", "\n"]));
+        let value = json(rng, depth, space) + *rng.pick(&["", "", "\n", " ", "\r\n"]);
+        target::round_trip(&Entry {
+            path: vec![key(rng), key(rng)],
+            content: Content::Value(value.into()),
+        });
+        let len = rng.below(400);
+        target::run(&rng.bytes(len));
+    });
+}
+
+#[test]
+fn a_mutated_line_is_refused_or_valid() {
+    seeded(5000, |_, rng| {
+        let value = json(rng, 2, " ");
+        let mut line = format!(r#"{{"path":"b/0x00ff","json":{value}}}"#).into_bytes();
+        for _ in 0..rng.below(3) {
+            let at = rng.below(line.len());
+            line.splice(at..at + rng.below(2), rng.pick(&LINE_PARTS).bytes());
+        }
+        target::as_line(&line);
+    });
+}

@@ -1,0 +1,137 @@
+//! Loads of hand-written lines, into new and existing databases.
+
+use std::fmt::Write;
+
+use super::{content, load};
+use crate::common::case::{Case, assert_failed};
+use crate::common::fs::{bucket, tree, value};
+use crate::common::rng::seeded;
+
+const FIXTURE: &str = r#"{"path": "users/bob", "text": "away\n"}
+{"json": {"id": 18446744073709551617, "tags": ["a b", 1.50]}, "path": "users/alice"}
+{"path":"users/a%2Fb","value":"plain"}
+{"path":"jobs/done/0x61","base64":"AP8="}
+{"path":"empty/"}
+{"path":"users/n","value":7}
+"#;
+
+// Proves U12.
+#[test]
+fn a_fixture_gives_the_same_database_however_it_was_saved() {
+    let users = bucket([
+        ("a/b", value("plain")),
+        (
+            "alice",
+            value(r#"{"id":18446744073709551617,"tags":["a b",1.50]}"#),
+        ),
+        ("bob", value("away\n")),
+        ("n", value("7")),
+    ]);
+    let jobs = bucket([("done", bucket([("a", value([0, 0xff]))]))]);
+    let expected = tree([("empty", bucket([])), ("jobs", jobs), ("users", users)]);
+    for saved in [
+        FIXTURE.to_owned(),
+        FIXTURE.trim_end().to_owned(),
+        format!("\u{feff}{}", FIXTURE.replace('\n', "\r\n")),
+        format!("\n{}", FIXTURE.replace('\n', " \n\t\n")),
+    ] {
+        let case = Case::new();
+        let created = load(&case, &["new"], &saved).expect_success();
+        assert_eq!(created.stderr, "boltfs: created new: 4 buckets, 5 keys\n");
+        expected.assert_same(&content(&case, "new"), &saved);
+    }
+}
+
+// Proves U12.
+#[test]
+fn the_order_of_the_lines_does_not_matter() {
+    let case = Case::rich();
+    let dump = case.sh("boltfs sequence db c 9; boltfs dump db");
+    let dump = dump.expect_success().text();
+    seeded(12, |seed, rng| {
+        let mut lines: Vec<_> = dump.lines().collect();
+        for _ in 0..rng.range(1, 6) {
+            let (a, b) = (rng.below(lines.len()), rng.below(lines.len()));
+            lines.swap(a, b);
+        }
+        let name = seed.to_string();
+        load(&case, &[&name], lines.join("\n")).expect_success();
+        case.content().assert_same(&content(&case, &name), &name);
+    });
+}
+
+// Proves U12.
+#[test]
+fn a_load_into_a_database_is_one_commit_that_keeps_other_keys_and_higher_sequences() {
+    let case = Case::rich();
+    case.boltfs(&["sequence", "db", "b", "9"]).expect_success();
+    let before = case.content();
+    let long = "k".repeat(300);
+    let lines = format!(
+        r#"{{"path":"b","sequence":2}}
+        {{"path":"b/text","text":"other\n"}}
+        {{"path":"b/{long}","text":"long"}}
+        {{"path":"c","sequence":5}}
+        {{"path":"c/deep/new/k","json":[1]}}
+        {{"path":"e/k","text":""}}"#
+    );
+    let dry = load(&case, &["-n", "db"], &lines).expect_success();
+    assert!(dry.stderr.contains("3 keys added"), "{dry}");
+    load(&case, &["-n", "new"], &lines).expect_success();
+    assert!(!case.join("new").exists());
+    load(&case, &["--output", "out", "db"], &lines).expect_success();
+    before.assert_same(&case.content(), "the original");
+
+    let done = load(&case, &["--backup", "old", "db"], &lines).expect_success();
+    assert!(done.stderr.contains("committed transaction 4"), "{done}");
+    let mut expected = before.clone();
+    let b = expected.bucket_mut(&[b"b".to_vec()]).unwrap();
+    b.nodes.insert(b"text".to_vec(), value("other\n"));
+    b.nodes.insert(long.into(), value("long"));
+    let c = expected.bucket_mut(&[b"c".to_vec()]).unwrap();
+    c.seq = 5;
+    let deep = bucket([("k", value("v")), ("new", bucket([("k", value("[1]"))]))]);
+    c.nodes.insert(b"deep".to_vec(), deep);
+    let e = bucket([("k", value(""))]);
+    expected.nodes.insert(b"e".to_vec(), e);
+    expected.assert_same(&case.content(), "the database");
+    expected.assert_same(&content(&case, "out"), "the output");
+    before.assert_same(&content(&case, "old"), "the backup");
+}
+
+// Proves U12.
+#[test]
+fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
+    let case = Case::rich();
+    let before = case.content();
+    let rounded = r#"{"path":"b/json","json":{"id":9223940723929200000,"name":"x"}}"#;
+    assert_failed(&load(&case, &["--strict", "db"], rounded), 1, "b/json");
+    before.assert_same(&case.content(), "refused");
+
+    let record = r#"{"path":"jobs/0x0000000000000003","text":"x"}"#;
+    assert_failed(&load(&case, &["--strict", "db"], record), 1, "sequence");
+    before.assert_same(&case.content(), "refused");
+    let refused = load(&case, &["--strict", "new"], record);
+    assert_failed(&refused, 1, "jobs has IDs up to 3");
+    assert!(!case.join("new").exists());
+    let (_, advised) = refused.stderr.rsplit_once("input: ").unwrap();
+    load(&case, &["--strict", "new"], format!("{record}\n{advised}")).expect_success();
+    let new = content(&case, "new");
+    assert_eq!(new.bucket(&[b"jobs".to_vec()]).unwrap().seq, 3);
+}
+
+// Proves U12.
+#[test]
+fn dump_and_load_need_less_memory_than_the_data() {
+    let case = Case::new();
+    let (mut lines, text) = (String::new(), "x".repeat(2000));
+    for n in 0..24_000 {
+        let path = format!("big/{:02}/{n:05}", n / 1000);
+        writeln!(lines, r#"{{"path":"{path}","text":"{text}"}}"#).unwrap();
+    }
+    std::fs::write(case.join("in"), lines).unwrap();
+    // The limit is for the heap and the stacks of threads, not for mapped files.
+    let limited = "ulimit -d 40000; boltfs load new in; boltfs dump new | boltfs load db
+        boltfs dump db | grep -c xxx";
+    assert_eq!(case.sh(limited).expect_success().text(), "24000\n");
+}

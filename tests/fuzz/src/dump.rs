@@ -1,0 +1,55 @@
+//! The lines of a dump: any key and value are parsed back as they were written, and any line is
+//! either refused or means something that a dump can hold.
+
+use boltfs::view::dump::parse::{Content, Entry, Line, parse};
+use boltfs::view::dump::{path, write};
+
+pub fn run(input: &[u8]) {
+    as_line(input);
+    // The first byte is the length of the key, and the value follows the key.
+    if let Some((&len, rest)) = input.split_first()
+        && let Some((key, value)) = rest.split_at_checked(usize::from(len).max(1))
+    {
+        round_trip(&Entry {
+            path: vec![key.to_vec(), key.to_vec()],
+            content: Content::Value(value.to_vec()),
+        });
+    }
+}
+
+/// Parses arbitrary bytes. An accepted entry must be JSON by serde_json's judgement as well.
+pub fn as_line(line: &[u8]) {
+    if let Ok(Line::Entry(entry)) = parse(line) {
+        let text = str::from_utf8(line).expect("an accepted line is UTF-8");
+        if let Err(e) = serde_json::from_str::<serde_json::Value>(text.trim_matches('\u{feff}')) {
+            // Valid JSON for which serde_json has no tree.
+            let limits = ["out of range", "recursion limit", "surrogate", "hex escape"];
+            let why = e.to_string();
+            assert!(
+                limits.iter().any(|limit| why.contains(limit)),
+                "{why}: {text}"
+            );
+        }
+        assert!(entry.path.iter().all(|key| !key.is_empty()));
+        round_trip(&entry);
+    }
+}
+
+/// Writes `entry`, and parses the line.
+pub fn round_trip(entry: &Entry) {
+    let (mut names, mut line) = (Vec::new(), Vec::new());
+    for (depth, key) in entry.path.iter().enumerate() {
+        names.extend((depth > 0).then_some(b'/'));
+        path::push_name(&mut names, key, depth == 0);
+    }
+    let written = match &entry.content {
+        Content::Bucket { sequence: None } => return,
+        Content::Bucket { sequence: Some(n) } => write::bucket(&mut line, &names, *n),
+        Content::Value(value) => write::key(&mut line, &names, value),
+    };
+    written.expect("memory can be written to");
+    let text = str::from_utf8(&line).expect("a line is UTF-8");
+    let text = text.strip_suffix('\n').expect("a line ends");
+    assert!(!text.chars().any(char::is_control), "{text:?}");
+    assert_eq!(parse(&line), Ok(Line::Entry(entry.clone())), "{text}");
+}
