@@ -4,6 +4,8 @@ mod aliases;
 mod args;
 mod command_fallback;
 mod generate;
+#[doc(hidden)]
+pub mod guesses;
 mod help;
 mod manual;
 #[cfg(mounts)]
@@ -24,10 +26,11 @@ use clap::FromArgMatches;
 use os_display::Quotable;
 
 use crate::bolt::survive_lost_bytes;
-use crate::commands::exit::{FAILURE, USAGE, usage};
+use crate::commands::exit::{FAILURE, SUCCESS, USAGE, or_trouble, usage};
 use crate::host::failure::Result;
 use crate::host::process::command::{self, EXECUTE};
 use crate::host::terminal::logging::{self, say};
+use crate::host::terminal::stdout::print;
 use args::{Cli, TopCommand};
 use command_fallback::{NotMounted, Process};
 use help::definition;
@@ -57,6 +60,7 @@ pub fn run_first(args: &[OsString]) -> u8 {
             say(&message);
             USAGE
         }
+        Meaning::Help(help) => or_trouble(print(help).map(|()| SUCCESS)),
     }
 }
 

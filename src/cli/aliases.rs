@@ -3,6 +3,24 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
+use super::guesses;
+
+/// The help of the alias `edit`.
+pub const EDIT_HELP: &str = "\
+Edit one value in $EDITOR (default: vi)
+
+Mounts DB, opens the key as a mount shows it, and commits when the editor exits with 0. Takes the
+flags of a mount, such as --dry-run, --raw and --strict.
+
+Usage: boltfs edit [FLAGS] <DB> <PATH>
+
+Arguments:
+  <DB>    Database file, etcd snapshot or etcd data directory
+  <PATH>  The key: BUCKET/KEY, or an etcd key with its leading slash
+
+Example: boltfs edit db members/dd212e7b59732e04
+";
+
 /// Rewrites the released spelling `--generate man|bash|zsh|fish` to the `generate` command.
 pub fn generate(args: &[OsString]) -> Option<Vec<OsString>> {
     let first = args.first()?.to_str()?.strip_prefix("--generate")?;
@@ -25,7 +43,7 @@ pub fn line(word: &str, before: &[OsString], rest: &[OsString]) -> Option<Vec<Os
     let operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
     let is_database = operands
         .first()
-        .is_some_and(|file| Path::new(file).is_file());
+        .is_some_and(|file| guesses::is_database(Path::new(file)));
     let with = |first: &[&str], last: &[&str]| {
         let [first, last] = [first, last].map(|words| words.iter().map(OsString::from));
         let all = first.chain(before.iter().chain(rest).cloned()).chain(last);

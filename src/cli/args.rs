@@ -19,6 +19,7 @@ const AFTER_HELP: &str = "More: boltfs --help, boltfs COMMAND --help, man boltfs
 const AFTER_LONG_HELP: &str = "\
 Examples:
     boltfs db --shell                    edit in a shell; leaving it commits
+    boltfs edit db members/dd212e7b59732e04
     boltfs cat db members/dd212e7b59732e04
     boltfs diff db1 db2                  compare two databases
     boltfs check db; boltfs salvage db saved.db

@@ -12,6 +12,7 @@ Mount, edit, unmount: all edits are committed in one transaction, or none.
     boltfs db mnt                mount it on a directory; edit it with any tool
     boltfs umount mnt            commit all edits in one transaction
     boltfs db --shell            both, with a shell in between
+    boltfs edit db BUCKET/KEY    both, with $EDITOR in between
     boltfs cat db BUCKET/KEY     a single read or change needs no mount";
 
 /// The introduction of `--help`.

@@ -8,6 +8,8 @@ use clap::{Arg, Command};
 use os_display::Quotable;
 
 use super::aliases;
+use super::guesses::{self, is_database, see_help};
+use super::help::definition;
 
 /// The interpretation of a command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,97 +18,9 @@ pub enum Meaning {
     Run(Vec<OsString>),
     /// Print this message, and run nothing.
     Mistake(String),
+    /// Print this help, and run nothing.
+    Help(&'static str),
 }
-
-/// The placeholder for the database in a suggestion, if none was given.
-const DB: &str = "DB";
-
-/// Words that users may type for a boltfs command, each with the suggestion. `…` stands for the
-/// rest of the line.
-const COMMANDS: &[(&str, &str)] = &[
-    ("save", "boltfs umount …"),
-    ("stop", "boltfs umount …"),
-    ("abort", "boltfs umount --discard …"),
-    ("undo", "boltfs discard …"),
-    ("revert", "boltfs discard …"),
-    ("recover", "boltfs --recover …"),
-    ("restore", "boltfs etcd restore …"),
-    ("import", "boltfs apply …"),
-    ("create", "boltfs --create …"),
-    ("pending", "boltfs status …"),
-    ("verify", "boltfs check …"),
-    ("fsck", "boltfs check …"),
-    ("defrag", "boltfs compact …"),
-    ("shrink", "boltfs compact …"),
-    ("rescue", "boltfs salvage …"),
-    ("undelete", "boltfs salvage …"),
-    ("copy", "boltfs snapshot …"),
-    ("backup", "boltfs snapshot …"),
-    ("sh", "boltfs --shell …"),
-    ("shell", "boltfs --shell …"),
-    ("info", "boltfs stats …"),
-    ("pages", "boltfs stats …"),
-    ("du", "boltfs stats …"),
-    ("completions", "boltfs generate completions …"),
-    ("completion", "boltfs generate completions …"),
-    ("man", "boltfs generate man"),
-];
-
-/// Commands of other programs, including bbolt: the words, their purpose, and the boltfs
-/// equivalent. `{db}`, `{path}` and `{key}` are replaced by the user's arguments.
-const OTHERS: &[(&[&str], &str, &str)] = &[
-    (
-        &["list", "dir", "keys", "buckets"],
-        "list it",
-        "boltfs ls {db} {path}",
-    ),
-    (&["tree"], "list all of it", "boltfs ls -R {db} {path}"),
-    (
-        &["get", "read", "show", "print"],
-        "read a key",
-        "boltfs cat {db} {key}",
-    ),
-    (
-        &["dump", "export"],
-        "print all of it",
-        "boltfs ls -R --json {db} {path}",
-    ),
-    (
-        &["grep", "find", "search"],
-        "search it, mount it",
-        "boltfs -r {db} mnt && grep -ra WORD mnt",
-    ),
-    (
-        &["set", "write", "touch"],
-        "write a key",
-        "boltfs put {db} {key}",
-    ),
-    (
-        &["mkdir"],
-        "create a bucket, mount it",
-        "boltfs {db} mnt && mkdir mnt/{path} && boltfs umount mnt",
-    ),
-    (
-        &["cp"],
-        "copy a key, mount it",
-        "boltfs {db} mnt && cp mnt/FROM mnt/TO && boltfs umount mnt",
-    ),
-    (
-        &["edit", "vi", "vim"],
-        "edit a key, mount it",
-        "boltfs {db} mnt && vi mnt/{key} && boltfs umount mnt",
-    ),
-    (
-        &["rollback"],
-        "go back to the state before the last commit, if it is still there",
-        "boltfs repair --meta N {db}, where N is 0 or 1; look first: boltfs -r --meta N {db} mnt",
-    ),
-    (
-        &["del", "delete", "remove"],
-        "remove a key",
-        "boltfs rm {db} {key}",
-    ),
-];
 
 /// Interprets `args`. `boltfs` is the definition of the command line.
 pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
@@ -126,7 +40,11 @@ pub fn meaning(args: &[OsString], boltfs: &Command) -> Meaning {
     };
     if let Some(command) = boltfs.find_subcommand(word) {
         return match before {
-            [] => joined(word, rest)
+            // With a database, `-h` is the option of ls(1).
+            [] if word == "ls" && asks_for_help(command, rest) => {
+                Meaning::Run(vec![word.clone(), "--help".into()])
+            }
+            [] => joined(command, rest)
                 .or_else(|| described(command, rest))
                 .unwrap_or(Meaning::Run(args.to_owned())),
             // With options it may be a database of that name.
@@ -164,51 +82,62 @@ fn one_of_two(args: &[OsString], line: &Line) -> Option<Meaning> {
         return None;
     }
     let shown = only.maybe_quote();
-    if path.is_file() {
+    if is_database(path) {
         return Some(Meaning::Mistake(format!(
-            "the mount point is missing: mkdir mnt && boltfs {} mnt. Or open a shell in it: \
+            "the mount point is missing: mkdir -p mnt && boltfs {} mnt. Or open a shell in it: \
              boltfs {shown} --shell; or list it: boltfs ls {shown}",
             typed(args)
         )));
     }
-    let of_etcd = path.join("member/snap/db");
-    Some(Meaning::Mistake(match () {
-        () if !path.is_dir() => return None,
-        () if path.join(".boltfs").exists() => {
-            format!("{shown} already holds a database; see its state: boltfs status {shown}")
-        }
-        () if of_etcd.is_file() => format!(
-            "{shown} is an etcd data directory; add a mount point: boltfs {} MOUNTPOINT",
-            of_etcd.maybe_quote()
-        ),
-        () => format!(
-            "{shown} is a directory, and the database is missing: boltfs DB {}",
-            typed(args)
-        ),
+    if !path.is_dir() {
+        return None;
+    }
+    Some(Meaning::Mistake(if path.join(".boltfs").exists() {
+        format!("{shown} already holds a database; see its state: boltfs status {shown}")
+    } else {
+        let help = see_help("");
+        format!("{shown} is a directory, and the database before it is missing. {help}")
     }))
 }
 
+/// Returns true if `args` have `-h` and no operand.
+fn asks_for_help(command: &Command, args: &[OsString]) -> bool {
+    args.iter().any(|arg| arg == "-h") && Line::of(args, command).operands.is_empty()
+}
+
 /// Detects `boltfs cat DB/KEY`, with a slash instead of a space.
-fn joined(command: &OsStr, rest: &[OsString]) -> Option<Meaning> {
-    const COMMANDS: [&str; 5] = ["ls", "cat", "put", "mv", "rm"];
-    if !COMMANDS.iter().any(|word| command == *word) {
+fn joined(command: &Command, rest: &[OsString]) -> Option<Meaning> {
+    let name = command.get_name();
+    if !["ls", "cat", "put", "mv", "rm"].contains(&name) {
         return None;
     }
-    let at = rest.iter().position(|arg| !is_option(arg))?;
-    let path = Path::new(rest.get(at)?);
+    let operands = Line::of(rest, command).operands;
+    let first = *operands.first()?;
+    let path = Path::new(rest.get(first)?);
     let database = path.ancestors().skip(1).find(|above| above.is_file())?;
-    let inside = path.strip_prefix(database).ok()?;
     let mut right = rest.to_owned();
-    right.splice(
-        at..=at,
-        [database, inside].map(|part| part.as_os_str().to_owned()),
-    );
+    for at in operands {
+        if let Ok(inside) = Path::new(rest.get(at)?).strip_prefix(database) {
+            *right.get_mut(at)? = inside.into();
+        }
+    }
+    right.insert(first, database.into());
     Some(Meaning::Mistake(format!(
-        "{} is a file; put a space before the path inside it: boltfs {} {}",
+        "{} is a file; put a space before the path inside it. {}",
         database.maybe_quote(),
-        command.maybe_quote(),
-        typed(&right)
+        try_or_help(command, &right)
     )))
+}
+
+/// Returns a sentence that suggests `command` with `args`, or its help if they do not fit it.
+fn try_or_help(command: &Command, args: &[OsString]) -> String {
+    let name = command.get_name();
+    let line: Vec<_> = [name.into()].into_iter().chain(args.to_owned()).collect();
+    let program = [OsString::from("boltfs")];
+    match definition().try_get_matches_from(program.iter().chain(&line)) {
+        Err(e) if e.use_stderr() => see_help(name),
+        _ => format!("Try: boltfs {}", typed(&line)),
+    }
 }
 
 /// Rewrites `boltfs etcd describe DB …` to `boltfs etcd get DB describe …`, which prints the
@@ -282,19 +211,16 @@ fn moved_behind(
     boltfs: &Command,
 ) -> Meaning {
     let name = command.get_name();
-    let line = |options: &[OsString]| -> Vec<OsString> {
-        let name = std::iter::once(OsString::from(name));
-        name.chain(options.iter().chain(rest).cloned()).collect()
-    };
     if before.iter().any(|arg| arg == "-h" || arg == "--help") {
         return Meaning::Run(vec![name.into(), "--help".into()]);
     }
     match before.iter().find(|arg| !is_known(arg, command, boltfs)) {
-        None => Meaning::Run(line(before)),
+        None => Meaning::Run([&[name.into()], before, rest].concat()),
+        // The line without the option could do what the option was to prevent.
         Some(option) => Meaning::Mistake(format!(
-            "`boltfs {name}` has no option {}, which is for a mount; did you mean `boltfs {}`?",
+            "`boltfs {name}` has no option {}, which is for a mount. {}",
             option.maybe_quote(),
-            typed(&line(&[]))
+            see_help(name)
         )),
     }
 }
@@ -328,8 +254,11 @@ fn unknown_word(
     match word {
         "help" => {
             let command = rest.first().cloned();
-            let help = command.into_iter().chain([OsString::from("--help")]);
-            return Some(Meaning::Run(help.collect()));
+            let help: Vec<_> = command.into_iter().chain(["--help".into()]).collect();
+            return Some(meaning(&help, boltfs));
+        }
+        "edit" if rest.iter().any(|arg| arg == "-h" || arg == "--help") => {
+            return Some(Meaning::Help(aliases::EDIT_HELP));
         }
         "version" => return Some(Meaning::Run(vec!["--version".into()])),
         _ => {}
@@ -337,47 +266,12 @@ fn unknown_word(
     if let Some(args) = aliases::line(word, before, rest) {
         return Some(meaning(&args, boltfs));
     }
-    let neither = format!("{word} is neither a file nor a command");
-    let other = match word {
-        // A database file has no pending edits, so the user wants to undo a commit.
-        "undo" | "revert" if rest.iter().any(|arg| Path::new(arg).is_file()) => "rollback",
-        word => word,
-    };
-    if let Some(&(_, what, line)) = OTHERS.iter().find(|(words, ..)| words.contains(&other)) {
-        let line = filled(line, rest);
-        return Some(Meaning::Mistake(format!("{neither}. To {what}: {line}")));
-    }
-    let line = match COMMANDS.iter().find(|(typed, _)| *typed == word) {
-        Some((_, line)) => (*line).to_owned(),
-        None => format!("boltfs {} …", closest(word, boltfs)?),
-    };
-    let others: Vec<_> = before.iter().chain(rest).cloned().collect();
-    let line = line.replace('…', &typed(&others));
+    let others = [before, rest].concat();
+    let next = guesses::suggestion(word, &others)
+        .or_else(|| Some(try_or_help(closest(word, boltfs)?, &others)))?;
     Some(Meaning::Mistake(format!(
-        "{neither}; did you mean `{}`?",
-        line.trim_end()
+        "{word} is neither a file nor a command. {next}"
     )))
-}
-
-/// Fills a line of [`OTHERS`] with the database, buckets and key that were given.
-fn filled(line: &str, rest: &[OsString]) -> String {
-    let mut operands: Vec<_> = rest.iter().filter(|arg| !is_option(arg)).collect();
-    // grep(1) takes the pattern before the file.
-    let is_file = |arg: &&OsString| Path::new(arg).is_file();
-    let at = operands.iter().position(is_file).unwrap_or(0);
-    let database = (at < operands.len()).then(|| operands.remove(at));
-    let database = database.map_or(OsStr::new(DB), OsString::as_os_str);
-    // Other programs take the bucket and the key as two words.
-    let below: Vec<_> = operands.iter().map(|arg| arg.to_string_lossy()).collect();
-    let below = below.join("/");
-    let below = below.maybe_quote().to_string();
-    let (path, key) = match operands.is_empty() {
-        true => ("", "BUCKET/KEY"),
-        false => (&*below, &*below),
-    };
-    let line = line.replace("{db}", &database.maybe_quote().to_string());
-    let line = line.replace("{path}", path).replace("{key}", key);
-    line.trim_end().to_owned()
 }
 
 /// Detects a mount point before the database, or a command after it.
@@ -386,14 +280,12 @@ fn swapped(args: &[OsString], line: &Line, boltfs: &Command) -> Option<Meaning> 
         return None;
     };
     let (point, db) = (args.get(one)?, args.get(two)?);
-    if Path::new(point).is_file() && boltfs.find_subcommand(db).is_some() && !exists(db) {
-        let mut right = args.to_owned();
-        let command = right.remove(two);
-        right.insert(0, command);
-        return Some(Meaning::Mistake(format!(
-            "the command comes first: boltfs {}",
-            typed(&right)
-        )));
+    let command = boltfs.find_subcommand(db).filter(|_| !exists(db));
+    if let Some(command) = command.filter(|_| Path::new(point).is_file()) {
+        let mut others = args.to_owned();
+        others.remove(two);
+        let next = try_or_help(command, &others);
+        return Some(Meaning::Mistake(format!("the command comes first. {next}")));
     }
     if !Path::new(point).is_dir() || !Path::new(db).is_file() {
         return None;
@@ -412,10 +304,6 @@ fn exists(path: &OsStr) -> bool {
     Path::new(path).symlink_metadata().is_ok()
 }
 
-fn is_option(arg: &OsStr) -> bool {
-    arg.as_encoded_bytes().starts_with(b"-")
-}
-
 /// Returns true if `word` could be meant as a command: file names usually contain `.` or `/`.
 fn is_plain(word: &str) -> bool {
     !word.contains(['/', '.'])
@@ -430,28 +318,25 @@ fn typed(args: &[OsString]) -> String {
     words.join(" ")
 }
 
-/// Returns the command within one typo of `word`, or within two for a long word.
-fn closest<'a>(word: &str, boltfs: &'a Command) -> Option<&'a str> {
-    let most = if word.len() < 5 { 1 } else { 2 };
-    let commands = boltfs.get_subcommands().map(Command::get_name);
-    let distance = |command: &&str| edit_distance(word.as_bytes(), command.as_bytes());
-    // Swapped letters are more likely than an extra one: "stauts" is status, not stats.
-    let letters = |word: &str| {
+/// Returns the command of which `word` is a typo. A word that is further from a command is more
+/// likely another word: "compare" is not "compact".
+fn closest<'a>(word: &str, boltfs: &'a Command) -> Option<&'a Command> {
+    let sorted = |word: &str| {
         let mut letters = word.as_bytes().to_vec();
         letters.sort_unstable();
         letters
     };
-    let has_others = |command: &str| letters(command) != letters(word);
-    // A missing letter is more likely than a wrong one: "staus" is status as well.
-    let is_wrong = |command: &str| {
-        let mut letters = command.bytes();
-        !word
-            .bytes()
-            .all(|typed| letters.any(|letter| letter == typed))
+    // The likeliest typo has the lowest rank: "stauts" and "staus" are status, not stats.
+    let rank = |name: &str| match edit_distance(word.as_bytes(), name.as_bytes()) {
+        2 if sorted(name) == sorted(word) => Some(0),
+        1 if word.len() < name.len() => Some(1),
+        // One wrong letter makes a short word another one: "ln" is not "ls".
+        1 if word.len() > 3 => Some(2),
+        _ => None,
     };
-    let closest = commands
-        .min_by_key(|command| (has_others(command), distance(command), is_wrong(command)))?;
-    (distance(&closest) <= most).then_some(closest)
+    let commands = boltfs.get_subcommands();
+    let ranked = commands.filter_map(|command| Some((rank(command.get_name())?, command)));
+    ranked.min_by_key(|ranked| ranked.0).map(|ranked| ranked.1)
 }
 
 /// Returns the Levenshtein distance between `a` and `b`.

@@ -11,6 +11,8 @@ mod databases;
 mod dump;
 mod exported;
 mod foreign_files;
+#[cfg(feature = "mount")]
+mod guesses;
 mod interrupted;
 mod merged;
 #[cfg(feature = "mount")]

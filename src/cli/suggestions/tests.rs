@@ -1,5 +1,4 @@
 use super::*;
-use crate::cli::definition;
 
 fn words(line: &str) -> Vec<OsString> {
     line.split_whitespace().map(OsString::from).collect()
@@ -13,7 +12,7 @@ fn of(line: &str) -> Meaning {
 fn told(line: &str) -> String {
     match of(line) {
         Meaning::Mistake(text) => text,
-        Meaning::Run(args) => panic!("{line} is run as {args:?}"),
+        other => panic!("{line} means {other:?}"),
     }
 }
 
@@ -36,15 +35,13 @@ fn slips_are_counted() {
 fn a_word_near_a_command_is_told() {
     let meant = |line| {
         let told = told(line);
-        let (_, meant) = told.split_once("did you mean `").unwrap();
-        meant.split_once('`').unwrap().0.to_owned()
+        told.rsplit_once(": ").unwrap().1.to_owned()
     };
     assert_eq!(meant("unmount mnt"), "boltfs umount mnt");
     assert_eq!(meant("-v unmount mnt"), "boltfs umount -v mnt");
-    assert_eq!(meant("abort mnt"), "boltfs umount --discard mnt");
+    assert_eq!(meant("unmount"), "boltfs umount --help");
     assert_eq!(meant("stauts"), "boltfs status");
     assert_eq!(meant("staus"), "boltfs status");
-    assert_eq!(meant("stat db"), "boltfs stats db");
     assert_eq!(meant("dif mnt"), "boltfs diff mnt");
     for fine in [
         "umount mnt",
@@ -55,6 +52,8 @@ fn a_word_near_a_command_is_told() {
         "--create unmount mnt",
         "unmount mnt --create",
         "src mnt",
+        "ln mnt",
+        "report mnt",
         "db mnt -- ls",
         "-o unmount db mnt",
         "--wait 3 db mnt -vo ro",
@@ -84,15 +83,8 @@ fn a_word_that_means_one_thing_is_done() {
     };
     assert_eq!(args[..3], words("--dry-run Cargo.toml --"));
     assert_eq!(args.last().unwrap(), ".etcd/registry/a");
-    assert_eq!(
-        told("undo mnt"),
-        "undo is neither a file nor a command; did you mean `boltfs discard mnt`?"
-    );
-    assert!(told("undo Cargo.toml").contains("boltfs repair --meta N Cargo.toml"));
-    assert_eq!(
-        told("src"),
-        "src is a directory, and the database is missing: boltfs DB src"
-    );
+    assert!(told("undo Cargo.toml").ends_with("boltfs repair --help"));
+    assert!(told("src").contains("the database before it is missing"));
 }
 
 #[test]
@@ -109,41 +101,16 @@ fn options_may_stand_before_a_command() {
     }
     assert_eq!(
         told("-r check db"),
-        "`boltfs check` has no option -r, which is for a mount; did you mean `boltfs check db`?"
+        "`boltfs check` has no option -r, which is for a mount. See: boltfs check --help"
     );
-    assert!(told("-o ro umount mnt").ends_with("did you mean `boltfs umount mnt`?"));
-}
-
-#[test]
-fn a_word_of_other_programs_is_answered_with_the_line() {
-    for (line, wanted) in [
-        ("list x.db", "To list it: boltfs ls x.db"),
-        ("keys x.db members", "To list it: boltfs ls x.db members"),
-        ("get x.db b k", "To read a key: boltfs cat x.db b/k"),
-        ("get", "To read a key: boltfs cat DB BUCKET/KEY"),
-        ("dump x.db", "To print all of it: boltfs ls -R --json x.db"),
-        ("delete x.db b k", "To remove a key: boltfs rm x.db b/k"),
-        (
-            "mkdir x.db b",
-            "To create a bucket, mount it: boltfs x.db mnt && mkdir mnt/b && boltfs umount mnt",
-        ),
-        (
-            "edit x.db b/k",
-            "To edit a key, mount it: boltfs x.db mnt && vi mnt/b/k && boltfs umount mnt",
-        ),
-    ] {
-        let (word, _) = line.split_once(' ').unwrap_or((line, ""));
-        let neither = format!("{word} is neither a file nor a command. {wanted}");
-        assert_eq!(told(line), neither, "{line}");
-    }
 }
 
 #[test]
 fn a_path_that_goes_on_behind_the_database_is_told() {
     assert_eq!(
         told("cat --raw Cargo.toml/members/7"),
-        "Cargo.toml is a file; put a space before the path inside it: boltfs cat --raw Cargo.toml \
-         members/7"
+        "Cargo.toml is a file; put a space before the path inside it. Try: boltfs cat --raw \
+         Cargo.toml members/7"
     );
     for fine in [
         "cat Cargo.toml members/7",

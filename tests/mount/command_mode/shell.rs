@@ -27,7 +27,7 @@ fn a_database_alone_is_answered_with_what_can_be_done() {
         assert_failed(
             &output,
             2,
-            "the mount point is missing: mkdir mnt && boltfs ",
+            "the mount point is missing: mkdir -p mnt && boltfs ",
         );
         assert_failed(&output, 2, " mnt. Or open a shell in it: boltfs db --shell");
     }

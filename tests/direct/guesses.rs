@@ -1,0 +1,158 @@
+//! Each command that boltfs suggests for a wrong guess is run as printed, and must do what the
+//! guess asked for.
+
+use boltfs::cli::guesses::{GUESSES, ONLY_HELP};
+
+use crate::common::case::Case;
+
+const MOUNTED: &str = "boltfs db mnt; printf new >mnt/b/text";
+const IS_NEW: &str = "test \"$(boltfs cat db b/text)\" = new";
+const IS_OLD: &str = "test \"$(boltfs cat db b/text)\" = 'some text'";
+const IS_GONE: &str = "not boltfs cat db b/text; boltfs cat db b/line";
+const LINES: &str = r#"echo '{"path":"b/text","text":"new"}' >lines"#;
+
+/// For each form of the table, in its order: the preparation, the operands, and the check. The
+/// output of the suggested command is in the file `out`.
+#[rustfmt::skip]
+const FORMS: &[(&str, &str, &str)] = &[
+    ("", "db", "grep -x c/ out"),
+    ("", "db c/deep", "grep -x c/deep/k out"),
+    ("", "db", "grep -x c/deep/k out"),
+    ("", "db c", "grep -x c/deep/k out"),
+    ("", "db b/text", "grep -x 'some text' out"),
+    ("echo found | boltfs put db 'b/a%2F b'", "db b 'a/ b'", "grep -x found out"),
+    ("", "db", "grep 'some text' out"),
+    ("", "db 'me te'", "grep -x 'b/text:some text' out"),
+    ("", "three db", "grep -x b/line:three out"),
+    ("", "db eep/", "grep -x c/deep/k out"),
+    ("", "db", "grep -i pages out"),
+    (MOUNTED, "mnt", "grep b/text out"),
+    ("cp db other; boltfs rm other b/text; status=1", "db other", "grep -e '-some text' out"),
+    ("", "db b/text new", IS_NEW),
+    ("", "db e k \"it's {DB}\"", "test \"$(boltfs cat db e/k)\" = \"it's {DB}\""),
+    ("export EDITOR='sed -i s/.*/new/'", "db b text", IS_NEW),
+    ("", "db b/text", IS_GONE),
+    ("", "db b text", IS_GONE),
+    ("", "db c", "not boltfs ls db c; boltfs ls db b"),
+    ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
+    ("", "db 'e/f g'", "boltfs ls db e | grep -x 'e/f g/'"),
+    ("", "db other", "boltfs diff db other"),
+    ("boltfs sequence db c 7", "db c e", "boltfs cat db e/deep/k; boltfs sequence db e | grep 7"),
+    ("", "other", "boltfs check other"),
+    ("", "other mnt", "mkdir mnt/e; boltfs umount mnt; boltfs ls other e"),
+    (LINES, "db lines", IS_NEW),
+    (LINES, "other lines", "boltfs cat other b/text | grep -x new"),
+    ("boltfs export db files; printf new >files/b/text", "files", IS_NEW),
+    (MOUNTED, "mnt", "boltfs umount --discard mnt; boltfs cat db b/text | grep -x new"),
+    (MOUNTED, "mnt", IS_NEW),
+    (MOUNTED, "mnt", IS_OLD),
+    (MOUNTED, "mnt", "grep -x 'some text' mnt/b/text"),
+    ("", "db", "grep -i 'no error\\|ok\\|sound' out"),
+    ("boltfs db mnt; printf new >mnt/b/text; kill -9 $(jq .pid mnt/.boltfs/info)
+      flock db true; not boltfs umount mnt", "db mnt", "grep -x new mnt/b/text"),
+    ("", "db other", "boltfs diff db other"),
+    ("cp db before", "db", "test $(stat -c %s db) -lt $(stat -c %s before)"),
+    ("", "db other", "test $(stat -c %s other) -lt $(stat -c %s db)"),
+    ("", "fish", "grep 'complete -c boltfs' out"),
+    ("", "", "grep '^.TH BOLTFS' out"),
+];
+
+/// Defines `suggested ARGS`, which prints the command that `boltfs ARGS` suggests, if any.
+const SUGGESTED: &str = r#"suggested() {
+    not boltfs "$@" 2>said; sed -n 's/.*\. \(To [^:]*\|Try\|See\): //p' said
+}; status=0"#;
+
+/// Runs the suggestion for `boltfs ARGS` between `before` and `check`.
+fn follow(before: &str, args: &str, check: &str) {
+    let lines = format!(
+        "{SUGGESTED}\n{before}\nline=$(suggested {args}); cat said >&2; test -n \"$line\"
+         found=0; sh -c \"$line\" >out || found=$?; test $found = $status\n{check}"
+    );
+    let output = Case::rich().sh(&lines);
+    assert!(output.is_success(), "boltfs {args}: {output}");
+}
+
+// Proves U15.
+#[test]
+fn each_form_of_the_table_runs_as_suggested_and_does_what_was_asked() {
+    assert_eq!(FORMS.len(), GUESSES.len(), "each form needs a row");
+    for (guess, (before, operands, check)) in GUESSES.iter().zip(FORMS) {
+        let (first, others) = guess.words.split_once(' ').unwrap_or((guess.words, ""));
+        // `boltfs backup DB NEW` is an alias, which runs at once.
+        let others = others.replace("backup", "");
+        let before = format!(
+            "{before}\nfor word in {first} {others}; do
+                 test \"$(suggested $word {operands})\" = \"$(suggested {first} {operands})\"
+                 grep -F 'To {}: ' said
+             done",
+            guess.purpose
+        );
+        follow(&before, &format!("{first} {operands}"), check);
+    }
+}
+
+// Proves U15.
+#[test]
+fn operands_that_fit_no_form_get_only_a_help_that_exists() {
+    let words = GUESSES.iter().flat_map(|guess| guess.words.split(' '));
+    let mut words: Vec<_> = words.chain(ONLY_HELP.iter().map(|only| only.0)).collect();
+    words.sort_unstable();
+    words.dedup();
+    let lines = format!(
+        "{SUGGESTED}\nfor word in {}; do suggested $word -n db b k l m | grep .; done >all
+         not grep -v -e '--help$' all; sort -u all | sh -e | grep -c Usage:",
+        words.join(" ")
+    );
+    Case::new().sh(&lines).expect_success();
+}
+
+// Proves U15.
+#[test]
+fn a_corrected_command_line_runs_as_suggested() {
+    let is_help = "grep Usage: out";
+    for (args, check) in [
+        ("mv db/b/text db/b/moved", "boltfs cat db b/moved"),
+        ("cat --wait 1 db/b/text", "grep 'some text' out"),
+        ("db ls b", "grep b/text out"),
+        ("db cat", is_help),
+        ("dupm db", "grep 'some text' out"),
+        ("compcat db", is_help),
+        ("--dry-run compact --in-place db", is_help),
+        ("del -n db b text", is_help),
+        ("mnt", is_help),
+    ] {
+        follow("", args, check);
+    }
+    let mount = r#"not boltfs db 2>said; sh -c "$(sed 's/.*missing: //; s/\. Or .*//' said)""#;
+    let case = Case::new();
+    case.sh(&format!("{mount}; cat mnt/b/k")).expect_success();
+}
+
+// Proves U15.
+#[test]
+fn ls_h_without_a_database_prints_help_and_edit_has_a_help_that_works() {
+    let lines = r#"boltfs ls -h | grep 'Usage: boltfs ls'; boltfs ls -h -l db b | grep b/k
+        boltfs -h | grep 'boltfs edit'; boltfs help edit | grep 'Usage: boltfs edit'
+        example=$(boltfs edit --help | sed -n 's/^Example: //p')
+        cp "$SAMPLE" db; EDITOR='sed -i s/10.0.0.12/10.0.0.13/' $example
+        boltfs cat db 'members/*' | grep 10.0.0.13"#;
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+    let lines = format!("SAMPLE={sample}; {lines}");
+    Case::new().sh(&lines).expect_success();
+}
+
+// Proves U1.
+#[test]
+fn cat_separates_several_values_only_on_a_terminal() {
+    let case = Case::rich();
+    let shown = |paths: &str| {
+        let line = format!("script -qec \"boltfs cat db {paths}\" /dev/null | tr -d '\\r'");
+        case.sh(&line).expect_success().text()
+    };
+    let both = "==> b/line <==\none\ntwo\nthree\n\n==> b/text <==\nsome text\n";
+    assert_eq!(shown("b/line b/text"), both);
+    assert_eq!(shown("'b/[lt]*'"), both);
+    assert_eq!(shown("'b/t*'"), "some text");
+    let piped = case.boltfs(&["cat", "db", "b/text", "c/deep/k"]);
+    assert_eq!(piped.text(), "some textv");
+}
