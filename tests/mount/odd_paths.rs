@@ -22,6 +22,9 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("ls", "boltfs ls -R --json $db | jq ."),
     ("cat", "boltfs cat --encryption-config $keys $db 'members/*'"),
     ("diff", "cp $db $new; boltfs diff $db $new; mounted; boltfs diff $mnt || [ $? = 1 ]"),
+    ("dump", "boltfs dump $db | jq .; boltfs dump --snapshot $db >$new"),
+    ("load", "boltfs dump $db >$other; boltfs load $new $other; boltfs diff $db $new
+              echo '{\"path\":\"cluster/note\",\"text\":\"1\"}' | boltfs load $db; edited $db"),
     ("stats", "boltfs stats $db; boltfs stats --json $db | jq ."),
     ("status", "mounted; boltfs status $mnt; boltfs status --json $mnt | jq -e '.[0].journal'"),
     ("status", "boltfs export $db $new; boltfs status $new; boltfs status --json $new | jq ."),
