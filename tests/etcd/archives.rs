@@ -126,6 +126,7 @@ const TABLE: &[(&str, Use)] = &[
     ("value", Unconcerned),
 ];
 
+// Proves K74.
 #[test]
 fn every_command_reads_a_backup_and_none_changes_it() {
     let case = case();
@@ -169,6 +170,7 @@ fn every_command_reads_a_backup_and_none_changes_it() {
         .expect_success();
 }
 
+// Proves K74.
 #[test]
 fn each_format_yields_the_same_bytes_and_leaves_no_file() {
     let case = case();
@@ -188,6 +190,7 @@ fn each_format_yields_the_same_bytes_and_leaves_no_file() {
         .expect_success();
 }
 
+// Proves K74.
 #[test]
 fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     let case = case();
@@ -216,6 +219,7 @@ fn a_damaged_archive_is_refused_or_yields_the_same_bytes() {
     });
 }
 
+// Proves K74.
 #[test]
 fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
     let case = case();
@@ -248,6 +252,7 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
         .expect_success();
 }
 
+// Proves K74.
 #[test]
 fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
     let output = case().sh(r#"python3 -c "import sys, tarfile
@@ -257,6 +262,7 @@ sys.stdout.buffer.write(member.tobuf(tarfile.GNU_FORMAT))" | gzip >huge.tgz
     assert_failed(&output, 1, "more than 16 GiB");
 }
 
+// Proves K74.
 #[test]
 fn too_little_space_is_refused_with_the_numbers_as_root() {
     let output = case().sh_in_namespace(
@@ -266,6 +272,7 @@ fn too_little_space_is_refused_with_the_numbers_as_root() {
     assert_failed(&output, 1, "needs 1 MiB, and small has 0 MiB free");
 }
 
+// Proves K75.
 #[test]
 fn the_archive_of_an_openshift_backup_supplies_the_keys() {
     let case = case();

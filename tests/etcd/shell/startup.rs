@@ -86,6 +86,7 @@ fn run(case: &Case, line: &str) -> (String, String) {
     (output.text(), output.stderr)
 }
 
+// Proves K73.
 #[test]
 fn clients_reach_the_database_whatever_the_startup_files_set() {
     let case = case();
@@ -112,6 +113,7 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
     }
 }
 
+// Proves K73.
 #[test]
 fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
     let case = case();
@@ -123,6 +125,7 @@ fn a_wrapper_with_its_own_kubeconfig_is_overruled() {
     assert_eq!(run(&case, "-- bash -i <lines").0, "a boltfs\n");
 }
 
+// Proves K73.
 #[test]
 fn a_command_that_cannot_be_guarded_gets_a_warning() {
     let case = case();
