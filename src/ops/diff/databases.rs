@@ -42,16 +42,14 @@ pub fn run_diff_of(
     let open = |database: PathBuf| {
         // `--wal-dir` is for the side that has no WAL of its own.
         let directory = DataDir::of_database(&database::find(&database, false)?);
+        let lacks_wal = directory.is_some_and(|found| !found.has_wal());
         let mut wal = view.wal.clone();
-        wal.dir = wal
-            .dir
-            .filter(|_| directory.is_some_and(|found| !found.has_wal()));
+        wal.dir = wal.dir.filter(|_| lacks_wal);
         let source = Source {
             force: false,
             database,
             view: ViewOptions {
                 wal,
-                // Both sides need the keys, or every encrypted value would differ.
                 key_files: with_backup_folders(&view.key_files, &[old, new]),
                 ..as_stored(view)
             },
