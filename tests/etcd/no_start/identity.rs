@@ -23,6 +23,7 @@ fn assert_named(site: &Site, directory: &str) {
     assert_contains(&members, &format!(", one, {}, ", site.peer));
 }
 
+// Proves K77.
 #[test]
 fn each_file_that_has_the_member_is_enough() {
     let (site, source, d) = small(true);
@@ -62,6 +63,7 @@ fn each_file_that_has_the_member_is_enough() {
     }
 }
 
+// Proves K77.
 #[test]
 fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let cluster = Cluster::new(&["--snapshot-count=20"]);

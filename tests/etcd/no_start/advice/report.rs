@@ -19,6 +19,7 @@ fn assert_first_line(report: &str, words: &str) {
     assert_contains(report.lines().next().unwrap_or_default(), words);
 }
 
+// Proves K76.
 #[test]
 fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
     let (site, source, d) = small(false);
@@ -44,6 +45,7 @@ fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
     );
 }
 
+// Proves K76.
 #[test]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     let (site, source, d) = small(false);
@@ -67,6 +69,7 @@ fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
     assert_exact(&source.keys, &site.serve("NEWDIR").0);
 }
 
+// Proves K76.
 #[test]
 fn the_file_has_every_key_quoted_and_the_way_back() {
     let site = Site::new();
