@@ -115,8 +115,14 @@ impl HistoryRange {
 /// Returns the newest `member.old-…` in the data directory of `database`. That directory has the
 /// history from before the last commit or restore.
 pub fn old_member(database: &Path) -> Option<PathBuf> {
-    let path = database::find(database, false).ok()?;
-    backups_of(DataDir::of_database(&path)?.member()).pop()
+    old_members(database).pop()
+}
+
+/// Returns all `member.old-…` in the data directory of `database`, oldest first.
+pub fn old_members(database: &Path) -> Vec<PathBuf> {
+    let path = database::find(database, false).ok();
+    let directory = path.and_then(|path| DataDir::of_database(&path));
+    directory.map_or_else(Vec::new, |directory| backups_of(directory.member()))
 }
 
 /// The entries of a WAL that its database lacks, and that replay could not add.

@@ -1,5 +1,5 @@
-//! Brings deleted keys back: opens the database and the source of its history, makes a [`Plan`],
-//! and stages the plan's values byte for byte.
+//! Brings deleted keys back: opens the database and the sources of its history, lists the
+//! incidents or makes a [`Plan`], and stages the plan's values byte for byte.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -10,11 +10,13 @@ use os_display::Quotable;
 use super::direct::steps::{make_bucket, store_value};
 use super::direct::{Source, refused};
 use crate::bolt::Snapshot;
-use crate::datadir::history::{HistoryRange, old_member};
+use crate::datadir::history::{HistoryRange, old_member, old_members};
 use crate::datadir::key_files::read_keys;
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::joined;
-use crate::etcd::cluster::undelete::{Databases, Plan, PlanError, Put, Request};
+use crate::etcd::cluster::undelete::{
+    Databases, History, Listing, Past, Plan, PlanError, Put, Request, Sources,
+};
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
@@ -29,13 +31,18 @@ use crate::store::{damage, database};
 use crate::vfs::{self, RenameMode, SetXattr, Vfs};
 use crate::view::visible;
 
+/// The most `member.old-DATE` directories that are read. Each commit leaves one.
+const MAX_OLD_MEMBERS: usize = 8;
+
 /// The arguments of `boltfs etcd undelete`.
 #[derive(Debug, Clone, Copy)]
 pub struct Undelete<'a> {
     /// The database to edit.
     pub source: &'a Source,
-    /// The backup or old `member` to take the values from, instead of the database's own history.
+    /// The backup or old `member` that supplies the values that the history lacks.
     pub from: Option<&'a Path>,
+    /// Incidents, each by the revision of its first write.
+    pub incidents: &'a [i64],
     /// Keys, directories of keys, or objects as kubectl names them.
     pub names: &'a [std::ffi::OsString],
     /// The namespace of the objects.
@@ -44,12 +51,71 @@ pub struct Undelete<'a> {
     pub revision: Option<i64>,
 }
 
+/// The result of reading the history, and the advice on where older values may be.
+#[derive(Debug)]
+pub struct Found<T> {
+    /// The plan or the list.
+    pub result: T,
+    /// A sentence that names the argument with which to try again.
+    pub older_sources: String,
+}
+
+/// A database with the revisions that its WAL can rebuild, and their range.
+struct Rebuilt {
+    snapshot: Snapshot,
+    range: Option<Arc<HistoryRange>>,
+}
+
+impl Rebuilt {
+    /// Takes the history out of `opened`.
+    fn take(opened: &mut Opened) -> Result<Rebuilt> {
+        let known = opened.history.take().map(|history| history.read());
+        let (snapshot, range) = known.transpose()?.flatten().unzip();
+        let snapshot = snapshot.unwrap_or_else(|| opened.snapshot.clone());
+        Ok(Rebuilt { snapshot, range })
+    }
+
+    fn past(&self) -> Past<'_> {
+        Past {
+            snapshot: &self.snapshot,
+            uncertainty: self.range.as_ref().map(|range| &range.uncertainty),
+        }
+    }
+
+    /// Verifies that `revision` can be shown.
+    fn verify(&self, revision: i64) -> Result<()> {
+        let next = "Give another revision.";
+        Index::at(&self.snapshot, revision).map_err(|e| Failure::new(e.to_string(), next))?;
+        let refusal = self
+            .range
+            .as_ref()
+            .and_then(|range| range.refusal(revision));
+        refusal.map_or(Ok(()), Err)
+    }
+}
+
+/// Another source than the database, which stays locked while it is read.
+struct Older {
+    rebuilt: Rebuilt,
+    opened: Opened,
+}
+
 impl Undelete<'_> {
+    /// Lists the incidents in `opened`, which is the database.
+    ///
+    /// # Errors
+    /// A source cannot be read.
+    pub fn list(&self, opened: &mut Opened) -> Result<Found<Listing>> {
+        self.with_history(opened, |history, _| {
+            Ok(Listing::new(history, self.namespace))
+        })
+    }
+
     /// Opens the database, and stages the planned values for a commit to `destination`.
     ///
     /// # Errors
     /// A database cannot be opened, or nothing can be planned. Nothing was changed.
-    pub fn stage(&self, destination: &Destination) -> Result<(Store, Arc<Plan>)> {
+    pub fn stage(&self, destination: &Destination) -> Result<(Store, Found<Arc<Plan>>)> {
         let source = Source {
             view: ViewOptions {
                 raw: true,
@@ -57,84 +123,141 @@ impl Undelete<'_> {
             },
             ..self.source.clone()
         };
-        let (store, plan) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
-        let (vfs, plan) = (store.vfs(), Arc::new(plan));
+        let (store, found) = source.open_to_edit_with(destination, |opened| self.plan(opened))?;
+        let (vfs, plan) = (store.vfs(), Arc::new(found.result));
         damage::check_before_mount(&store);
         vfs.set_history_source(Arc::new(Planned(Arc::clone(&plan))));
         for (key, put) in &plan.puts {
             let staged = stage_key(&vfs, key, put);
             staged.map_err(|e| refused(&store, &visible::key(key), &e))?;
         }
-        Ok((store, plan))
+        let found = Found {
+            result: plan,
+            older_sources: found.older_sources,
+        };
+        Ok((store, found))
     }
 
-    /// Makes the plan, and takes the history out of `opened`.
-    fn plan(&self, opened: &mut Opened) -> Result<Plan> {
+    fn plan(&self, opened: &mut Opened) -> Result<Found<Plan>> {
+        self.with_history(opened, |history, databases| {
+            if databases.index.damaged() > 0 {
+                return Err(PlanError::Damaged);
+            }
+            let names = joined(databases.live, databases.index, self.names);
+            let names: Vec<_> = names.iter().map(|name| name.as_encoded_bytes()).collect();
+            let request = Request {
+                incidents: self.incidents,
+                names: &names,
+                namespace: self.namespace,
+                revision: self.revision,
+            };
+            Plan::new(history, &request)
+        })
+    }
+
+    /// Takes the history out of `opened`, joins it with the older sources, and passes it to `read`.
+    fn with_history<T>(
+        &self,
+        opened: &mut Opened,
+        read: impl FnOnce(&History<'_>, Databases<'_>) -> std::result::Result<T, PlanError>,
+    ) -> Result<Found<T>> {
         verify_etcd(&self.source.database, &opened.snapshot)?;
-        let mut backup = self.from.map(|from| self.open_backup(from)).transpose()?;
-        let own = take_history(opened, backup.is_none())?;
-        let (past, range) = match &mut backup {
-            Some(backup) => take_history(backup, true)?,
-            None => own,
-        };
+        let backup = self.from.map(|from| self.open_backup(from)).transpose()?;
+        let backup = backup.as_ref().map(|backup| &backup.rebuilt);
+        let own = Rebuilt::take(opened)?;
+        let old_members = self.open_old_members(&own, backup);
+        let old_members: Vec<_> = old_members.iter().map(|old| &old.rebuilt).collect();
         let live = &opened.snapshot;
         let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
-        if index.damaged() > 0 {
-            let what = "some of etcd's records cannot be read, so live keys could be overwritten";
-            return Err(Failure::new(what, format!("See what to do: {check}")));
-        }
         let index = index.with_keys(live, &read_keys(&self.source.view.key_files)?);
-        if let Some(revision) = self.revision {
-            let next = "Give another revision.";
-            Index::at(&past, revision).map_err(|e| Failure::new(e.to_string(), next))?;
-            let refusal = range.as_ref().and_then(|range| range.refusal(revision));
-            refusal.map_or(Ok(()), Err)?;
+        let older = || old_members.iter().copied().chain(backup);
+        if let Some(revision) = self.revision
+            && let Err(failure) = own.verify(revision)
+            && !older().any(|source| source.verify(revision).is_ok())
+        {
+            return Err(failure);
         }
-        let names = joined(live, &index, self.names);
-        let names: Vec<_> = names.iter().map(|name| name.as_encoded_bytes()).collect();
         let databases = Databases {
             roots: &all_roots(live, &index),
             live,
             index: &index,
-            past: &past,
-            uncertainty: range.as_ref().map(|range| &range.uncertainty),
-            is_backup: backup.is_some(),
         };
-        let request = Request {
-            names: &names,
-            namespace: self.namespace,
-            revision: self.revision,
+        let sources = Sources {
+            own: own.past(),
+            old_members: old_members.iter().map(|old| old.past()).collect(),
+            backup: backup.map(Rebuilt::past),
         };
-        let losses = past.map().losses();
-        let plan = Plan::new(databases, &request);
-        if past.map().has_lost_since(losses) {
-            let what = "the file with the history was truncated while it was read";
+        let maps = older().chain([&own]).map(|source| source.snapshot.map());
+        let maps: Vec<_> = maps.map(|map| (map, map.losses())).collect();
+        let history = History::read(databases, &sources);
+        let older_sources = self.older_sources(history.as_ref().ok());
+        let result = history.and_then(|history| read(&history, databases));
+        if maps.iter().any(|(map, losses)| map.has_lost_since(*losses)) {
+            let what = "a file with the history was truncated while it was read";
             return Err(Failure::new(what, "Nothing was changed. Try again."));
         }
-        plan.map_err(|e| Failure::new(e.to_string(), self.advice(&e)))
+        match result {
+            Ok(result) => Ok(Found {
+                result,
+                older_sources,
+            }),
+            Err(e) => Err(Failure::new(e.to_string(), self.advice(&e, &older_sources))),
+        }
     }
 
-    fn open_backup(&self, from: &Path) -> Result<Opened> {
+    fn open_backup(&self, from: &Path) -> Result<Older> {
         let path = database::find(from, false)?;
         if database::find(&self.source.database, false)? == path {
             let what = "--from names the database that is edited";
             return Err(Failure::new(what, "Omit --from to use its own history."));
         }
+        self.open_older(&path, Access::Read)
+    }
+
+    fn open_older(&self, path: &Path, access: Access) -> Result<Older> {
         let mut options = open::Options {
             wait: self.source.wait,
             ..open::Options::default()
         };
         options.wal.include_uncommitted = self.source.view.wal.include_uncommitted;
-        let opened = open::open(&path, Access::Read, WalMode::Replay, &options)?;
-        verify_etcd(&path, &opened.snapshot)?;
-        Ok(opened)
+        let mut opened = open::open(path, access, WalMode::Replay, &options)?;
+        verify_etcd(path, &opened.snapshot)?;
+        let rebuilt = Rebuilt::take(&mut opened)?;
+        Ok(Older { rebuilt, opened })
+    }
+
+    /// Opens the old members that extend the history, newest first: a commit starts a new WAL, and
+    /// leaves the previous one there. After a gap, an old member only counts if it is newer than
+    /// the backup. One that cannot be read ends the history, as a purged WAL segment does.
+    fn open_old_members(&self, own: &Rebuilt, backup: Option<&Rebuilt>) -> Vec<Older> {
+        let mut found: Vec<Older> = Vec::new();
+        let paths = old_members(&self.source.database).into_iter().rev();
+        for path in paths.take(MAX_OLD_MEMBERS) {
+            let newer = found.last().map_or(own, |newer| &newer.rebuilt).past();
+            if newer.oldest() == 0 || self.source.view.wal.ignore {
+                break;
+            }
+            let old = database::find(&path, false);
+            let old = old.and_then(|path| self.open_older(&path, Access::ReadHistory));
+            let Some(old) = old.ok().filter(|old| !old.opened.is_inexact()) else {
+                break;
+            };
+            let past = old.rebuilt.past();
+            let beats_backup = backup.is_some_and(|backup| backup.past().latest() < past.latest());
+            if !newer.continues(&past) && !beats_backup {
+                break;
+            }
+            found.push(old);
+        }
+        found
     }
 
     /// Returns the advice on where values that are older than the history may be.
-    pub fn older_sources(&self) -> String {
+    fn older_sources(&self, history: Option<&History<'_>>) -> String {
+        let is_unread = self.from.is_none() && !history.is_some_and(History::has_old_member);
         match old_member(&self.source.database) {
-            Some(old) if self.from.is_none() => format!(
+            Some(old) if is_unread => format!(
                 "The history from before the last edit is in the old member: add --from {}, or \
                  --from with a backup.",
                 old.maybe_quote()
@@ -144,19 +267,28 @@ impl Undelete<'_> {
         }
     }
 
-    fn advice(&self, e: &PlanError) -> String {
-        let command = |subcommand| match self.from {
-            Some(from) => format!("boltfs {subcommand} {}", from.maybe_quote()),
-            None => self
-                .source
-                .view
-                .wal
-                .command(subcommand, &self.source.database),
-        };
-        let list = format!("List the changes: {}", command("etcd log"));
+    /// Returns the command line that reads the same sources with the same keys.
+    pub fn command(&self) -> String {
+        let wal = &self.source.view.wal;
+        let mut line = wal.command("etcd undelete", &self.source.database);
+        if let Some(from) = self.from {
+            line.push_str(&format!(" --from {}", from.maybe_quote()));
+        }
+        for file in &self.source.view.key_files {
+            line.push_str(&format!(" --encryption-config {}", file.maybe_quote()));
+        }
+        line
+    }
+
+    fn advice(&self, e: &PlanError, older_sources: &str) -> String {
+        let (wal, database) = (&self.source.view.wal, &self.source.database);
+        let changes = format!("List the changes: {}", wal.command("etcd log", database));
+        let list = format!("List the deletions: {}", self.command());
         match e {
-            PlanError::Unknown(_) => format!("{} {list}", self.older_sources()),
-            PlanError::NotDeleted(_) | PlanError::NotAtRevision(..) => list,
+            PlanError::Damaged => format!("See what to do: {}", wal.command("check", database)),
+            PlanError::Unknown(_) => format!("{older_sources} {list}"),
+            PlanError::NotDeleted(_) | PlanError::NoIncident(_) => list,
+            PlanError::NotAtRevision(..) => changes,
             PlanError::NoName(_) => "Give KIND/NAME, such as namespace/shop.".to_owned(),
             PlanError::Ambiguous(_, keys) => {
                 let keys: Vec<_> = keys
@@ -175,33 +307,18 @@ impl Undelete<'_> {
             }
             PlanError::EncryptedMark(_) => format!(
                 "Add --encryption-config FILE, or --revision N with a revision before the \
-                 deletion. {list}"
+                 deletion. {changes}"
             ),
             PlanError::Undecryptable(..) => "kube-apiserver could not read it either. Add the old \
                 key to kube-apiserver's key file, and give that file."
                 .to_owned(),
             PlanError::OtherCluster => format!(
-                "Copy objects between clusters with: {} -n NAMESPACE | kubectl apply \
-                 --server-side -f -",
-                command("etcd get")
+                "Copy objects between clusters with: boltfs etcd get {} -n NAMESPACE | kubectl \
+                 apply --server-side -f -",
+                self.from.unwrap_or(database).maybe_quote()
             ),
         }
     }
-}
-
-/// Takes the history out of `opened`. If `is_needed`, returns the state with the revisions that the
-/// WAL can rebuild, and their range.
-fn take_history(
-    opened: &mut Opened,
-    is_needed: bool,
-) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
-    let history = opened.history.take().filter(|_| is_needed);
-    Ok(
-        match history.map(|history| history.read()).transpose()?.flatten() {
-            Some((snapshot, range)) => (snapshot, Some(range)),
-            None => (opened.snapshot.clone(), None),
-        },
-    )
 }
 
 /// Stages one key in the key tree. Keys must be staged in order, so that a key precedes the keys

@@ -1,4 +1,4 @@
-//! `boltfs etcd undelete DB NAME…`: brings back a deleted namespace, object or key.
+//! `boltfs etcd undelete DB [NAME…]`: lists the recent deletions, or undoes one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -6,30 +6,36 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::database_args::DatabaseArgs;
+use super::database_args::{DatabaseArgs, open_as_recorded};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::{TROUBLE, reported};
 use crate::commands::source_args::EditArgs;
-use crate::etcd::cluster::undelete::{Finding, Plan, TargetOutcome};
-use crate::host::failure::Result;
+use crate::etcd::cluster::undelete::{Finding, Plan, Subject, Summary, TargetOutcome};
+use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::print;
 use crate::k8s::object_key::ObjectKey;
 use crate::ops::direct::Source;
 use crate::ops::direct::commit::commit;
 use crate::ops::undelete::Undelete;
 use crate::overlay::ViewOptions;
+use crate::store::commit::destination::Destination;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
 /// Bring back a deleted namespace, object or key
 ///
-/// Finds the last revision before the deletion began, and stores the values of that revision again,
-/// in one transaction. A namespace comes back with its content, a CustomResourceDefinition with its
-/// custom resources, and a claim with its volume. In a data directory, compacted revisions are
-/// rebuilt from the WAL.
+/// Without NAME or --incident, changes nothing and lists the recent incidents, newest first, each
+/// with the command that undoes it. An incident is a burst of deletions, such as those of one
+/// kubectl delete or helm uninstall. Events, Leases and replaced Pods are left out.
 ///
-/// A live object is never overwritten. One that is still Terminating loses its deletion mark.
-/// Encrypted objects need no key file.
+/// Undoing an incident stores the values from before its first write again, in one transaction. A
+/// NAME selects from its last incident. Dependents come back too: the content of a namespace, the
+/// custom resources of a CRD, the objects of an owner or a Helm release, the volume of a claim.
+///
+/// Each key gets its newest value from the database, then the WAL, then --from. A key that was
+/// deleted earlier stays deleted. A live object is never overwritten; one that is still Terminating
+/// loses its deletion mark.
 ///
 /// Exit status: 0 everything is back; 1 the keys that are named in warnings are missing or
 /// uncertain, and the others are back; 2 nothing was changed because of an error.
@@ -44,18 +50,27 @@ pub struct UndeleteArgs {
     file: DatabaseArgs,
 
     /// Objects as in kubectl (namespace/shop, deploy/web), keys, or directories of keys
-    #[arg(value_name = "NAME", required = true)]
+    #[arg(value_name = "NAME")]
     names: Vec<OsString>,
+
+    /// Undo the incident that began at this revision; can be repeated
+    #[arg(long = "incident", value_name = "REV", conflicts_with = "revision")]
+    incidents: Vec<i64>,
 
     /// The namespace of the objects
     #[arg(short, long, value_name = "NAME")]
     namespace: Option<String>,
 
     /// Take the values of this revision instead
-    #[arg(long, value_name = "REV", value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(
+        long,
+        value_name = "REV",
+        requires = "names",
+        value_parser = clap::value_parser!(i64).range(1..)
+    )]
     revision: Option<i64>,
 
-    /// Take the values from a backup of the same cluster, or from a member.old-DATE
+    /// Take the values that the history lacks from a backup, or from a member.old-DATE
     #[arg(long, value_name = "OLD")]
     from: Option<PathBuf>,
 
@@ -67,7 +82,7 @@ pub struct UndeleteArgs {
 }
 
 impl UndeleteArgs {
-    /// Brings the keys back and prints the report. Returns the exit status.
+    /// Lists the incidents, or brings the keys back and prints the report. Returns the exit status.
     ///
     /// # Errors
     /// A database cannot be opened, or a name is not that of a deletion. Nothing was changed.
@@ -86,18 +101,30 @@ impl UndeleteArgs {
         let undelete = Undelete {
             source: &source,
             from: self.from.as_deref(),
+            incidents: &self.incidents,
             names: &self.names,
             namespace: self.namespace.as_deref(),
             revision: self.revision,
         };
-        let (store, plan) = undelete.stage(&self.edit.destination())?;
-        plan.targets.iter().for_each(report_target);
-        say(&summary(&plan));
+        if self.names.is_empty() && self.incidents.is_empty() {
+            return self.list(&undelete);
+        }
+        if self.names.is_empty() && self.namespace.is_some() {
+            let what = "an incident is undone in all of its namespaces";
+            return Err(Failure::new(what, "Omit -n, or name the objects."));
+        }
+        let (store, found) = undelete.stage(&self.edit.destination())?;
+        let plan = &found.result;
+        for target in &plan.targets {
+            report_target(target, &undelete);
+        }
+        say(&summary(plan));
         for (finding, keys) in &plan.findings {
-            let (text, keys) = (describe(finding, &undelete), list(keys));
-            match finding.is_loss() || *finding == Finding::StorageMayBeDeleted {
-                true => log::warn!("{text}{keys}"),
-                false => say(&format!("note: {text}{keys}")),
+            let (text, keys) = (describe(finding, &found.older_sources), list(keys));
+            if finding.is_loss() || *finding == Finding::StorageMayBeDeleted {
+                log::warn!("{text}{keys}");
+            } else {
+                say(&format!("note: {text}{keys}"));
             }
         }
         if reported(commit(&store, self.edit.policy())?) != 0 {
@@ -105,21 +132,105 @@ impl UndeleteArgs {
         }
         Ok(u8::from(!plan.is_complete()))
     }
+
+    /// Prints the incidents. Returns the exit status: 1 if damage may hide some.
+    fn list(&self, undelete: &Undelete<'_>) -> Result<u8> {
+        let command = undelete.command();
+        if let Destination::Output { .. } | Destination::Database { backup: Some(_) } =
+            self.edit.destination()
+        {
+            let what = "--output and --backup need a NAME or --incident";
+            return Err(Failure::new(what, format!("List the deletions: {command}")));
+        }
+        let mut opened = open_as_recorded(&self.file)?;
+        let found = undelete.list(&mut opened)?;
+        let listing = &found.result;
+        let entries = listing.incidents.iter().map(|one| entry(one, &command));
+        print(&entries.collect::<Vec<_>>().join("\n"))?;
+        if listing.omitted > 0 {
+            say(&format!(
+                "{} not listed: add -n NAMESPACE, or name what was deleted",
+                plural::subject(listing.omitted, "older incident")
+            ));
+        } else if listing.incidents.is_empty() {
+            say(&"the history has no deletion to undo");
+        }
+        // Revision 2 is the first write of a cluster.
+        if listing.omitted == 0 && listing.oldest > 2 {
+            say(&format!(
+                "the history begins at revision {}. To undo an older deletion, name what was \
+                 deleted. {}",
+                listing.oldest, found.older_sources
+            ));
+        }
+        let is_damaged = listing.is_damaged || opened.is_inexact();
+        if is_damaged {
+            let check = self.file.command("check");
+            log::warn!("damage may hide deletions. See what is damaged: {check}");
+        }
+        Ok(u8::from(is_damaged))
+    }
 }
 
-fn report_target(target: &TargetOutcome) {
-    let (key, revision) = (visible::key(&target.key), target.revision);
-    say(&format!("{key}: using the values of revision {revision}"));
+/// Returns the lines that describe an incident. `command` is the command line that listed it.
+fn entry(incident: &Summary, command: &str) -> String {
+    let Summary { first, last, .. } = incident;
+    let mut text = if first == last {
+        format!("revision {first}")
+    } else {
+        format!("revisions {first} to {last}")
+    };
+    if let Some(time) = incident.time.time {
+        let relation = if incident.time.is_exact {
+            "at"
+        } else {
+            "after"
+        };
+        text.push_str(&format!(", {relation} {time}"));
+    }
+    text.push_str(&format!(
+        "\n  deleted: {}\n",
+        plural::names(&incident.deleted)
+    ));
+    if !incident.dependents.is_empty() {
+        let counts = incident.dependents.iter();
+        let counts = counts.map(|(resource, count)| format!("{resource} ({count})"));
+        let counts: Vec<_> = counts.collect();
+        text.push_str(&format!("  with:    {}\n", counts.join(", ")));
+    }
+    if incident.unknown > 0 {
+        let values = plural::subject(incident.unknown, "value");
+        text.push_str(&format!(
+            "  note:    {values} older than the history: add --from SNAPSHOT\n"
+        ));
+    }
+    if incident.encrypted_releases > 0 {
+        let records = plural::subject(incident.encrypted_releases, "Helm record");
+        text.push_str(&format!(
+            "  note:    {records} encrypted: add --encryption-config FILE\n"
+        ));
+    }
+    text + &format!("  undo:    {command} --incident {first}\n")
+}
+
+fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
+    let name = match &target.subject {
+        Subject::Incident(revision) => format!("incident {revision}"),
+        Subject::Key(key) => visible::key(key),
+    };
+    let revision = target.revision;
+    say(&format!("{name}: using the values of revision {revision}"));
     if target.deleted_earlier > 0 {
         say(&format!(
-            "note: {} of it had been deleted by then, and will not come back: an earlier \
-             --revision includes more",
-            plural::count(target.deleted_earlier, "key")
+            "note: {} of it had been deleted separately, and will not come back. List the \
+             deletions: {}",
+            plural::count(target.deleted_earlier, "key"),
+            undelete.command()
         ));
     }
     if let Some(previous) = target.previous {
         say(&format!(
-            "note: {key} was deleted more than once: --revision {previous} is before the previous \
+            "note: {name} was deleted more than once: --revision {previous} is before the previous \
              deletion"
         ));
     }
@@ -152,23 +263,30 @@ fn list(keys: &BTreeSet<Vec<u8>>) -> String {
 }
 
 /// Returns the text that introduces the keys of a finding.
-fn describe(finding: &Finding, undelete: &Undelete<'_>) -> String {
-    let older = || undelete.older_sources();
+fn describe(finding: &Finding, older: &str) -> String {
     match finding {
-        Finding::NoValue => format!(
-            "not found: the last values of these keys are older than the history. {}",
-            older()
-        ),
+        Finding::NoValue => {
+            format!("not found: the last values of these keys are older than the history. {older}")
+        }
         Finding::BeganBeforeHistory => format!(
             "the deletion began before the oldest revision in the history, so keys may be missing \
-             that boltfs cannot name. {}",
-            older()
+             that boltfs cannot name. {older}"
         ),
         Finding::Unnamed => format!(
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
-             a range deletion removed keys that are older than the WAL. {}",
-            older()
+             a range deletion removed keys that are older than the WAL. {older}"
         ),
+        Finding::MayDepend => "not brought back: these objects were deleted in the same incident, \
+            and may be dependents, but their owners cannot be read. Name them too, or add \
+            --encryption-config FILE or --from SNAPSHOT"
+            .to_owned(),
+        Finding::EncryptedRelease => "not brought back: these Helm records are encrypted, and may \
+            have the status uninstalling. Add --encryption-config FILE, or name them with a \
+            --revision from before the uninstall"
+            .to_owned(),
+        Finding::FromBackup => "only the backup has the values of these keys; they may have been \
+            changed, or deleted on purpose, since it was made"
+            .to_owned(),
         Finding::Recreated => "not overwritten: these keys exist again, with other values. To see \
             the old ones: boltfs etcd get DB KEY --revision N"
             .to_owned(),
@@ -185,10 +303,9 @@ fn describe(finding: &Finding, undelete: &Undelete<'_>) -> String {
             writes succeeded. Compare: boltfs etcd log -p DB KEY"
                 .to_owned()
         }
-        Finding::NoVolume => format!(
-            "not found: these volumes, whose claims will be Lost until they exist. {}",
-            older()
-        ),
+        Finding::NoVolume => {
+            format!("not found: these volumes, whose claims will be Lost until they exist. {older}")
+        }
         Finding::VolumeTaken => {
             "not overwritten: these volumes now belong to other claims, so the \
             restored claims will be Lost"
@@ -209,8 +326,8 @@ fn describe(finding: &Finding, undelete: &Undelete<'_>) -> String {
         Finding::NoOwner => "the garbage collector will delete these objects again, because their \
             owners are gone: undelete the owners too"
             .to_owned(),
-        Finding::Unmarked => "these objects are still Terminating, and only lose their deletion \
-            marks"
+        Finding::Unmarked => "these objects are still Terminating or uninstalled, and only lose \
+            that mark"
             .to_owned(),
         Finding::LaterValue => "the values of these keys were written just after that revision; \
             the earlier ones are older than the history"

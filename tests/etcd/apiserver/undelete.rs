@@ -1,7 +1,7 @@
-//! `boltfs etcd undelete` of a namespace that a real kube-controller-manager has deleted.
+//! `boltfs etcd undelete` of deletions that real controllers and Helm have carried out.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -14,7 +14,28 @@ use crate::common::{Etcd, TempDir};
 use crate::store::served;
 
 const OBJECTS: &str = include_str!("undelete.yaml");
-const KINDS: &str = "cm,secret,sa,svc,deploy,rs,pods,pvc,pv,ns,clusterrolebindings";
+const INCIDENTS: &str = include_str!("incidents.yaml");
+const KINDS: &str = "cm,secret,sa,svc,deploy,rs,sts,pods,pvc,pv,ns,clusterrolebindings";
+
+/// The template of the Helm chart.
+const TEMPLATE: &str = "
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: app}
+data: {revision: '{{ .Release.Revision }}'}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {selector: {app: web}, ports: [{port: 80}]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}
+";
 
 /// A running kube-controller-manager; killed on drop.
 struct ControllerManager(Child);
@@ -25,7 +46,7 @@ impl ControllerManager {
         let program = PathBuf::from(std::env::var_os("KUBE_APISERVER").unwrap());
         let log = File::create(directory.join("controller-log")).unwrap();
         let controllers = "deployment,replicaset,namespace,garbagecollector,serviceaccount,\
-            persistentvolume-binder,pvc-protection,pv-protection";
+            persistentvolume-binder,pvc-protection,pv-protection,statefulset";
         let child = Command::new(program.with_file_name("kube-controller-manager"))
             .arg("--kubeconfig")
             .arg(directory.join("config"))
@@ -68,7 +89,7 @@ fn objects(server: &ApiServer) -> BTreeMap<String, Value> {
     objects.collect()
 }
 
-/// Waits until `kubectl get ARGUMENTS` prints `expected` for the `field` of each object.
+/// Waits until `kubectl get -n shop ARGUMENTS` prints `expected` for the `field` of each object.
 #[track_caller]
 fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str) {
     let path = format!("jsonpath={{.items[*].{field}}}");
@@ -80,6 +101,27 @@ fn await_field(server: &ApiServer, arguments: &str, field: &str, expected: &str)
         std::thread::sleep(std::time::Duration::from_millis(300));
         server.ask(&words) == expected
     });
+}
+
+/// Waits until the garbage collector has removed a new orphan. It has then seen the restored
+/// objects, too. `app` must be the only other ConfigMap of namespace `shop`.
+#[track_caller]
+fn await_garbage_collector(server: &ApiServer) {
+    let orphan = "{apiVersion: v1, kind: ConfigMap, metadata: {name: orphan, namespace: shop, \
+        ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]}}";
+    server
+        .with_stream(&["create"], &format!("---\n{orphan}"))
+        .expect_success();
+    await_field(server, "cm", "metadata.name", "app");
+}
+
+#[track_caller]
+fn assert_objects(server: &ApiServer, expected: &BTreeMap<String, Value>) {
+    let restored = objects(server);
+    for (path, object) in expected {
+        assert_eq!(restored.get(path), Some(object), "{path}");
+    }
+    assert!(restored.keys().eq(expected.keys()), "{:?}", restored.keys());
 }
 
 /// Creates the objects, and lets the controllers delete namespace `shop`. Returns the objects as
@@ -153,18 +195,8 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
     );
     let _controllers = ControllerManager::start(&server, &dir.join("after"));
     await_field(&server, "pv,pvc", "status.phase", "Bound Bound Bound Bound");
-    // Once the garbage collector has removed this object, it has seen the restored ones, too.
-    let orphan = "{apiVersion: v1, kind: ConfigMap, metadata: {name: orphan, namespace: shop, \
-        ownerReferences: [{apiVersion: v1, kind: Secret, name: gone, uid: gone}]}}";
-    server
-        .with_stream(&["create"], &format!("---\n{orphan}"))
-        .expect_success();
-    await_field(&server, "cm", "metadata.name", "app");
-    let restored = objects(&server);
-    for (path, object) in &expected {
-        assert_eq!(restored.get(path), Some(object), "{path}");
-    }
-    assert!(restored.keys().eq(expected.keys()), "{:?}", restored.keys());
+    await_garbage_collector(&server);
+    assert_objects(&server, &expected);
 
     // The Service's node port is allocated again, and the controllers manage the Deployment.
     let create = "-n ci create service nodeport other --tcp=80 --node-port=30080";
@@ -172,4 +204,89 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
     assert!(refused.stderr.contains("already allocated"), "{refused}");
     server.ask(&["-n", "shop", "scale", "deployment", "web", "--replicas=3"]);
     await_field(&server, "deploy", "status.replicas", "3");
+}
+
+/// The phases of the volumes in [`INCIDENTS`], by name, while all claims exist.
+const PHASES: &str = "Bound Bound Bound Available";
+
+/// Deletes a StatefulSet, all claims of a namespace and a Helm release, after a deliberate
+/// deletion. Returns the objects as they were in between.
+fn make_three_mistakes(server: &ApiServer, dir: &TempDir) -> BTreeMap<String, Value> {
+    let typed = |line| server.typed(dir.path(), line).expect_success();
+    let _controllers = ControllerManager::start(server, &dir.join("before"));
+    fs::create_dir_all(dir.join("chart/templates")).unwrap();
+    let chart = "{apiVersion: v2, name: web, version: 1.0.0}";
+    fs::write(dir.join("chart/Chart.yaml"), chart).unwrap();
+    fs::write(dir.join("chart/templates/all.yaml"), TEMPLATE).unwrap();
+    server.with_stream(&["create"], INCIDENTS).expect_success();
+    typed("helm -n shop install web ./chart && helm -n shop upgrade web ./chart");
+    await_field(server, "pv", "status.phase", PHASES);
+    await_field(server, "pvc -A", "status.phase", "Bound Bound Bound");
+    await_field(
+        server,
+        "pvc -n db",
+        "metadata.ownerReferences[*].name",
+        "db",
+    );
+    await_field(server, "sts -n db", "status.replicas", "1");
+    await_field(server, "deploy", "status.replicas", "1");
+    await_field(server, "sa", "metadata.name", "default");
+    typed("kubectl delete configmap obsolete");
+    let expected = objects(server);
+
+    typed("kubectl -n db delete statefulset db");
+    await_field(server, "pvc,pods -n db", "metadata.name", "");
+    typed("kubectl -n files delete pvc --all --wait=false");
+    typed("helm -n shop uninstall web");
+    await_field(server, "pvc -n files", "metadata.name", "used");
+    await_field(server, "rs,pods", "metadata.name", "");
+    await_field(
+        server,
+        "pv --field-selector=metadata.name=with-data",
+        "status.phase",
+        "Released",
+    );
+    expected
+}
+
+// Proves K50.
+#[test]
+#[ignore = "needs a recent kube-apiserver and Helm: scripts/test-kubernetes"]
+fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
+    let dir = TempDir::new("apiserver-incidents");
+    let data = dir.join("etcd");
+    let server = ApiServer::start(Etcd::start_new(&data, "one"), &dir.join("before"));
+    let expected = make_three_mistakes(&server, &dir);
+    let revision = served(&server.etcd, None).1.to_string();
+    server.etcd.ask(&["compact", "--physical", &revision]);
+    let peer = server.etcd.peer().to_owned();
+    drop(server);
+
+    let list = boltfs().args(&["etcd", "undelete"]).arg(&data).run();
+    let list = list.expect_success().text();
+    println!("{list}");
+    let deleted = [
+        "release web",
+        "claim/idle",
+        "statefulset/db",
+        "map/obsolete",
+    ];
+    let positions = deleted.map(|name| list.find(name).expect(name));
+    assert!(positions.is_sorted(), "{list}");
+    let mistakes = list.split("\n\n");
+    for entry in mistakes.filter(|entry| !entry.contains("map/obsolete")) {
+        let (_, arguments) = entry.split_once("undo:    boltfs ").expect("a command");
+        let arguments: Vec<_> = arguments.split_whitespace().collect();
+        println!("{}", boltfs().args(&arguments).run().expect_success());
+    }
+
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let server = ApiServer::start(etcd, &dir.join("after"));
+    let _controllers = ControllerManager::start(&server, &dir.join("after"));
+    await_field(&server, "pv", "status.phase", PHASES);
+    await_garbage_collector(&server);
+    assert_objects(&server, &expected);
+    let upgrade = "helm -n shop upgrade web ./chart";
+    server.typed(dir.path(), upgrade).expect_success();
+    await_field(&server, "cm", "data.revision", "3");
 }

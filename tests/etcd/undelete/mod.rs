@@ -1,6 +1,7 @@
 //! `boltfs etcd undelete`, and the history that leads to it, judged by a real etcd.
 
 mod history;
+mod incidents;
 mod keys;
 mod objects;
 

@@ -1,24 +1,46 @@
-//! Finds the revision at which a deletion began, and the value that each key had before it.
+//! The changes of all keys, from all sources, and the value that a key had before a deletion.
 //!
 //! Rebuilt records are in the order of the WAL even where their revisions are uncertain. So a point
 //! in the history is a [`Revision`] with its sub revision, and records are compared with that.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::HashMap;
+use std::ops::Bound;
 
+use super::helm;
 use super::plan::{Databases, PlanError};
+use super::sources::{Change, Changes, Past, Sources, is_same_history, join};
 use super::target::Target;
-use crate::etcd::meta::Compaction;
-use crate::etcd::mvcc::history::versions::{Version, Versions};
 use crate::etcd::mvcc::record::Revision;
-use crate::k8s::deletion_mark::{has_lost_content, is_marked};
-use crate::k8s::object_key::ObjectKey;
+use crate::etcd::wal::history::Uncertainty;
+use crate::k8s::deletion_mark::is_marked;
+use crate::k8s::node::Node;
+use crate::k8s::object;
+use crate::k8s::object_key::{ObjectKey, Roots};
 
-/// The history of the source, and the live keys of the database.
-#[derive(Clone, Copy)]
+/// The history of all sources, and the live keys of the database.
 pub struct History<'a> {
-    pub databases: Databases<'a>,
-    /// The oldest revision at which all keys are known.
-    oldest: i64,
+    pub(super) databases: Databases<'a>,
+    pub(super) keys: Changes<'a>,
+    /// The oldest revision from which on all changes are known.
+    pub(super) oldest: i64,
+    /// The last revision of the database.
+    pub(super) latest: i64,
+    /// The last revision of the backup.
+    pub(super) backup_end: Option<i64>,
+    /// Some records of a source cannot be read.
+    pub(super) is_damaged: bool,
+    /// The sources that were joined, newest first.
+    sources: Vec<Past<'a>>,
+    /// The number of sources at the start that leave no revision out, and of those that are not
+    /// a backup.
+    continuous: usize,
+    own: usize,
+    /// The revision and key of each put, in order.
+    puts: Vec<(Revision, &'a [u8])>,
+    /// The keys by each of their last two segments: an object's namespace and name.
+    by_segment: OnceCell<HashMap<&'a [u8], Vec<&'a [u8]>>>,
 }
 
 /// The point in the history at which a deletion began.
@@ -28,154 +50,269 @@ pub struct Start {
     pub at: Revision,
     /// The deletion began even earlier, before the oldest revision.
     pub is_before_history: bool,
-    /// The last revision before the previous deletion of the same key.
-    pub previous: Option<i64>,
 }
 
 /// The state of a key when a deletion began.
 pub enum State<'a> {
     /// The key was created later.
     Absent,
-    /// The key had been deleted, or marked for deletion.
+    /// The key had been deleted.
     Deleted,
     /// The key existed, and its value is older than the history.
     Unknown,
     /// The key had this value.
-    Value(Version<'a>),
+    Value(Change<'a>),
     /// The key existed, and this is the first value that was written afterwards.
-    Later(Version<'a>),
+    Later(Change<'a>),
 }
 
 impl<'a> History<'a> {
-    pub fn new(databases: Databases<'a>) -> History<'a> {
-        let oldest = Compaction::read(databases.past).lowest_shown();
-        History {
+    /// Reads each source once.
+    ///
+    /// # Errors
+    /// The backup is of another cluster.
+    pub fn read(databases: Databases<'a>, sources: &Sources<'a>) -> Result<History<'a>, PlanError> {
+        let mut is_damaged = false;
+        let mut history = History {
             databases,
-            oldest: oldest.unwrap_or(0),
+            keys: sources.own.read(0, &mut is_damaged),
+            oldest: sources.own.oldest(),
+            latest: sources.own.latest(),
+            backup_end: sources.backup.as_ref().map(Past::latest),
+            is_damaged,
+            sources: vec![sources.own],
+            continuous: 1,
+            own: 1,
+            puts: Vec::new(),
+            by_segment: OnceCell::new(),
+        };
+        for &old in &sources.old_members {
+            let changes = old.read(history.sources.len(), &mut is_damaged);
+            if is_damaged || !is_same_history(&history.keys, &changes, old.latest()) {
+                break;
+            }
+            history.add_source(old, changes);
+            history.own = history.continuous;
         }
+        if let Some(backup) = sources.backup {
+            let changes = backup.read(history.sources.len(), &mut history.is_damaged);
+            history.verify_same_cluster(&changes)?;
+            history.add_source(backup, changes);
+        }
+        let puts = history.keys.values().flatten();
+        let puts = puts.filter(|change| !change.is_tombstone);
+        history.puts = puts.map(|put| (put.revision, put.kv.key)).collect();
+        history.puts.sort_unstable_by_key(|&(revision, _)| revision);
+        Ok(history)
+    }
+
+    fn add_source(&mut self, older: Past<'a>, changes: Changes<'a>) {
+        let newer = self.sources.last();
+        let uncertainty = newer.and_then(|newer| newer.uncertainty);
+        let has_no_gap = self.continuous == self.sources.len();
+        if has_no_gap && newer.is_some_and(|newer| newer.continues(&older)) {
+            self.continuous += 1;
+            self.oldest = self.oldest.min(older.oldest());
+        }
+        join(&mut self.keys, changes, older.latest(), uncertainty);
+        self.sources.push(older);
+    }
+
+    /// Verifies that a backup has a `kube-system` namespace of the database, whose UID identifies a
+    /// cluster.
+    fn verify_same_cluster(&self, backup: &Changes<'_>) -> Result<(), PlanError> {
+        let markers = backup.iter();
+        let markers = markers.filter(|(key, _)| Roots::marked_by(key).is_some());
+        let is_same = markers.filter_map(|(key, changes)| {
+            let old = self.uid(key, changes.last()?.kv.value)?;
+            Some(old == self.uid(key, self.live(key)?)?)
+        });
+        if is_same.max() == Some(false) {
+            return Err(PlanError::OtherCluster);
+        }
+        Ok(())
+    }
+
+    /// Returns true if the newest `member.old-DATE` is part of the history.
+    pub fn has_old_member(&self) -> bool {
+        self.sources.len() - usize::from(self.backup_end.is_some()) > 1
+    }
+
+    /// Returns the changes of `key`, oldest first.
+    pub(super) fn changes(&self, key: &[u8]) -> &[Change<'a>] {
+        self.keys.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the keys that start with `prefix`, in order.
+    pub(super) fn below(&self, prefix: &[u8]) -> Vec<&'a [u8]> {
+        let bounds = (Bound::Included(prefix), Bound::Unbounded);
+        let keys = self.keys.range::<[u8], _>(bounds).map(|(&key, _)| key);
+        keys.take_while(|key| key.starts_with(prefix)).collect()
+    }
+
+    /// Returns the keys that have `segment` as one of their last two segments, in order.
+    pub(super) fn with_segment(&self, segment: &[u8]) -> &[&'a [u8]] {
+        let index = self.by_segment.get_or_init(|| {
+            let mut index: HashMap<_, Vec<_>> = HashMap::new();
+            for &key in self.keys.keys() {
+                for segment in key.rsplit(|&byte| byte == b'/').take(2) {
+                    let keys = index.entry(segment).or_default();
+                    if keys.last() != Some(&key) {
+                        keys.push(key);
+                    }
+                }
+            }
+            index
+        });
+        index.get(segment).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the keys that Kubernetes deletes with `target`, or the keys of a directory.
+    pub(super) fn content(&self, target: &Target) -> Vec<&'a [u8]> {
+        if let Some(namespace) = target.namespace() {
+            let keys = self.with_segment(namespace.as_bytes()).iter().copied();
+            let is_content = |key: &&[u8]| *key != target.key && target.contains(key);
+            return keys.filter(is_content).collect();
+        }
+        let keys = target.prefix().map(|prefix| self.below(prefix));
+        keys.unwrap_or_default()
+    }
+
+    /// Returns the revision and key of the puts from `first` up to, but not including, `end`.
+    pub(super) fn puts(&self, first: Revision, end: Revision) -> &[(Revision, &'a [u8])] {
+        let position = |at| self.puts.partition_point(|&(revision, _)| revision < at);
+        let puts = self.puts.get(position(first)..position(end));
+        puts.unwrap_or_default()
+    }
+
+    /// Returns true if no key was put between two points, in either order.
+    pub(super) fn is_one_run(&self, one: Revision, other: Revision) -> bool {
+        self.puts(one.min(other), one.max(other)).is_empty()
     }
 
     /// Returns the stored value of `key` in the database that is edited.
-    pub fn live(&self, key: &[u8]) -> Option<&'a [u8]> {
+    pub(super) fn live(&self, key: &[u8]) -> Option<&'a [u8]> {
         let Databases { live, index, .. } = self.databases;
         Some(index.get(live, index.find(live, key).ok()?)?.value)
     }
 
     /// Splits the key of an object, below the prefix of its cluster.
-    pub fn place<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+    pub(super) fn place<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
         self.databases.roots.object(key)
     }
 
+    /// Like [`place`](Self::place), but returns `None` for the keys of other applications.
+    pub(super) fn place_in_cluster<'k>(&self, key: &'k [u8]) -> Option<ObjectKey<'k>> {
+        let roots = self.databases.roots;
+        self.place(key).filter(|place| roots.is_kubernetes(place))
+    }
+
     /// Returns the plaintext of a stored value; `None` if it cannot be decrypted.
-    pub fn plaintext<'v>(&self, key: &[u8], value: &'v [u8]) -> Option<Cow<'v, [u8]>> {
+    pub(super) fn plaintext<'v>(&self, key: &[u8], value: &'v [u8]) -> Option<Cow<'v, [u8]>> {
         self.databases.index.keys().decrypt(key, value).ok()
     }
 
-    /// Returns true if a stored value is visibly marked for deletion.
-    pub fn is_marked(&self, key: &[u8], value: &[u8]) -> bool {
-        self.plaintext(key, value)
-            .is_some_and(|value| is_marked(&value))
+    /// Decodes the object in a stored value.
+    pub(super) fn object(&self, key: &[u8], value: &[u8]) -> Option<Node> {
+        object::read(&self.plaintext(key, value)?)
     }
 
-    /// Returns the position in `versions` at which each deletion of their key began, oldest first.
-    pub fn deletions(&self, versions: &[Version<'_>]) -> Vec<usize> {
-        let mut deletions = Vec::new();
-        let (mut open, mut is_gone) = (None::<usize>, false);
-        for (position, version) in versions.iter().enumerate() {
-            let is_marked = self.is_marked(version.kv.key, version.kv.value);
-            // An update that conflicts with the mark fails, but is in the WAL.
-            let is_certain = open.is_some_and(|first| !versions[first].is_guess());
-            let has_failed = version.is_guess() && is_certain;
-            if !version.is_tombstone && (is_gone || !is_marked && !has_failed) {
-                deletions.extend(open.take().filter(|_| is_gone || is_certain));
-            }
-            if version.is_tombstone || is_marked {
-                open.get_or_insert(position);
-            }
-            is_gone = version.is_tombstone;
-        }
-        deletions.extend(open);
-        deletions
+    fn uid(&self, key: &[u8], value: &[u8]) -> Option<String> {
+        let object = self.object(key, value)?;
+        Some(object.text_at(&["metadata", "uid"]).to_owned()).filter(|uid| !uid.is_empty())
     }
 
-    /// Finds the start of the last deletion of `target`. `versions` has the changes of its keys.
-    ///
-    /// # Errors
-    /// The history has no deletion, or only an encrypted object shows its start.
-    pub fn start(&self, target: &Target, versions: &Versions<'_>) -> Result<Start, PlanError> {
-        let own = versions.get(&target.key[..]).map_or(&[][..], Vec::as_slice);
-        let mut deletions = self.deletions(own);
-        let position = deletions.pop();
-        let first = match target.is_directory() {
-            true => {
-                let tombstones = versions.values().flatten().filter(|one| one.is_tombstone);
-                tombstones.max_by_key(|tombstone| tombstone.revision)
-            }
-            false => position.map(|position| &own[position]),
-        };
-        let Some(first) = first else {
-            return match self.databases.is_backup {
-                true => Ok(Start::after(i64::MAX)),
-                false => Err(PlanError::NotDeleted(target.key.clone())),
-            };
-        };
-        let previous = deletions.last();
-        let previous = previous.map(|&position| own[position].revision.main.saturating_sub(1));
-        let mut start = Start {
-            at: first.revision,
-            is_before_history: false,
-            previous: previous.filter(|&previous| previous >= self.oldest),
-        };
-        if !target.has_content() {
-            return Ok(start);
-        }
-        let before = position.and_then(|position| own.get(position.checked_sub(1)?));
-        if before.is_some_and(|before| self.may_hide_mark(before)) {
-            return Err(PlanError::EncryptedMark(target.key.clone()));
-        }
-        if first.is_tombstone {
-            // Without kube-apiserver there is no mark, and the keys are deleted in any order. The
-            // deletion is then the run of tombstones since the last put.
-            let run = versions.values().flatten().map(|version| version.revision);
-            let run = run.filter(|&revision| revision > first.previous_put);
-            start.at = run.min().unwrap_or(start.at).min(start.at);
-        }
-        let has_lost_content = || {
-            let value = self.plaintext(&target.key, first.kv.value);
-            value.is_some_and(|value| has_lost_content(&value))
-        };
-        let is_first_known = position == Some(0) && (first.is_tombstone || has_lost_content());
-        if start.at.main < self.oldest || is_first_known && !first.is_tombstone {
-            start.at = Revision::first_of(self.oldest);
-            start.is_before_history = true;
-        }
-        // The marks of a namespace whose only record is its tombstone have been compacted.
-        start.is_before_history |= is_first_known && self.oldest > 0;
-        Ok(start)
+    /// Returns true if two stored values are equal, or versions of the same object.
+    pub(super) fn is_same_object(&self, key: &[u8], one: &[u8], other: &[u8]) -> bool {
+        let uid = |value| self.uid(key, value);
+        one == other || uid(one).is_some_and(|one| Some(one) == uid(other))
+    }
+
+    /// Returns true if a stored value visibly has a `deletionTimestamp`, or is the record of a Helm
+    /// release that is being uninstalled.
+    pub(super) fn is_marked(&self, key: &[u8], value: &[u8]) -> bool {
+        let plaintext = self.plaintext(key, value);
+        plaintext.is_some_and(|value| is_marked(&value)) || self.is_uninstalled(key, value)
+    }
+
+    /// Returns true for the record of a Helm release that `helm uninstall` has rewritten.
+    pub(super) fn is_uninstalled(&self, key: &[u8], value: &[u8]) -> bool {
+        let object = helm::is_record(key).then(|| self.object(key, value));
+        object.flatten().as_ref().is_some_and(helm::is_uninstalled)
     }
 
     /// Returns true for an updated object that cannot be decrypted.
-    pub fn may_hide_mark(&self, version: &Version<'_>) -> bool {
-        version.kv.version != 1 && self.plaintext(version.kv.key, version.kv.value).is_none()
+    pub(super) fn may_hide_mark(&self, change: &Change<'_>) -> bool {
+        !change.is_tombstone
+            && change.kv.version != 1
+            && self.plaintext(change.kv.key, change.kv.value).is_none()
     }
 
-    /// Returns the state at `start` of the key with these `versions`.
-    pub fn state<'v>(&self, versions: &[Version<'v>], start: &Start) -> State<'v> {
-        let split = versions.partition_point(|version| version.revision < start.at);
-        let (before, after) = versions.split_at(split);
+    /// Returns true if only a backup has the change.
+    pub(super) fn is_from_backup(&self, change: &Change<'_>) -> bool {
+        change.source >= self.own
+    }
+
+    /// Returns true if changes may be missing between this one and the oldest revision.
+    pub(super) fn is_before_gap(&self, change: &Change<'_>) -> bool {
+        change.source >= self.continuous
+    }
+
+    /// Returns true if a WAL leaves the state of `key` at `start` in doubt.
+    pub(super) fn is_uncertain(&self, key: &[u8], start: &Start) -> bool {
+        let changes = self.changes(key);
+        let before = changes.partition_point(|change| change.revision < start.at);
+        let nearest = changes.get(before.saturating_sub(1));
+        let gaps = nearest.and_then(|change| self.sources.get(change.source)?.uncertainty);
+        gaps.is_some_and(|gaps| gaps.is_unknown(key, start.revision()))
+    }
+
+    /// Returns the gaps in the oldest WAL. Older sources name the keys that a newer WAL lacks.
+    pub(super) fn oldest_uncertainty(&self) -> Option<&'a Uncertainty> {
+        self.sources.last()?.uncertainty
+    }
+
+    /// Returns the state of `key` at `start`.
+    pub(super) fn state(&self, key: &[u8], start: &Start) -> State<'a> {
+        let changes = self.changes(key);
+        let split = changes.partition_point(|change| change.revision < start.at);
+        let (before, after) = changes.split_at(split);
         let next = after.first().filter(|next| next.kv.version != 1);
-        let last_put = before.iter().rfind(|version| !version.is_tombstone);
-        match (before.last(), next) {
+        let last_put = || {
+            let put = before.iter().rfind(|change| !change.is_tombstone);
+            put.map_or(State::Unknown, |put| State::Value(*put))
+        };
+        let last = before.last();
+        let last = last.filter(|last| !next.is_some_and(|next| self.outdates(next, last, start)));
+        match (last, next) {
             (Some(last), _) if !last.is_tombstone => State::Value(*last),
             // The next change shows that the guessed deletion has failed.
-            (Some(last), Some(_)) if last.is_guess() => {
-                last_put.map_or(State::Unknown, |put| State::Value(*put))
-            }
+            (Some(last), Some(_)) if last.is_guess() => last_put(),
+            // The key has vanished in the same gap in which the deletion began.
+            (Some(last), None) if last.is_inferred && start.is_before_history => last_put(),
             (Some(_), _) => State::Deleted,
             (None, Some(next)) if next.is_tombstone => State::Unknown,
+            // The release is compressed inside its record, which boltfs does not rewrite.
+            (None, Some(next)) if self.is_uninstalled(key, next.kv.value) => State::Unknown,
             (None, Some(next)) => State::Later(*next),
             (None, None) => State::Absent,
         }
+    }
+
+    /// Returns true if `next`, the first change after `start`, says more about the key at `start`
+    /// than `last`, which precedes a gap: the key exists after all, or `next` only adds a deletion
+    /// mark to the newest value.
+    fn outdates(&self, next: &Change<'_>, last: &Change<'_>, start: &Start) -> bool {
+        let has_gap = self.is_before_gap(last) && next.source < last.source;
+        let is_after_source = || {
+            let source = self.sources.get(last.source);
+            source.is_some_and(|source| source.latest() < start.revision())
+        };
+        let is_marked = || {
+            let value = self.plaintext(next.kv.key, next.kv.value);
+            value.is_some_and(|value| is_marked(&value))
+        };
+        has_gap && (last.is_tombstone || is_marked()) && is_after_source()
     }
 }
 
@@ -185,7 +322,6 @@ impl Start {
         Start {
             at: Revision::first_of(revision.saturating_add(1)),
             is_before_history: false,
-            previous: None,
         }
     }
 

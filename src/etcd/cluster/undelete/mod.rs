@@ -1,38 +1,50 @@
 //! Plans `boltfs etcd undelete`: which keys come back, with which values, and which cannot.
 //!
-//! 1. `resolve` maps an argument to keys: a namespace with its content, a CRD with its custom
-//!    resources, one key, or a directory of keys.
-//! 2. `history` finds the revision at which the deletion began, and each key's value before it.
-//! 3. `planner` compares these values with the live keys, which are never replaced.
-//! 4. `relations` checks the result against the rest of the cluster: volumes, addresses, owners.
+//! 1. `history` reads the records of the database, its WAL and older sources once, by key.
+//! 2. `deletions` finds the first write of each deletion; `causes` links a deletion to that of its
+//!    owner, Helm release, namespace or CRD.
+//! 3. `incidents` groups the deletions without a cause into bursts, which `listing` describes.
+//! 4. `resolve` maps an argument to keys, and `selection` to the deletions that are undone.
+//! 5. `planner` compares the earlier values with the live keys, which are never replaced.
+//! 6. `relations` checks the result against the rest of the cluster: volumes, addresses, owners.
 
+mod causes;
+mod deletions;
+mod helm;
 mod history;
+mod incidents;
+mod listing;
 mod plan;
 mod planner;
 mod relations;
 mod resolve;
+mod selection;
+mod sources;
 mod target;
 
-use self::history::History;
-pub use self::plan::{Databases, Finding, Plan, PlanError, Put, Request, TargetOutcome};
+pub use self::history::History;
+use self::incidents::Incidents;
+pub use self::listing::{Listing, Summary};
+pub use self::plan::{Databases, Finding, Plan, PlanError, Put, Request, Subject, TargetOutcome};
 use self::planner::Planner;
+pub use self::sources::{Past, Sources};
 
 impl Plan {
-    /// Plans the request. Scans the records of the source a few times for each name.
+    /// Plans the request.
     ///
     /// # Errors
     /// A name cannot be resolved to a deletion, or the result would harm the cluster.
-    pub fn new(databases: Databases<'_>, request: &Request<'_>) -> Result<Plan, PlanError> {
-        let history = History::new(databases);
-        let mut planner = Planner::new(history);
-        planner.verify_same_cluster()?;
-        let mut single_keys = Vec::new();
-        for name in request.names {
-            let target = resolve::resolve(&history, name, request.namespace)?;
-            planner.add(&target, request.revision)?;
-            single_keys.extend((!target.has_content()).then_some(target.key));
+    pub fn new(history: &History<'_>, request: &Request<'_>) -> Result<Plan, PlanError> {
+        let incidents = Incidents::find(history);
+        let mut planner = Planner::new(history, &incidents);
+        for &revision in request.incidents {
+            planner.add_incident(revision)?;
         }
-        planner.check_relations(&single_keys)?;
+        for name in request.names {
+            let target = resolve::resolve(history, &incidents.deletions, name, request.namespace)?;
+            planner.add_target(&target, request.revision)?;
+        }
+        planner.check_relations()?;
         Ok(planner.plan)
     }
 }

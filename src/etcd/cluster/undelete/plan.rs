@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::index::Index;
-use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::encryption::DecryptError;
 use crate::k8s::object_key::Roots;
 use crate::view::visible;
 
-/// The database to bring keys back into, and the source of their values.
+/// The database to bring keys back into.
 #[derive(Clone, Copy)]
 pub struct Databases<'a> {
     /// The prefixes of the clusters in the database that is edited.
@@ -18,17 +17,13 @@ pub struct Databases<'a> {
     pub live: &'a Snapshot,
     /// The live keys of `live`, with the cluster's encryption keys.
     pub index: &'a Index,
-    /// The source, with the revisions that were rebuilt from its WAL.
-    pub past: &'a Snapshot,
-    /// The gaps in the rebuilt revisions.
-    pub uncertainty: Option<&'a Uncertainty>,
-    /// The source is a backup, which may be older than the deletion.
-    pub is_backup: bool,
 }
 
 /// The user's selection.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
+    /// Incidents, each by the revision of its first write.
+    pub incidents: &'a [i64],
     /// Keys, directories of keys, or `KIND/NAME`.
     pub names: &'a [&'a [u8]],
     /// The namespace of the objects that are named by kind.
@@ -42,7 +37,7 @@ pub struct Request<'a> {
 pub struct Plan {
     /// The values to store, by key.
     pub puts: BTreeMap<Vec<u8>, Put>,
-    /// The outcome for each name of the request.
+    /// The outcome for each incident and name of the request.
     pub targets: Vec<TargetOutcome>,
     /// The keys that need the user's attention.
     pub findings: BTreeMap<Finding, BTreeSet<Vec<u8>>>,
@@ -57,14 +52,23 @@ pub struct Put {
     pub lease: i64,
 }
 
-/// The outcome for one name of the request.
+/// An incident or a name of the request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// The incident with this revision.
+    Incident(i64),
+    /// The key or directory that a name stands for.
+    Key(Vec<u8>),
+}
+
+/// The outcome for one incident or name of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetOutcome {
-    /// The key or directory that the name stands for.
-    pub key: Vec<u8>,
+    /// The incident or name.
+    pub subject: Subject,
     /// The revision whose values were taken.
     pub revision: i64,
-    /// The number of keys in the target that had been deleted before `revision`.
+    /// The number of keys in the target that stay deleted, because they were deleted separately.
     pub deleted_earlier: u64,
     /// The last revision before the previous deletion of the same target.
     pub previous: Option<i64>,
@@ -79,6 +83,10 @@ pub enum Finding {
     BeganBeforeHistory,
     /// Records are damaged, or a deleted range had keys that no WAL entry names.
     Unnamed,
+    /// The object may be a dependent of a named one, but its owners cannot be read.
+    MayDepend,
+    /// The record of a Helm release is encrypted, and may have the status `uninstalling`.
+    EncryptedRelease,
     /// The key is live again, with another object.
     Recreated,
     /// The object's deletion mark cannot be removed, because boltfs cannot decode the object.
@@ -103,6 +111,8 @@ pub enum Finding {
     Unmarked,
     /// The value is the first one written after the deletion began; the one before is unknown.
     LaterValue,
+    /// Only a backup has the value, which may have been changed or deleted since.
+    FromBackup,
     /// The object is encrypted, so a deletion mark in it cannot be seen.
     MayBeMarked,
 }
@@ -115,6 +125,7 @@ impl Finding {
             Finding::StorageMayBeDeleted
                 | Finding::Unmarked
                 | Finding::LaterValue
+                | Finding::FromBackup
                 | Finding::MayBeMarked
         )
     }
@@ -126,6 +137,12 @@ pub enum PlanError {
     /// The history has no trace of the name.
     #[error("there is no {} in the history", visible::key(.0))]
     Unknown(Vec<u8>),
+    /// Some records of the database cannot be read.
+    #[error("some of etcd's records cannot be read, so live keys could be overwritten")]
+    Damaged,
+    /// No incident began at this revision.
+    #[error("no incident began at revision {0}")]
+    NoIncident(i64),
     /// The key is live, and the history has no deletion of it.
     #[error("{} exists, and the history has no deletion of it", visible::key(.0))]
     NotDeleted(Vec<u8>),
@@ -159,6 +176,11 @@ impl Plan {
     /// Returns true if everything that was deleted comes back, provably.
     pub fn is_complete(&self) -> bool {
         !self.findings.keys().any(Finding::is_loss)
+    }
+
+    /// Returns true if `key` comes back, or a finding names it.
+    pub(super) fn mentions(&self, key: &[u8]) -> bool {
+        self.puts.contains_key(key) || self.findings.values().any(|keys| keys.contains(key))
     }
 
     pub(super) fn note(&mut self, finding: Finding, key: &[u8]) {

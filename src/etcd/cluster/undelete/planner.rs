@@ -1,77 +1,66 @@
 //! Compares the values from before a deletion with the live keys, and decides what to store.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use super::helm;
 use super::history::{History, Start, State};
-use super::plan::{Databases, Finding, Plan, PlanError, Put, TargetOutcome};
-use super::target::Target;
+use super::incidents::Incidents;
+use super::plan::{Finding, Plan, PlanError, Put};
+use super::sources::Change;
 use crate::etcd::buckets::{LEASE_BUCKET, bucket};
-use crate::etcd::mvcc::append::last_revision;
-use crate::etcd::mvcc::history::versions::{Version, Versions, records, versions};
 use crate::k8s::deletion_mark::unmarked;
 use crate::k8s::encryption::DecryptError;
-use crate::k8s::node::Node;
 use crate::k8s::object::{self, ENCRYPTED};
 
 /// The state of one run of [`Plan::new`].
-pub struct Planner<'a> {
-    pub history: History<'a>,
+pub struct Planner<'h, 'a> {
+    pub history: &'h History<'a>,
+    pub incidents: &'h Incidents<'a>,
     pub plan: Plan,
+    /// The positions of the deletions that the plan undoes.
+    pub undone: HashSet<usize>,
+    /// The restored keys that are not the content of a namespace, and may lack their owners.
+    pub single_keys: BTreeSet<&'a [u8]>,
+    /// The restored claims, each with the start of its deletion.
+    pub claims: BTreeMap<&'a [u8], Start>,
+    /// The objects that may depend on a named one, and the incidents and namespaces that were
+    /// searched for them.
+    pub suspects: Vec<&'a [u8]>,
+    pub searched: HashSet<(usize, Option<&'a str>)>,
 }
 
-impl<'a> Planner<'a> {
-    pub fn new(history: History<'a>) -> Planner<'a> {
-        let plan = Plan::default();
-        Planner { history, plan }
-    }
+/// The reason for which a key is brought back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// The user has named the key.
+    Named,
+    /// The user has named the key and the revision.
+    AtRevision,
+    /// The key was deleted in a selected incident, or as a dependent.
+    Selected,
+    /// The key is in a namespace, a CRD or a directory at a revision, or is the volume of a claim.
+    Content,
+}
 
-    /// Adds the keys of `target`, as they were at `revision` or else before their deletion began.
-    ///
-    /// # Errors
-    /// There is nothing to undo, or a value cannot be decrypted.
-    pub fn add(&mut self, target: &Target, revision: Option<i64>) -> Result<(), PlanError> {
-        let Databases { past, .. } = self.history.databases;
-        let versions = versions(past, |key| target.contains(key));
-        let start = match revision {
-            Some(revision) => Start::after(revision),
-            None => self.history.start(target, &versions)?,
-        };
-        let mut deleted_earlier = 0;
-        for (&key, versions) in &versions {
-            let is_own = key == target.key && !target.is_directory();
-            match self.history.state(versions, &start) {
-                State::Absent | State::Deleted if is_own => {
-                    return Err(PlanError::NotAtRevision(key.to_vec(), start.revision()));
-                }
-                _ if !is_own && self.has_expired(key, versions) => {}
-                State::Value(version) if !is_own && self.was_terminating(&version, &start) => {
-                    deleted_earlier += u64::from(self.history.live(key).is_none());
-                }
-                State::Deleted => deleted_earlier += u64::from(self.history.live(key).is_none()),
-                state => self.restore(key, &state, is_own)?,
-            }
+impl<'h, 'a> Planner<'h, 'a> {
+    pub fn new(history: &'h History<'a>, incidents: &'h Incidents<'a>) -> Planner<'h, 'a> {
+        Planner {
+            history,
+            incidents,
+            plan: Plan::default(),
+            undone: HashSet::new(),
+            single_keys: BTreeSet::new(),
+            claims: BTreeMap::new(),
+            suspects: Vec::new(),
+            searched: HashSet::new(),
         }
-        self.add_volumes(&versions, &start)?;
-        self.note_gaps(target, &versions, &start);
-        self.plan.targets.push(TargetOutcome {
-            key: target.key.clone(),
-            revision: last_revision(past)
-                .map_or(start.revision(), |last| start.revision().min(last)),
-            deleted_earlier,
-            previous: start.previous,
-        });
-        Ok(())
-    }
-
-    /// Returns true if the object's own deletion had begun before that of its namespace.
-    fn was_terminating(&self, version: &Version<'_>, start: &Start) -> bool {
-        !start.is_before_history && self.history.is_marked(version.kv.key, version.kv.value)
     }
 
     /// Returns true for a key that would have expired by now, such as an old Event.
-    fn has_expired(&self, key: &[u8], versions: &[Version<'_>]) -> bool {
-        match versions.iter().rfind(|version| !version.is_tombstone) {
+    pub fn has_expired(&self, key: &[u8]) -> bool {
+        let mut changes = self.history.changes(key).iter();
+        match changes.rfind(|change| !change.is_tombstone) {
             Some(put) if put.kv.lease == 0 => false,
             Some(put) => {
                 let leases = bucket(self.history.databases.live, LEASE_BUCKET)
@@ -87,65 +76,105 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Plans to bring `key` back to `state`. `is_own` is true for the key that the user has named.
+    /// Plans to bring `key` back to its state at `start`.
     ///
     /// # Errors
     /// The value cannot be decrypted with the given keys.
-    pub fn restore(
-        &mut self,
-        key: &[u8],
-        state: &State<'_>,
-        is_own: bool,
-    ) -> Result<(), PlanError> {
-        let (version, live) = match (state, self.history.live(key)) {
-            (State::Value(version) | State::Later(version), live) => (version, live),
-            (State::Unknown, live) => {
-                self.plan
-                    .note(live.map_or(Finding::NoValue, |_| Finding::Recreated), key);
+    pub fn restore(&mut self, key: &'a [u8], start: &Start, role: Role) -> Result<(), PlanError> {
+        let history = self.history;
+        if role == Role::Selected && self.has_expired(key) {
+            return Ok(());
+        }
+        let (state, live) = (history.state(key, start), history.live(key));
+        let change = match state {
+            State::Value(change) | State::Later(change) => change,
+            State::Unknown => {
+                let is_replaced = live.is_some_and(|live| !history.is_uninstalled(key, live));
+                let finding = if is_replaced {
+                    Finding::Recreated
+                } else {
+                    Finding::NoValue
+                };
+                self.plan.note(finding, key);
                 return Ok(());
             }
-            (State::Absent | State::Deleted, _) => return Ok(()),
+            State::Absent | State::Deleted => {
+                if live.is_none() && history.is_uncertain(key, start) {
+                    self.plan.note(Finding::NoValue, key);
+                }
+                return Ok(());
+            }
         };
-        let old = version.kv.value;
         if let Some(live) = live {
-            self.keep(key, old, live, is_own);
+            self.keep(&change, live, role);
+        } else if self.add(&change, role)? {
+            let is_later = matches!(state, State::Later(_));
+            if change.is_guess() || !is_later && history.is_uncertain(key, start) {
+                self.plan.note(Finding::Uncertain, key);
+            } else if is_later && !history.is_marked(key, change.kv.value) {
+                self.plan.note(Finding::LaterValue, key);
+            }
+        }
+        if !self.plan.puts.contains_key(key) {
             return Ok(());
         }
-        let Some(value) = self.to_store(key, old)? else {
-            self.plan.note(Finding::Undecodable, key);
-            return Ok(());
-        };
-        if version.is_guess() {
-            self.plan.note(Finding::Uncertain, key);
-        } else if matches!(state, State::Later(_)) && !self.history.is_marked(key, old) {
-            self.plan.note(Finding::LaterValue, key);
+        if role != Role::Content {
+            self.single_keys.insert(key);
         }
-        if is_own && self.history.may_hide_mark(version) {
-            self.plan.note(Finding::MayBeMarked, key);
+        let place = history.place(key);
+        if place.is_some_and(|place| place.directory == "persistentvolumeclaims") {
+            self.claims.insert(key, *start);
         }
-        let lease = version.kv.lease;
-        self.plan.puts.insert(key.to_vec(), Put { value, lease });
         Ok(())
     }
 
-    /// Leaves a live value as it is, except for the mark of the deletion that is undone.
-    fn keep(&mut self, key: &[u8], old: &[u8], live: &[u8], is_own: bool) {
-        let uid = |value| {
-            let object = self.object(key, value)?;
-            Some(object.text_at(&["metadata", "uid"]).to_owned()).filter(|uid| !uid.is_empty())
+    /// Plans to store the value of `change` at its key, which is not live. Returns false if a
+    /// finding explains why it is not stored.
+    fn add(&mut self, change: &Change<'_>, role: Role) -> Result<bool, PlanError> {
+        let key = change.kv.key;
+        let Some(value) = self.to_store(key, change.kv.value)? else {
+            self.plan.note(Finding::Undecodable, key);
+            return Ok(false);
         };
-        let is_same = old == live || uid(old).is_some_and(|old| Some(old) == uid(live));
+        if role != Role::Content && self.history.may_hide_mark(change) {
+            if helm::is_record(key) && role != Role::AtRevision {
+                self.plan.note(Finding::EncryptedRelease, key);
+                return Ok(false);
+            }
+            self.plan.note(Finding::MayBeMarked, key);
+        }
+        if self.history.is_from_backup(change) {
+            self.plan.note(Finding::FromBackup, key);
+        }
+        let lease = change.kv.lease;
+        self.plan.puts.insert(key.to_vec(), Put { value, lease });
+        Ok(true)
+    }
+
+    /// Leaves a live value as it is, except for the mark of the deletion that is undone.
+    fn keep(&mut self, old: &Change<'_>, live: &[u8], role: Role) {
+        let (history, key) = (self.history, old.kv.key);
+        let is_same = history.is_same_object(key, old.kv.value, live);
         if !is_same {
             self.plan.note(Finding::Recreated, key);
         }
-        if (is_same || is_own) && self.history.is_marked(key, live) {
-            match self.without_mark(key, live, is_same.then_some(old)) {
-                Some(value) => {
-                    self.plan.puts.insert(key.to_vec(), Put { value, lease: 0 });
-                    self.plan.note(Finding::Unmarked, key);
-                }
-                None => self.plan.note(Finding::Undecodable, key),
+        let is_named = matches!(role, Role::Named | Role::AtRevision);
+        if !(is_same || is_named) || !history.is_marked(key, live) {
+            return;
+        }
+        let value = if !history.is_uninstalled(key, live) {
+            self.without_mark(key, live, is_same.then_some(old.kv.value))
+        } else if is_same && !history.is_marked(key, old.kv.value) {
+            Some(old.kv.value.to_vec())
+        } else {
+            return;
+        };
+        match value {
+            Some(value) => {
+                self.plan.puts.insert(key.to_vec(), Put { value, lease: 0 });
+                self.plan.note(Finding::Unmarked, key);
             }
+            None => self.plan.note(Finding::Undecodable, key),
         }
     }
 
@@ -159,9 +188,10 @@ impl<'a> Planner<'a> {
             // One object that it cannot decrypt keeps kube-apiserver from listing the resource.
             Err(e) => return Err(PlanError::Undecryptable(key.to_vec(), e)),
         }
-        let value = match self.history.is_marked(key, old) {
-            true => self.without_mark(key, old, None),
-            false => Some(old.to_vec()),
+        let value = if self.history.is_marked(key, old) && !self.history.is_uninstalled(key, old) {
+            self.without_mark(key, old, None)
+        } else {
+            Some(old.to_vec())
         };
         // Encryption may have been enabled since the value was written.
         Ok(value.map(|value| {
@@ -178,52 +208,6 @@ impl<'a> Planner<'a> {
         let value = unmarked(&self.history.plaintext(key, marked)?, earlier.as_deref())?;
         let keys = self.history.databases.index.keys();
         Some(keys.encrypt(key, &value, Some(marked)).ok()?.into_owned())
-    }
-
-    /// Notes the keys of `target` that the history may lack, or may show with a wrong value.
-    fn note_gaps(&mut self, target: &Target, versions: &Versions<'_>, start: &Start) {
-        let Databases {
-            past, uncertainty, ..
-        } = self.history.databases;
-        if start.is_before_history {
-            self.plan.note(Finding::BeganBeforeHistory, &target.key);
-        }
-        if records(past).any(|record| record.is_none()) {
-            self.plan.note(Finding::Unnamed, &target.key);
-        }
-        let Some(uncertainty) = uncertainty else {
-            return;
-        };
-        let unknown = uncertainty.unknown_keys(start.revision());
-        let unknown: HashSet<_> = unknown.filter(|key| target.contains(key)).collect();
-        for key in unknown {
-            let versions = versions.get(key).map_or(&[][..], Vec::as_slice);
-            if self.history.live(key).is_some() || self.has_expired(key, versions) {
-                continue;
-            }
-            match self.history.state(versions, start) {
-                State::Value(_) if self.plan.puts.contains_key(key) => {
-                    self.plan.note(Finding::Uncertain, key);
-                }
-                State::Absent | State::Deleted => self.plan.note(Finding::NoValue, key),
-                _ => {}
-            }
-        }
-        let mut ranges = uncertainty.incomplete_ranges(start.revision());
-        let overlaps = |(first, end): (&[u8], &[u8])| {
-            let has_key = |key: &[u8]| first <= key && (key < end || end == b"\0");
-            has_key(&target.key)
-                || target.contains(first)
-                || target.contains(&[first, b"-"].concat())
-        };
-        if target.has_content() && ranges.any(overlaps) {
-            self.plan.note(Finding::Unnamed, &target.key);
-        }
-    }
-
-    /// Decodes the object in a stored value.
-    pub fn object(&self, key: &[u8], value: &[u8]) -> Option<Node> {
-        object::read(&self.history.plaintext(key, value)?)
     }
 
     /// Returns the stored value that `key` has once the plan is committed.

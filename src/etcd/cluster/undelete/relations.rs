@@ -1,98 +1,68 @@
 //! Follows the references between restored objects and the rest of the cluster: claims and volumes,
 //! addresses of Services, namespaces, CRDs and owners.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use super::history::{Start, State};
 use super::plan::{Databases, Finding, PlanError, Put};
-use super::planner::Planner;
+use super::planner::{Planner, Role};
+use super::sources::Change;
 use super::target::DEFINITIONS;
-use crate::etcd::mvcc::history::versions::{Version, Versions, versions};
 use crate::k8s::node::Node;
-use crate::k8s::object_key::{ObjectKey, Roots};
+use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::Resource;
 use crate::k8s::service::allocations;
 
-impl Planner<'_> {
-    /// Verifies that a backup has the `kube-system` namespace of the database, whose UID identifies
-    /// a cluster.
-    ///
-    /// # Errors
-    /// The UIDs differ, for every cluster that both have.
-    pub fn verify_same_cluster(&self) -> Result<(), PlanError> {
-        let databases = self.history.databases;
-        if !databases.is_backup {
-            return Ok(());
-        }
-        let mut is_same = Vec::new();
-        for (key, versions) in versions(databases.past, |key| Roots::marked_by(key).is_some()) {
-            let uid = |value| Some(uid(&self.object(key, value)?).to_owned());
-            let old = versions.last().and_then(|version| uid(version.kv.value));
-            let live = self.history.live(key).and_then(uid);
-            is_same.extend(old.zip(live).map(|(old, live)| old == live));
-        }
-        if !is_same.is_empty() && !is_same.contains(&true) {
-            return Err(PlanError::OtherCluster);
+impl<'a> Planner<'_, 'a> {
+    /// Adds the PersistentVolumes that the planned claims were bound to.
+    fn add_volumes(&mut self) -> Result<(), PlanError> {
+        let history = self.history;
+        let mut volumes_by_claim = None;
+        for (key, start) in std::mem::take(&mut self.claims) {
+            let (Some(place), Some(value)) = (history.place(key), self.result(key)) else {
+                continue;
+            };
+            let volume = if let Some(claim) = history.object(key, value) {
+                match claim.text_at(&["spec", "volumeName"]) {
+                    "" => continue,
+                    name => Some(format!("{}persistentvolumes/{name}", place.root).into_bytes()),
+                }
+            } else {
+                // A volume names its claim, too.
+                let volumes = volumes_by_claim.get_or_insert_with(|| self.volumes_by_claim());
+                let mut volumes = volumes.get(&names(&place)).into_iter().flatten();
+                let is_bound = |volume: &&&[u8]| match history.state(volume, &start) {
+                    State::Value(change) | State::Later(change) => {
+                        volume.starts_with(place.root.as_bytes())
+                            && self.claim_in(&change) == Some(names(&place))
+                    }
+                    _ => false,
+                };
+                volumes.rfind(is_bound).map(|volume| volume.to_vec())
+            };
+            match volume {
+                Some(volume) => self.add_volume(&volume, &place, &start)?,
+                None => self.plan.note(Finding::UnreadableClaim, key),
+            }
         }
         Ok(())
     }
 
-    /// Adds the PersistentVolumes that the planned claims among `keys` were bound to at `start`.
-    ///
-    /// # Errors
-    /// A volume cannot be decrypted with the given keys.
-    pub fn add_volumes(&mut self, keys: &Versions<'_>, start: &Start) -> Result<(), PlanError> {
-        // The key of each claim's volume, and the claim.
-        let mut claims: BTreeMap<Vec<u8>, ObjectKey<'_>> = BTreeMap::new();
-        let mut unreadable = HashMap::new();
-        let mut directory = String::new();
-        for &key in keys.keys() {
-            let place = self
-                .history
-                .place(key)
-                .filter(|key| key.directory == "persistentvolumeclaims");
-            let (Some(place), Some(put)) = (place, self.plan.puts.get(key)) else {
-                continue;
-            };
-            directory = format!("{}persistentvolumes/", place.root);
-            let claim = self.object(key, &put.value);
-            match claim
-                .as_ref()
-                .map(|claim| claim.text_at(&["spec", "volumeName"]))
-            {
-                Some("") => {}
-                Some(name) => drop(claims.insert(format!("{directory}{name}").into(), place)),
-                None => drop(unreadable.insert(names(&place), (key, place))),
+    /// Returns the keys of the volumes that were ever bound to each claim.
+    fn volumes_by_claim(&self) -> HashMap<[String; 2], Vec<&'a [u8]>> {
+        let mut volumes: HashMap<_, Vec<_>> = HashMap::new();
+        for &key in self.history.with_segment(b"persistentvolumes") {
+            let changes = self.history.changes(key).iter();
+            let claims: HashSet<_> = changes.filter_map(|one| self.claim_in(one)).collect();
+            for claim in claims {
+                volumes.entry(claim).or_default().push(key);
             }
         }
-        if directory.is_empty() {
-            return Ok(());
-        }
-        let volumes = versions(self.history.databases.past, |key| {
-            match unreadable.is_empty() {
-                true => claims.contains_key(key),
-                false => key.starts_with(directory.as_bytes()),
-            }
-        });
-        // A volume names its claim, too.
-        for (&key, versions) in &volumes {
-            if let State::Value(version) | State::Later(version) =
-                self.history.state(versions, start)
-                && let Some(volume) = self.object(key, version.kv.value)
-                && let Some((_, place)) =
-                    claim_of(&volume).and_then(|name| unreadable.remove(&name))
-            {
-                claims.insert(key.to_vec(), place);
-            }
-        }
-        for (key, _) in unreadable.into_values() {
-            self.plan.note(Finding::UnreadableClaim, key);
-        }
-        for (key, claim) in claims {
-            let versions = volumes.get(&key[..]).map_or(&[][..], Vec::as_slice);
-            self.add_volume(&key, versions, &claim, start)?;
-        }
-        Ok(())
+        volumes
+    }
+
+    fn claim_in(&self, volume: &Change<'_>) -> Option<[String; 2]> {
+        claim_of(&self.history.object(volume.kv.key, volume.kv.value)?)
     }
 
     /// Adds one volume. A live volume that is `Released` needs no change: kube-controller-manager
@@ -100,21 +70,21 @@ impl Planner<'_> {
     fn add_volume(
         &mut self,
         key: &[u8],
-        versions: &[Version<'_>],
         claim: &ObjectKey<'_>,
         start: &Start,
     ) -> Result<(), PlanError> {
         let live = self.history.live(key);
-        let state = self.history.state(versions, start);
         let is_needed = live.is_none_or(|live| self.history.is_marked(key, live));
-        if is_needed && matches!(state, State::Value(_) | State::Later(_)) {
-            self.restore(key, &state, false)?;
+        if let State::Value(change) | State::Later(change) = self.history.state(key, start)
+            && is_needed
+        {
+            self.restore(change.kv.key, start, Role::Content)?;
         }
         let Some(value) = self.result(key) else {
             self.plan.note(Finding::NoVolume, key);
             return Ok(());
         };
-        let Some(volume) = self.object(key, value) else {
+        let Some(volume) = self.history.object(key, value) else {
             return Ok(());
         };
         let was_released = is_needed || volume.text_at(&["status", "phase"]) != "Bound";
@@ -127,11 +97,12 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Checks the complete plan. `single_keys` are the targets that have no content.
+    /// Completes the plan with volumes and addresses, and checks it.
     ///
     /// # Errors
     /// An object would come back into a namespace that is deleted.
-    pub fn check_relations(&mut self, single_keys: &[Vec<u8>]) -> Result<(), PlanError> {
+    pub fn check_relations(&mut self) -> Result<(), PlanError> {
+        self.add_volumes()?;
         self.verify_namespaces()?;
         self.drop_conflicting_services();
         self.add_ip_addresses();
@@ -140,10 +111,14 @@ impl Planner<'_> {
             let missing = self.missing_definition(key);
             findings.extend(missing.map(|name| (Finding::NoDefinition(name), key.clone())));
         }
-        let orphans = single_keys
+        let orphans = self
+            .single_keys
             .iter()
             .filter(|key| self.is_orphan(key) == Some(true));
-        findings.extend(orphans.map(|key| (Finding::NoOwner, key.clone())));
+        findings.extend(orphans.map(|key| (Finding::NoOwner, key.to_vec())));
+        let suspects = self.suspects.iter();
+        let left = suspects.filter(|key| self.result(key).is_none() && !self.plan.mentions(key));
+        findings.extend(left.map(|key| (Finding::MayDepend, key.to_vec())));
         for (finding, key) in findings {
             self.plan.note(finding, &key);
         }
@@ -188,7 +163,7 @@ impl Planner<'_> {
                 .history
                 .place(key)
                 .filter(|key| key.directory == "services/specs")?;
-            let service = self.object(key, &put.value)?;
+            let service = self.history.object(key, &put.value)?;
             let is_new = self.history.live(key).is_none();
             is_new.then(|| (key.clone(), place.resource.to_vec(), allocations(&service)))
         });
@@ -202,6 +177,7 @@ impl Planner<'_> {
             .filter_map(|at| index.get(live, at))
         {
             let used = self
+                .history
                 .object(kv.key, kv.value)
                 .map(|service| allocations(&service));
             taken.extend(
@@ -232,7 +208,7 @@ impl Planner<'_> {
                 .history
                 .place(key)
                 .filter(|key| key.directory == "services/specs")
-                && let Some(service) = self.object(key, &put.value)
+                && let Some(service) = self.history.object(key, &put.value)
             {
                 let addresses = service.items_at(&["spec", "clusterIPs"]).iter();
                 for address in addresses.filter_map(Node::as_text) {
@@ -242,20 +218,19 @@ impl Planner<'_> {
             }
         }
         services.retain(|key, _| self.history.live(key).is_none());
-        if services.is_empty() {
-            return;
-        }
-        let past = self.history.databases.past;
-        for (key, versions) in versions(past, |key| services.contains_key(key)) {
-            let is_own = |version: &&Version<'_>| {
-                self.object(key, version.kv.value).is_some_and(|address| {
-                    let parent = |field| address.text_at(&["spec", "parentRef", field]).to_owned();
-                    services.get(key) == Some(&["namespace", "name"].map(parent))
-                })
+        for (key, service) in services {
+            let is_own = |change: &&Change<'_>| {
+                self.history
+                    .object(&key, change.kv.value)
+                    .is_some_and(|address| {
+                        let parent =
+                            |field| address.text_at(&["spec", "parentRef", field]).to_owned();
+                        service == ["namespace", "name"].map(parent)
+                    })
             };
-            if let Some(version) = versions.iter().rfind(is_own) {
-                let value = version.kv.value.to_vec();
-                self.plan.puts.insert(key.to_vec(), Put { value, lease: 0 });
+            if let Some(change) = self.history.changes(&key).iter().rfind(is_own) {
+                let value = change.kv.value.to_vec();
+                self.plan.puts.insert(key, Put { value, lease: 0 });
             }
         }
     }
@@ -276,7 +251,7 @@ impl Planner<'_> {
     /// Returns `None` if that is unknown, as for an owner that is a custom resource.
     fn is_orphan(&self, key: &[u8]) -> Option<bool> {
         let place = self.history.place(key)?;
-        let object = self.object(key, &self.plan.puts.get(key)?.value)?;
+        let object = self.history.object(key, &self.plan.puts.get(key)?.value)?;
         let owners = object.items_at(&["metadata", "ownerReferences"]);
         for owner in owners {
             let kind = Resource::of_kind(owner.text_at(&["apiVersion"]), owner.text_at(&["kind"]))?;
@@ -285,7 +260,7 @@ impl Planner<'_> {
                 let name = owner.text_at(&["name"]);
                 let key = format!("{}{}/{scope}{name}", place.root, kind.directory).into_bytes();
                 if let Some(value) = self.result(&key)
-                    && uid(&self.object(&key, value)?) == owner.text_at(&["uid"])
+                    && uid(&self.history.object(&key, value)?) == owner.text_at(&["uid"])
                 {
                     return Some(false);
                 }

@@ -1,10 +1,10 @@
 //! Resolves an argument of `boltfs etcd undelete` to the keys that it stands for.
 
+use super::deletions::Deletions;
 use super::history::History;
 use super::plan::PlanError;
 use super::target::Target;
 use crate::etcd::cluster::selector::ResourceSelector;
-use crate::etcd::mvcc::history::versions::versions;
 
 /// Resolves `name`, which is a key, `KIND/NAME`, or a directory of keys, in this order.
 ///
@@ -12,48 +12,44 @@ use crate::etcd::mvcc::history::versions::versions;
 /// The history has no such key, or `name` does not identify one object.
 pub fn resolve(
     history: &History<'_>,
+    deletions: &Deletions<'_>,
     name: &[u8],
     namespace: Option<&str>,
 ) -> Result<Target, PlanError> {
     let databases = history.databases;
     let selector = ResourceSelector::read(databases.live, databases.index, name, namespace);
     let directory = [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat();
-    let is_object = |key: &[u8]| {
-        let last = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
-        let selector = selector.as_ref().filter(|_| last(key) == last(name));
-        selector.is_some_and(|selector| selector.means(key))
-    };
-    let found = versions(databases.past, |key| {
-        key == name || key.starts_with(&directory) || is_object(key)
-    });
+    let last = |key| <[u8]>::rsplit(key, |&byte| byte == b'/').next();
+    let mut objects = Vec::new();
+    if let (Some(selector), Some(segment)) = (&selector, last(name)) {
+        let keys = history.with_segment(segment).iter().copied();
+        objects.extend(keys.filter(|&key| last(key) == Some(segment) && selector.means(key)));
+    }
+    let is_key = !history.changes(name).is_empty();
+    let below = history.below(&directory);
     if let Some(namespace) = namespace {
-        let is_outside = |key: &&&[u8]| {
-            let place = history.place(key);
-            let place = place.filter(|place| databases.roots.is_kubernetes(place));
+        let is_outside = |key: &&[u8]| {
+            let place = history.place_in_cluster(key);
             let own = place.and_then(|place| place.namespace);
             own.is_some_and(|own| own != namespace)
         };
-        if let Some(key) = found.keys().find(is_outside) {
-            return Err(PlanError::OtherNamespace(
-                key.to_vec(),
-                namespace.to_owned(),
-            ));
+        let mut found = below.iter().copied().chain(is_key.then_some(name));
+        if let Some(key) = found.find(is_outside) {
+            let namespace = namespace.to_owned();
+            return Err(PlanError::OtherNamespace(key.to_vec(), namespace));
         }
     }
-    if found.contains_key(name) && name != directory {
+    if is_key && name != directory {
         return Ok(Target::of_key(name, databases.roots));
     }
-    let objects: Vec<_> = found.iter().filter(|(key, _)| is_object(key)).collect();
-    let deleted = objects.iter().filter(|(key, versions)| {
-        history.live(key).is_none() || !history.deletions(versions).is_empty()
-    });
-    let deleted: Vec<_> = deleted.map(|(key, _)| key.to_vec()).collect();
+    let deleted = objects.iter().filter(|key| !deletions.of(key).is_empty());
+    let deleted: Vec<_> = deleted.map(|key| key.to_vec()).collect();
     match (&deleted[..], &objects[..]) {
         ([key], _) => Ok(Target::of_key(key, databases.roots)),
-        ([], [(key, _)]) => Ok(Target::of_key(key, databases.roots)),
+        ([], [key]) => Ok(Target::of_key(key, databases.roots)),
         ([], [_, ..]) => Err(PlanError::NotDeleted(name.to_vec())),
         ([_, ..], _) => Err(PlanError::Ambiguous(name.to_vec(), deleted)),
-        ([], []) if !found.is_empty() && !name.is_empty() => Ok(Target::of_directory(directory)),
+        ([], []) if !below.is_empty() && !name.is_empty() => Ok(Target::of_directory(directory)),
         ([], []) if selector.is_some() && !name.contains(&b'/') => {
             Err(PlanError::NoName(name.to_vec()))
         }

@@ -70,6 +70,22 @@ impl Target {
         matches!(&self.content, Content::Prefix(prefix) if *prefix == self.key)
     }
 
+    /// Returns the name of the namespace that is the target.
+    pub fn namespace(&self) -> Option<&str> {
+        match &self.content {
+            Content::Namespace { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns the prefix of the content of a directory or a CRD.
+    pub fn prefix(&self) -> Option<&[u8]> {
+        match &self.content {
+            Content::Prefix(prefix) => Some(prefix),
+            _ => None,
+        }
+    }
+
     /// Returns true if `key` is the target's own key or part of its content.
     pub fn contains(&self, key: &[u8]) -> bool {
         key == self.key

@@ -16,8 +16,6 @@ pub struct Version<'a> {
     pub is_tombstone: bool,
     /// The key, and its state after the change.
     pub kv: KeyValue<'a>,
-    /// The revision of the last put of any key before this change.
-    pub previous_put: Revision,
 }
 
 impl Version<'_> {
@@ -44,7 +42,6 @@ pub fn records(snapshot: &Snapshot) -> impl Iterator<Item = Option<Record<'_>>> 
 /// damaged records.
 pub fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Versions<'_> {
     let mut versions = Versions::new();
-    let mut previous_put = Revision::default();
     // A restore with a revision bump leaves a record without a key.
     let records = records(snapshot).flatten();
     for Record { key, kv, .. } in records.filter(|record| !record.kv.key.is_empty()) {
@@ -53,11 +50,7 @@ pub fn versions(snapshot: &Snapshot, is_selected: impl Fn(&[u8]) -> bool) -> Ver
                 revision: key.revision,
                 is_tombstone: key.is_tombstone,
                 kv,
-                previous_put,
             });
-        }
-        if !key.is_tombstone {
-            previous_put = key.revision;
         }
     }
     versions

@@ -5,6 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use super::evidence::Evidence;
 use super::simulate::Outcome;
+use crate::etcd::wal::request::KeyRange;
 
 /// The gaps in the rebuilt history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,6 +34,22 @@ impl Uncertainty {
         let keys = self.keys.iter();
         let keys = keys.filter(move |(_, revisions)| revisions.contains(&revision));
         keys.map(|(key, _)| &key[..])
+    }
+
+    /// Returns true if the state of `key` at `revision` is unknown.
+    pub fn is_unknown(&self, key: &[u8], revision: i64) -> bool {
+        let first = self.keys.partition_point(|(other, _)| &other[..] < key);
+        let mut own = self.keys[first..].iter().take_while(|own| own.0 == key);
+        own.any(|(_, revisions)| revisions.contains(&revision))
+    }
+
+    /// Returns the first revision after `revision` at which a range with `key` was deleted, if the
+    /// key is older than the WAL.
+    pub fn range_deletion(&self, key: &[u8], revision: i64) -> Option<i64> {
+        let ranges = self.ranges.iter().filter(|(first, end, until)| {
+            revision < *until && KeyRange { key: first, end }.contains(key)
+        });
+        ranges.map(|&(_, _, until)| until).min()
     }
 
     /// Returns the ranges, as first key and `range_end`, from which keys may be missing at

@@ -1,0 +1,286 @@
+//! The deletions in the history: where each began, and what its object says about the cause.
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+
+use super::helm::{self, Release};
+use super::history::{History, Start};
+use super::sources::Change;
+use super::target::DEFINITIONS;
+use crate::etcd::mvcc::record::Revision;
+use crate::k8s::deletion_mark::has_lost_content;
+use crate::k8s::node::Node;
+use crate::k8s::object_key::ObjectKey;
+
+/// The resources that expire, or that Kubernetes creates and deletes for its own bookkeeping.
+const BOOKKEEPING: [&str; 7] = [
+    "certificatesigningrequests",
+    "csistoragecapacities",
+    "events",
+    "ipaddresses",
+    "leasecandidates",
+    "leases",
+    "volumeattachments",
+];
+
+/// The resources whose objects a controller replaces or prunes while their owner lives.
+const REPLACED: [&str; 6] = [
+    "controllerrevisions",
+    "endpointslices",
+    "jobs",
+    "pods",
+    "replicasets",
+    "resourceclaims",
+];
+
+/// A point after all changes.
+const NEVER: Revision = Revision {
+    main: i64::MAX,
+    sub: 0,
+};
+
+/// One deletion of one key, from its first write on. The object may still be terminating.
+pub struct Deletion<'a> {
+    /// The key, if it is that of a Kubernetes object.
+    pub place: Option<ObjectKey<'a>>,
+    /// The mark or, without one, the tombstone.
+    pub first: Change<'a>,
+    /// The change before `first`.
+    pub before: Option<Change<'a>>,
+    /// The first write; for a namespace or a CRD without a mark, that of its content.
+    pub begin: Revision,
+    /// The last write, or a point after all changes while the object is terminating.
+    pub end: Revision,
+    /// The write that brought the same object or value back.
+    pub undone_at: Option<Revision>,
+    /// Earlier writes of the deletion may have been compacted.
+    pub is_before_history: bool,
+    /// The content of the object; `None` if its value is unknown or cannot be decoded.
+    pub facts: Option<Facts>,
+    /// The position of the deletion that caused this one, and of those that this one caused.
+    pub cause: Option<usize>,
+    pub dependents: Vec<usize>,
+}
+
+/// The fields of a deleted object that link it to other objects.
+pub struct Facts {
+    pub uid: String,
+    /// The owners; for a volume that is deleted with its claim, that claim.
+    pub owners: Vec<Owner>,
+    pub release: Option<Release>,
+    /// The status, if the object is the record of a Helm release.
+    pub release_status: String,
+    /// Kubernetes or Helm deletes such an object in normal operation.
+    is_replaced: bool,
+}
+
+/// A reference to an owner.
+pub struct Owner {
+    pub uid: String,
+    pub name: String,
+}
+
+/// All deletions, ordered by their first writes.
+pub struct Deletions<'a> {
+    pub all: Vec<Deletion<'a>>,
+    by_key: HashMap<&'a [u8], Vec<usize>>,
+}
+
+impl<'a> Deletions<'a> {
+    /// Finds the deletions of all keys. They have no causes yet.
+    pub fn find(history: &History<'a>) -> Deletions<'a> {
+        let mut all = Vec::new();
+        for (&key, changes) in &history.keys {
+            // Only these keys are worth decoding in every version.
+            let is_marked = |last: &Change<'_>| history.is_marked(key, last.kv.value);
+            if changes.iter().any(|one| one.is_tombstone) || changes.last().is_some_and(is_marked) {
+                let spans = spans(history, changes).into_iter();
+                all.extend(spans.filter_map(|span| Deletion::new(history, changes, span)));
+            }
+        }
+        all.sort_by_key(|deletion| deletion.begin);
+        let mut by_key: HashMap<_, Vec<_>> = HashMap::new();
+        for (position, deletion) in all.iter().enumerate() {
+            by_key.entry(deletion.key()).or_default().push(position);
+        }
+        Deletions { all, by_key }
+    }
+
+    /// Returns the positions of the deletions of `key`, oldest first.
+    pub fn of(&self, key: &[u8]) -> &[usize] {
+        self.by_key.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the deletion at `position`, followed by all that it has caused, also indirectly.
+    pub fn with_dependents(&self, position: usize) -> Vec<usize> {
+        let (mut found, mut done) = (vec![position], 0);
+        while let Some(&next) = found.get(done) {
+            found.extend(&self.all[next].dependents);
+            done += 1;
+        }
+        found
+    }
+}
+
+/// Returns the positions in `changes` that belong to each deletion of their key, oldest first.
+fn spans(history: &History<'_>, changes: &[Change<'_>]) -> Vec<RangeInclusive<usize>> {
+    let mut spans = Vec::new();
+    let (mut open, mut is_gone) = (None::<usize>, false);
+    for (position, change) in changes.iter().enumerate() {
+        let is_marked = history.is_marked(change.kv.key, change.kv.value);
+        // An update that conflicts with the mark fails, but is in the WAL.
+        let is_certain = open.is_some_and(|first| !changes[first].is_guess());
+        let has_failed = change.is_guess() && is_certain;
+        if !change.is_tombstone && (is_gone || !is_marked && !has_failed) {
+            let first = open.take().filter(|_| is_gone || is_certain);
+            spans.extend(first.map(|first| first..=position - 1));
+        }
+        if change.is_tombstone || is_marked {
+            open.get_or_insert(position);
+        }
+        is_gone = change.is_tombstone;
+    }
+    spans.extend(open.map(|first| first..=changes.len() - 1));
+    spans
+}
+
+impl<'a> Deletion<'a> {
+    fn new(
+        history: &History<'a>,
+        changes: &[Change<'a>],
+        span: RangeInclusive<usize>,
+    ) -> Option<Deletion<'a>> {
+        let (first, last) = (*changes.get(*span.start())?, changes.get(*span.end())?);
+        let (before, next) = (changes[..*span.start()].last(), changes.get(span.end() + 1));
+        let key = first.kv.key;
+        let known = [Some(&first), before].into_iter().flatten();
+        let value = known
+            .filter(|change| !change.is_tombstone)
+            .map(|put| put.kv);
+        let value = value.map(|kv| kv.value).next();
+        let is_back = |next: &&Change<'_>| {
+            value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
+        };
+        let mut deletion = Deletion {
+            place: history.place_in_cluster(key),
+            first,
+            before: before.copied(),
+            begin: first.revision,
+            end: next.map_or(NEVER, |next| next.revision),
+            undone_at: next.filter(is_back).map(|next| next.revision),
+            is_before_history: first.revision.main < history.oldest && !first.is_inferred,
+            facts: None,
+            cause: None,
+            dependents: Vec::new(),
+        };
+        // `helm uninstall --keep-history` ends with a second write of the record.
+        if last.is_tombstone || span.start() < span.end() && helm::is_record(key) {
+            deletion.end = last.revision;
+        }
+        if let Some(place) = deletion.place.filter(|_| !deletion.is_bookkeeping()) {
+            let object = value.and_then(|value| history.object(key, value));
+            deletion.facts = object.map(|object| Facts::of(&place, &object));
+        }
+        let follows_gap = before
+            .is_none_or(|before| history.is_before_gap(before) && before.source > first.source);
+        if deletion.is_container() && follows_gap && !first.is_inferred {
+            let value = history.plaintext(key, first.kv.value);
+            // A namespace whose only record is its tombstone has lost its marks in a compaction.
+            deletion.is_before_history |= first.is_tombstone && history.oldest > 0
+                || value.is_some_and(|value| has_lost_content(&value));
+        }
+        Some(deletion)
+    }
+
+    pub fn key(&self) -> &'a [u8] {
+        self.first.kv.key
+    }
+
+    pub fn namespace(&self) -> Option<&'a str> {
+        self.place?.namespace
+    }
+
+    /// Returns the point before which the deleted values are taken.
+    pub fn start(&self, history: &History<'_>) -> Start {
+        let mut at = self.begin;
+        // The content of a namespace is known from the oldest revision on.
+        if self.is_before_history && self.is_container() {
+            at = Revision::first_of(history.oldest).min(self.end);
+        }
+        Start {
+            at,
+            is_before_history: self.is_before_history,
+        }
+    }
+
+    /// Returns true for a namespace or a CRD.
+    pub fn is_container(&self) -> bool {
+        let directory = self.place.map(|place| place.directory);
+        directory.is_some_and(|directory| ["namespaces", DEFINITIONS].contains(&directory))
+    }
+
+    /// Returns the release, if this deletion is the start of a `helm uninstall`.
+    pub fn uninstalled_release(&self) -> Option<&Release> {
+        let facts = self.facts.as_ref()?;
+        let status = &facts.release_status[..];
+        let is_vanished = self.first.is_inferred && status == "deployed";
+        let is_uninstall = status.starts_with("uninstall") || is_vanished;
+        facts.release.as_ref().filter(|_| is_uninstall)
+    }
+
+    /// Returns true for a kind that usually has dependents.
+    pub fn may_own(&self) -> bool {
+        let is_owner = |place: ObjectKey<'_>| {
+            let known = place.known;
+            known.is_none_or(|known| ["apps", "batch"].contains(&&known.group[..]))
+        };
+        self.place.is_some_and(is_owner) || self.uninstalled_release().is_some()
+    }
+
+    /// Returns true for an Event, a Lease and the like, and for any key with a lease.
+    pub fn is_bookkeeping(&self) -> bool {
+        let Some(place) = self.place else {
+            let is_master_lease = self
+                .key()
+                .split(|&b| b == b'/')
+                .any(|s| s == b"masterleases");
+            return is_master_lease || self.before.is_some_and(|before| before.kv.lease != 0);
+        };
+        BOOKKEEPING.contains(&place.directory)
+    }
+
+    /// Returns true if such a deletion is no mistake, unless another one has caused it.
+    pub fn is_routine(&self) -> bool {
+        let is_replaced = match &self.facts {
+            Some(facts) => facts.is_replaced,
+            // A Job is often created by hand; the other kinds are not.
+            None => self.place.is_some_and(|place| {
+                place.directory != "jobs" && REPLACED.contains(&place.directory)
+            }),
+        };
+        is_replaced || self.is_bookkeeping()
+    }
+}
+
+impl Facts {
+    fn of(place: &ObjectKey<'_>, object: &Node) -> Facts {
+        let references = object.items_at(&["metadata", "ownerReferences"]);
+        let is_erased = place.directory == "persistentvolumes"
+            && object.text_at(&["spec", "persistentVolumeReclaimPolicy"]) == "Delete";
+        let claim = object.at(&["spec", "claimRef"]).filter(|_| is_erased);
+        let owners = references.iter().chain(claim).map(|owner| Owner {
+            uid: owner.text_at(&["uid"]).to_owned(),
+            name: owner.text_at(&["name"]).to_owned(),
+        });
+        let has_ttl = object.at(&["spec", "ttlSecondsAfterFinished"]).is_some();
+        let release_status = helm::status(object).to_owned();
+        Facts {
+            uid: object.text_at(&["metadata", "uid"]).to_owned(),
+            owners: owners.collect(),
+            release: helm::release(object),
+            is_replaced: REPLACED.contains(&place.directory) && (has_ttl || !references.is_empty())
+                || release_status == "superseded",
+            release_status,
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Groups deletions into incidents: the bursts that one command, such as `kubectl delete pvc
+//! --all`, has probably made.
+//!
+//! etcd records neither the client nor the time of a write. So two deletions that have no cause are
+//! taken for one incident if they are related, and the writes between them show no pause and no
+//! other work. A deletion with a cause belongs to the incident of that cause.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::causes::link;
+use super::deletions::{Deletion, Deletions};
+use super::history::History;
+use crate::etcd::mvcc::history::authorship::{Authorship, Before};
+use crate::etcd::mvcc::record::Revision;
+
+/// The longest pause within an incident.
+const MAX_PAUSE: SignedDuration = SignedDuration::from_secs(5);
+/// The most puts between two deletions of an incident, for objects without readable timestamps.
+const MAX_PUTS: usize = 2000;
+/// The number of puts that are searched for a timestamp.
+const MAX_SEARCHED: usize = 32;
+/// The number of incidents that can go on at the same time.
+const MAX_OPEN: usize = 4;
+
+/// The deletions of the history, and their grouping.
+pub struct Incidents<'a> {
+    pub deletions: Deletions<'a>,
+    /// For each incident, the positions of its deletions that have no cause, in order. Routine
+    /// deletions form incidents of their own.
+    pub all: Vec<Vec<usize>>,
+    /// For each deletion, the position of the one at the top of its chain of causes.
+    tops: Vec<usize>,
+    /// For each such top, the position of its incident.
+    incident_of_top: Vec<usize>,
+}
+
+impl<'a> Incidents<'a> {
+    pub fn find(history: &History<'a>) -> Incidents<'a> {
+        let mut deletions = Deletions::find(history);
+        let tops = link(history, &mut deletions);
+        let mut roots: Vec<_> = (0..tops.len()).filter(|&at| tops[at] == at).collect();
+        roots.sort_by_key(|&root| deletions.all[root].begin);
+        let mut all: Vec<Vec<usize>> = Vec::new();
+        let mut incident_of_top = vec![0; tops.len()];
+        let (mut routine, mut others) = (Vec::<usize>::new(), Vec::new());
+        for root in roots {
+            let deletion = &deletions.all[root];
+            let open = if deletion.is_routine() {
+                &mut routine
+            } else {
+                &mut others
+            };
+            let mut recent = open.iter().copied().rev().take(MAX_OPEN);
+            let found = recent.find(|&incident| {
+                let last = all[incident].last().map(|&last| &deletions.all[last]);
+                last.is_some_and(|last| continues(history, last, deletion))
+            });
+            let incident = found.unwrap_or(all.len());
+            if found.is_none() {
+                open.push(incident);
+                all.push(Vec::new());
+            }
+            all[incident].push(root);
+            incident_of_top[root] = incident;
+        }
+        Incidents {
+            deletions,
+            all,
+            tops,
+            incident_of_top,
+        }
+    }
+
+    /// Returns the deletion that has caused the one at `position`, in the end; or that one itself.
+    pub fn top(&self, position: usize) -> &Deletion<'a> {
+        &self.deletions.all[self.tops[position]]
+    }
+
+    /// Returns the position of the incident of the deletion at `position`.
+    pub fn incident_of(&self, position: usize) -> usize {
+        self.incident_of_top[self.tops[position]]
+    }
+
+    /// Returns the positions of all deletions of an incident.
+    pub fn members(&self, incident: usize) -> Vec<usize> {
+        let roots = self.all[incident].iter();
+        let members = roots.flat_map(|&root| self.deletions.with_dependents(root));
+        members.collect()
+    }
+}
+
+/// Returns true if `next` belongs to the same incident as `last`, which began before it.
+fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
+    if last.first.is_inferred != next.first.is_inferred {
+        return false;
+    }
+    if last.begin.main == next.begin.main {
+        return true;
+    }
+    let (one, other) = match (last.place, next.place) {
+        (Some(one), Some(other)) if !next.is_routine() => (one, other),
+        // Other applications' keys have no timestamps, so any put ends the incident.
+        (one, other) => {
+            return one.is_some() == other.is_some() && history.is_one_run(last.begin, next.begin);
+        }
+    };
+    let is_same_kind = one.resource == other.resource;
+    let namespaces = [one.namespace, other.namespace];
+    let is_same_scope = one.namespace == other.namespace || namespaces.contains(&None);
+    let is_related = is_same_kind || is_same_scope && !last.is_container() && !next.is_container();
+    let is_uninstall = last.uninstalled_release().or(next.uninstalled_release());
+    if !is_related || is_uninstall.is_some() {
+        return false;
+    }
+    let after = Revision::first_of(next.begin.main.saturating_add(1));
+    let puts = history.puts(last.begin, after);
+    if puts.len() > MAX_PUTS || has_pause(history, puts) {
+        return false;
+    }
+    // `kubectl delete --all` deletes in key order. Work in other namespaces does not interrupt it.
+    let is_sweep = is_same_kind && last.key() < next.key();
+    !puts.iter().any(|&(revision, key)| {
+        let place = history.place_in_cluster(key);
+        place.is_some_and(|place| !is_sweep || namespaces.contains(&place.namespace))
+            && is_new_work(history, key, revision)
+    })
+}
+
+/// Returns true if the put creates an object that no controller has created or replaced.
+fn is_new_work(history: &History<'_>, key: &[u8], revision: Revision) -> bool {
+    let first = history.changes(key).first();
+    let created = first.filter(|first| first.revision == revision && first.kv.version == 1);
+    let is_lasting = |lease| lease == 0 && !key.split(|&b| b == b'/').any(|part| part == b"leases");
+    let created = created.filter(|created| is_lasting(created.kv.lease));
+    let object = created.and_then(|created| history.object(key, created.kv.value));
+    object.is_some_and(|object| object.items_at(&["metadata", "ownerReferences"]).is_empty())
+}
+
+/// Returns true if the timestamps that `puts` have set prove a pause.
+fn has_pause(history: &History<'_>, puts: &[(Revision, &[u8])]) -> bool {
+    let time = |&(revision, key): &(Revision, &[u8])| time_of_put(history, key, revision);
+    let first = puts.iter().take(MAX_SEARCHED).find_map(time);
+    let last = || puts.iter().rev().take(MAX_SEARCHED).find_map(time);
+    first.is_some_and(|first| last().is_some_and(|last| last.duration_since(first) > MAX_PAUSE))
+}
+
+/// Returns the time of `deletion` if its first write has set one, or else that of an earlier write.
+pub fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
+    let own = time_of_put(history, deletion.key(), deletion.first.revision);
+    let earlier = || {
+        let puts = history.puts(Revision::default(), deletion.begin).iter();
+        let puts = puts.rev().take(MAX_SEARCHED);
+        let times = puts.filter_map(|&(revision, key)| time_of_put(history, key, revision));
+        times.max()
+    };
+    Authorship {
+        manager: None,
+        time: own.or_else(earlier),
+        is_exact: own.is_some(),
+    }
+}
+
+/// Returns the timestamp that the put of `key` at `revision` has set in its object.
+fn time_of_put(history: &History<'_>, key: &[u8], revision: Revision) -> Option<Timestamp> {
+    let changes = history.changes(key);
+    let position = changes.partition_point(|change| change.revision < revision);
+    let put = changes.get(position).filter(|put| !put.is_tombstone)?;
+    let previous = changes[..position].last();
+    let previous = previous.filter(|previous| !previous.is_tombstone);
+    let old = previous.and_then(|previous| history.plaintext(key, previous.kv.value));
+    let value = history.plaintext(key, put.kv.value)?;
+    // A value that is older than the WAL had no mark, so the mark's timestamp is new.
+    let is_new = put.kv.version == 1 || history.is_marked(key, put.kv.value);
+    let before = match &old {
+        Some(old) => Before::Value(old),
+        None if is_new => Before::Absent(None),
+        None => return None,
+    };
+    let author = Authorship::of_put(&value, &before, None);
+    author.time.filter(|_| author.is_exact)
+}

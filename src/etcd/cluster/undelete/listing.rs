@@ -1,0 +1,156 @@
+//! Describes the recent incidents that can be undone.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::deletions::Deletion;
+use super::helm;
+use super::history::{History, State};
+use super::incidents::{Incidents, time_of};
+use crate::etcd::mvcc::history::authorship::Authorship;
+use crate::view::visible::{self, line};
+
+/// The list has at least this many incidents, and all within this time before the newest.
+const MIN_LISTED: usize = 20;
+const RECENT: SignedDuration = SignedDuration::from_hours(1);
+
+/// The recent incidents.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// The incidents, newest first.
+    pub incidents: Vec<Summary>,
+    /// The number of older incidents.
+    pub omitted: u64,
+    /// The oldest revision from which on all deletions are known.
+    pub oldest: i64,
+    /// Some records cannot be read, so deletions may be missing.
+    pub is_damaged: bool,
+}
+
+/// The description of one incident.
+#[derive(Debug)]
+pub struct Summary {
+    /// The revision of the first write, which identifies the incident.
+    pub first: i64,
+    /// The revision of the last deletion.
+    pub last: i64,
+    /// The time of the first write, or an earlier one.
+    pub time: Authorship,
+    /// The objects, Helm releases and keys that were deleted directly, as text for a terminal.
+    pub deleted: Vec<String>,
+    /// The number of objects that were deleted with them, by resource.
+    pub dependents: BTreeMap<String, u64>,
+    /// The number of keys whose values are older than the history.
+    pub unknown: u64,
+    /// The number of Helm release records that cannot be decrypted.
+    pub encrypted_releases: u64,
+}
+
+impl Listing {
+    /// Lists the incidents that are neither routine nor undone; with a `namespace`, only those that
+    /// deleted something in it.
+    pub fn new(history: &History<'_>, namespace: Option<&str>) -> Listing {
+        let incidents = Incidents::find(history);
+        let all = &incidents.deletions.all;
+        let mut listing = Listing {
+            oldest: history.oldest,
+            is_damaged: history.is_damaged,
+            ..Listing::default()
+        };
+        let (mut newest, mut is_full) = (None::<Timestamp>, false);
+        for (incident, roots) in incidents.all.iter().enumerate().rev() {
+            let first = &all[roots[0]];
+            // Keys that have vanished since a backup were deleted at any time, for any reason.
+            if first.is_routine() || first.first.is_inferred {
+                continue;
+            }
+            let members = incidents.members(incident);
+            let is_selected = |&member: &usize| {
+                let (roots, key) = (history.databases.roots, all[member].key());
+                namespace.is_none_or(|namespace| roots.is_in_namespace(key, namespace))
+            };
+            let is_open = |&member: &usize| is_open(history, &incidents, member);
+            if !members.iter().any(is_selected) || !members.iter().any(is_open) {
+                continue;
+            }
+            if !is_full {
+                let time = time_of(history, first);
+                newest = newest.or(time.time);
+                let age = newest.zip(time.time).map(|(a, b)| a.duration_since(b));
+                is_full = listing.incidents.len() >= MIN_LISTED && age.is_none_or(|a| a > RECENT);
+                if !is_full {
+                    let summary = Summary::new(history, &incidents, &members, time);
+                    listing.incidents.push(summary);
+                }
+            }
+            listing.omitted += u64::from(is_full);
+        }
+        listing
+    }
+}
+
+/// Returns true if the deletion at `position` has removed something that has not come back.
+fn is_open(history: &History<'_>, incidents: &Incidents<'_>, position: usize) -> bool {
+    let deletion = &incidents.deletions.all[position];
+    let state = history.state(deletion.key(), &incidents.top(position).start(history));
+    deletion.undone_at.is_none() && !matches!(state, State::Absent | State::Deleted)
+}
+
+impl Summary {
+    fn new(
+        history: &History<'_>,
+        incidents: &Incidents<'_>,
+        members: &[usize],
+        time: Authorship,
+    ) -> Summary {
+        let mut summary = Summary {
+            first: i64::MAX,
+            last: 0,
+            time,
+            deleted: Vec::new(),
+            dependents: BTreeMap::new(),
+            unknown: 0,
+            encrypted_releases: 0,
+        };
+        for &member in members {
+            let deletion = &incidents.deletions.all[member];
+            let (key, begin) = (deletion.key(), deletion.begin.main);
+            let end = Some(deletion.end.main).filter(|&end| end <= history.latest);
+            summary.last = summary.last.max(end.unwrap_or(begin));
+            match deletion.place.filter(|_| deletion.cause.is_some()) {
+                Some(place) => {
+                    let resource = line(place.plural_and_group().0).into_owned();
+                    *summary.dependents.entry(resource).or_default() += 1;
+                }
+                None => {
+                    summary.first = summary.first.min(begin);
+                    summary.deleted.push(name(deletion));
+                }
+            }
+            let top = incidents.top(member);
+            match history.state(key, &top.start(history)) {
+                State::Unknown => summary.unknown += 1,
+                State::Value(value) if helm::is_record(key) && !top.is_container() => {
+                    summary.encrypted_releases += u64::from(history.may_hide_mark(&value));
+                }
+                _ => {}
+            }
+        }
+        summary
+    }
+}
+
+/// Returns the name of a deleted object as kubectl takes it, or else its key.
+fn name(deletion: &Deletion<'_>) -> String {
+    let Some(place) = deletion.place else {
+        return visible::key(deletion.key());
+    };
+    let name = match (deletion.uninstalled_release(), place.known) {
+        (Some(release), _) => format!("Helm release {}", release.name),
+        (None, Some(known)) => format!("{}/{}", known.kind.to_lowercase(), place.name),
+        (None, None) => format!("{}/{}", place.plural_and_group().0, place.name),
+    };
+    let scope = place.namespace.map(|namespace| format!(" in {namespace}"));
+    line(&(name + &scope.unwrap_or_default())).into_owned()
+}

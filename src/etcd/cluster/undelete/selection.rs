@@ -1,0 +1,303 @@
+//! Selects the deletions that an incident or a name stands for, and has the planner undo them.
+//!
+//! A key gets its value from before the first write of the deletion at the top of its chain of
+//! causes. Within an incident of several such deletions, this is the state from before the
+//! incident, plus any update that reached an object before its own turn came.
+
+use std::collections::HashSet;
+
+use super::deletions::Deletion;
+use super::history::{Start, State};
+use super::plan::{Finding, PlanError, Subject, TargetOutcome};
+use super::planner::{Planner, Role};
+use super::target::Target;
+
+impl<'a> Planner<'_, 'a> {
+    /// Undoes the incident in which a deletion began at `revision`.
+    ///
+    /// # Errors
+    /// There is no such incident, or a value cannot be decrypted.
+    pub fn add_incident(&mut self, revision: i64) -> Result<(), PlanError> {
+        let incidents = self.incidents;
+        let all = &incidents.deletions.all;
+        let found = (0..all.len()).filter(|&position| {
+            let (deletion, top) = (&all[position], incidents.top(position));
+            deletion.begin.main == revision && !top.is_routine() && !top.first.is_inferred
+        });
+        let incident = found.map(|position| incidents.incident_of(position)).min();
+        let roots = &incidents.all[incident.ok_or(PlanError::NoIncident(revision))?];
+        for &root in roots {
+            let deletion = &all[root];
+            self.undo(root, Role::Selected)?;
+            if deletion.is_before_history && !deletion.is_container() {
+                self.plan.note(Finding::BeganBeforeHistory, deletion.key());
+            }
+        }
+        let start = all[roots[0]].start(self.history);
+        // The keys of other applications are often deleted as a range.
+        let gaps = self.history.oldest_uncertainty();
+        let last = roots.last().map_or(revision, |&last| all[last].begin.main);
+        let ranges = |at| gaps.map_or(0, |gaps| gaps.incomplete_ranges(at).count());
+        if ranges(start.revision()) > ranges(last) {
+            self.plan.findings.entry(Finding::Unnamed).or_default();
+        }
+        self.report(Subject::Incident(revision), &start, 0, None);
+        Ok(())
+    }
+
+    /// Undoes the last deletion of `target`, or brings it back as it was at `revision`.
+    ///
+    /// # Errors
+    /// There is nothing to undo, or a value cannot be decrypted.
+    pub fn add_target(&mut self, target: &Target, revision: Option<i64>) -> Result<(), PlanError> {
+        if let Some(revision) = revision {
+            return self.add_at(target, &Start::after(revision));
+        }
+        let own = self.incidents.deletions.of(&target.key);
+        match (own, self.history.backup_end) {
+            _ if target.is_directory() => self.add_directory(target),
+            ([earlier @ .., last], _) => {
+                let (start, deleted_earlier) = self.undo(*last, Role::Named)?;
+                self.note_unreadable_dependents(*last);
+                let previous = earlier.last().map(|&previous| self.start_of(previous));
+                let previous = previous.map(|start| start.revision());
+                let previous = previous.filter(|&previous| previous >= self.history.oldest);
+                let subject = Subject::Key(target.key.clone());
+                self.report(subject, &start, deleted_earlier, previous);
+                Ok(())
+            }
+            ([], Some(_)) if target.has_content() => self.add_directory(target),
+            ([], Some(end)) => self.add_at(target, &Start::after(end)),
+            ([], None) => Err(PlanError::NotDeleted(target.key.clone())),
+        }
+    }
+
+    /// Undoes the deletions in `target` that belong to the last incident that has any.
+    fn add_directory(&mut self, target: &Target) -> Result<(), PlanError> {
+        let (history, incidents) = (self.history, self.incidents);
+        let all = &incidents.deletions.all;
+        let keys = history.content(target);
+        let inside = keys.iter().flat_map(|key| incidents.deletions.of(key));
+        let inside: Vec<_> = inside.copied().collect();
+        // A replaced Pod, or an incident that was undone, must not hide the mistake before it.
+        let last = inside.iter().copied().max_by_key(|&position| {
+            let (deletion, top) = (&all[position], incidents.top(position));
+            let is_open = deletion.undone_at.is_none();
+            (
+                is_open,
+                !top.is_routine(),
+                !top.first.is_inferred,
+                top.begin,
+            )
+        });
+        let Some(last) = last else {
+            return match history.backup_end {
+                Some(end) => self.add_at(target, &Start::after(end)),
+                None => Err(PlanError::NotDeleted(target.key.clone())),
+            };
+        };
+        let is_part =
+            |&position: &usize| incidents.incident_of(position) == incidents.incident_of(last);
+        let parts = inside.iter().filter(|position| is_part(position));
+        let starts: Vec<_> = parts.map(|&position| self.start_of(position)).collect();
+        let is_before_history = starts.iter().any(|start| start.is_before_history);
+        let start = starts.into_iter().min_by_key(|start| start.at);
+        let start = start.unwrap_or_else(|| self.start_of(last));
+        for position in inside {
+            if is_part(&position) || is_before_history && all[position].first.is_inferred {
+                self.undo(position, Role::Selected)?;
+                self.note_unreadable_dependents(position);
+            }
+        }
+        if is_before_history && history.backup_end.is_none() {
+            self.plan.note(Finding::BeganBeforeHistory, &target.key);
+        }
+        self.note_unnamed(target, &start);
+        let is_left = |key: &&&[u8]| {
+            history.live(key).is_none() && !self.plan.mentions(key) && !self.has_expired(key)
+        };
+        let left = keys.iter().filter(is_left).count() as u64;
+        self.report(Subject::Key(target.key.clone()), &start, left, None);
+        Ok(())
+    }
+
+    /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
+    /// lost since.
+    fn add_at(&mut self, target: &Target, start: &Start) -> Result<(), PlanError> {
+        let (history, deletions) = (self.history, &self.incidents.deletions);
+        let mut keys = history.content(target);
+        if let Some(first) = history.changes(&target.key).first()
+            && !target.is_directory()
+        {
+            if let State::Absent | State::Deleted = history.state(&target.key, start) {
+                return Err(PlanError::NotAtRevision(
+                    target.key.clone(),
+                    start.revision(),
+                ));
+            }
+            self.restore(first.kv.key, start, Role::AtRevision)?;
+            keys.push(first.kv.key);
+        }
+        let deleted_earlier = self.add_content(target, start)?;
+        let mut seen = HashSet::new();
+        for key in keys {
+            let mut own = deletions.of(key).iter();
+            let next = own.find(|&&position| deletions.all[position].end >= start.at);
+            let found = next.filter(|&next| !seen.contains(next));
+            let found = found.map(|&next| deletions.with_dependents(next));
+            for position in found.into_iter().flatten() {
+                let key = deletions.all[position].key();
+                if seen.insert(position) && !target.contains(key) {
+                    self.restore(key, start, Role::Content)?;
+                }
+            }
+        }
+        self.report(
+            Subject::Key(target.key.clone()),
+            start,
+            deleted_earlier,
+            None,
+        );
+        Ok(())
+    }
+
+    /// Returns the point before the deletion at `position`, or before its cause. An object that was
+    /// created after its cause began has only its own deletion.
+    fn start_of(&self, position: usize) -> Start {
+        let deletion = &self.incidents.deletions.all[position];
+        let start = self.incidents.top(position).start(self.history);
+        match self.history.state(deletion.key(), &start) {
+            State::Absent | State::Deleted => deletion.start(self.history),
+            _ => start,
+        }
+    }
+
+    /// Undoes the deletion at `position` and those that it has caused. Returns their start, and the
+    /// number of keys in a namespace or CRD that had been deleted by then.
+    fn undo(&mut self, position: usize, role: Role) -> Result<(Start, u64), PlanError> {
+        let deletions = &self.incidents.deletions;
+        let start = self.start_of(position);
+        let mut deleted_earlier = 0;
+        let mut pending = vec![(position, role)];
+        while let Some((position, role)) = pending.pop() {
+            if !self.undone.insert(position) && role != Role::Named {
+                continue;
+            }
+            let deletion = &deletions.all[position];
+            let target = Target::of_key(deletion.key(), self.history.databases.roots);
+            self.restore(deletion.key(), &start, role)?;
+            if target.has_content() {
+                let before = deletion.before.filter(|_| deletion.first.is_tombstone);
+                if before.is_some_and(|before| self.history.may_hide_mark(&before)) {
+                    return Err(PlanError::EncryptedMark(target.key));
+                }
+                deleted_earlier += self.add_content(&target, &start)?;
+            }
+            // A backup from before the deletion has the keys that the history has lost.
+            let is_covered = deletion.before.is_some() && self.history.backup_end.is_some();
+            let has_dependents = target.has_content() || deletion.may_own();
+            if deletion.is_before_history && has_dependents && !is_covered {
+                self.plan.note(Finding::BeganBeforeHistory, deletion.key());
+            }
+            // The content of a namespace can have dependents outside of it, such as volumes.
+            for &dependent in &deletion.dependents {
+                if target.contains(deletions.all[dependent].key()) {
+                    self.undo_outside(dependent, &target, &mut pending);
+                } else {
+                    pending.push((dependent, Role::Selected));
+                }
+            }
+        }
+        Ok((start, deleted_earlier))
+    }
+
+    /// Adds the dependents of the deletion at `position` that are not in `target` to `pending`.
+    fn undo_outside(&mut self, position: usize, target: &Target, pending: &mut Vec<(usize, Role)>) {
+        let deletions = &self.incidents.deletions;
+        for dependent in deletions.with_dependents(position) {
+            if target.contains(deletions.all[dependent].key()) {
+                self.undone.insert(dependent);
+            } else {
+                pending.push((dependent, Role::Selected));
+            }
+        }
+    }
+
+    /// Brings back the content of a namespace, a CRD or a directory. Returns the number of its keys
+    /// that had been deleted by `start`.
+    fn add_content(&mut self, target: &Target, start: &Start) -> Result<u64, PlanError> {
+        let history = self.history;
+        let mut deleted_earlier = 0;
+        for key in history.content(target) {
+            if self.has_expired(key) {
+                continue;
+            }
+            let was_deleted = match history.state(key, start) {
+                // The object's own deletion had begun before that of its namespace.
+                State::Value(value) => {
+                    !start.is_before_history && history.is_marked(key, value.kv.value)
+                }
+                State::Deleted => !history.is_uncertain(key, start),
+                _ => false,
+            };
+            if was_deleted {
+                deleted_earlier += u64::from(history.live(key).is_none());
+            } else {
+                self.restore(key, start, Role::Content)?;
+            }
+        }
+        self.note_unnamed(target, start);
+        Ok(deleted_earlier)
+    }
+
+    /// Remembers the objects that may depend on the one at `position`: they were deleted after it
+    /// in the same incident, and their owners cannot be read.
+    fn note_unreadable_dependents(&mut self, position: usize) {
+        let incidents = self.incidents;
+        let (all, incident) = (&incidents.deletions.all, incidents.incident_of(position));
+        let owner = &all[position];
+        if !owner.may_own() || !self.searched.insert((incident, owner.namespace())) {
+            return;
+        }
+        let is_suspect = |other: &&Deletion<'a>| {
+            other.facts.is_none()
+                && other.begin.main >= owner.begin.main
+                && owner
+                    .namespace()
+                    .is_none_or(|own| other.namespace() == Some(own))
+        };
+        let others = incidents.all[incident].iter().map(|&other| &all[other]);
+        let suspects = others.filter(is_suspect).map(Deletion::key);
+        self.suspects.extend(suspects);
+    }
+
+    /// Notes that a range deletion may have removed keys of `target` that no source names.
+    fn note_unnamed(&mut self, target: &Target, start: &Start) {
+        let gaps = self.history.oldest_uncertainty().into_iter();
+        let mut ranges = gaps.flat_map(|gaps| gaps.incomplete_ranges(start.revision()));
+        let overlaps = |(first, end): (&[u8], &[u8])| {
+            let has_key = |key: &[u8]| first <= key && (key < end || end == b"\0");
+            has_key(&target.key)
+                || target.contains(first)
+                || target.contains(&[first, b"-"].concat())
+        };
+        if target.has_content() && ranges.any(overlaps) {
+            self.plan.note(Finding::Unnamed, &target.key);
+        }
+    }
+
+    /// Adds the outcome for one argument.
+    fn report(&mut self, subject: Subject, start: &Start, earlier: u64, previous: Option<i64>) {
+        let history = self.history;
+        if history.is_damaged {
+            self.plan.findings.entry(Finding::Unnamed).or_default();
+        }
+        let latest = history.latest.max(history.backup_end.unwrap_or(0));
+        self.plan.targets.push(TargetOutcome {
+            subject,
+            revision: start.revision().min(latest),
+            deleted_earlier: earlier,
+            previous,
+        });
+    }
+}

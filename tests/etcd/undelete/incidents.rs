@@ -1,0 +1,234 @@
+//! The list of incidents, dependents, Helm releases, and the order of the sources.
+
+use super::{Cluster, assert_has};
+
+/// Shell functions for namespace `shop`: `thing NAME` is a custom resource, `record VERSION STATUS`
+/// the record of a Helm release. `owner API KIND NAME UID` and `at SECOND`, a mark, print metadata.
+const OBJECTS: &str = r#"
+json() { put /registry/$1 '{"apiVersion":"example.com/v1","kind":"Thing","metadata":{'"$2"'}}'; }
+things=example.com/things/shop
+put /registry/apiextensions.k8s.io/customresourcedefinitions/things.example.com '{
+    "apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition",
+    "metadata":{"name":"things.example.com","uid":"d"},"spec":{"group":"example.com",
+    "scope":"Namespaced","names":{"kind":"Thing","plural":"things"},"versions":[{"name":"v1",
+    "served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}'
+thing() { json $things/$1 '"name":"'$1'","namespace":"shop","uid":"'$1'"'; }
+owner() { echo ", ownerReferences: [{apiVersion: $1, kind: $2, name: $3, uid: $4}]"; }
+pod() {
+    object pods/shop/$1 v1 Pod "name: $1, namespace: shop, uid: $1$2" \
+        'spec: {containers: [{name: c, image: c}]}'
+}
+at() { echo ", deletionTimestamp: \"2026-01-01T00:00:$1Z\""; }
+record() {
+    object secrets/shop/sh.helm.release.v1.web.v$1 v1 Secret "name: sh.helm.release.v1.web.v$1,
+        namespace: shop, uid: r$1, labels: {owner: helm, name: web, status: $2}"
+}
+released=', annotations: {meta.helm.sh/release-name: web, meta.helm.sh/release-namespace: shop}'
+"#;
+
+impl Cluster {
+    /// Like [`Cluster::client`], with [`OBJECTS`].
+    #[track_caller]
+    fn objects(&mut self, lines: &str) -> &mut Cluster {
+        self.client(&format!("{OBJECTS}{lines}"))
+    }
+
+    /// Returns the entries of the list, newest first.
+    #[track_caller]
+    fn incidents(&mut self, options: &str) -> Vec<String> {
+        let list = self.offline(0, &format!("boltfs etcd undelete d {options}"));
+        let list = list.text();
+        list.split_terminator("\n\n").map(str::to_owned).collect()
+    }
+
+    /// Runs the command in an entry of the list, which must exit with `status`.
+    #[track_caller]
+    fn follow(&mut self, status: i32, entry: &str) -> String {
+        let (_, command) = entry.split_once("undo:").expect("a command");
+        self.offline(status, command).stderr
+    }
+}
+
+// Proves K50.
+#[test]
+fn the_list_has_each_burst_with_a_command_that_works_after_the_others() {
+    let mut cluster = Cluster::new();
+    cluster.objects(
+        r#"ns shop; ns ci; for name in a b c late; do cm shop $name 1x; done; cm ci revoked x
+        thing db; cm shop child x "$(owner example.com/v1 Thing db db)"
+        cm shop grandchild x "$(owner v1 ConfigMap child shop-child)"
+        pod replaced "$(owner v1 ConfigMap a shop-a)"; put /registry/leases/shop/l x"#,
+    );
+    let mut expected = cluster.values();
+    expected.retain(|key, _| !key.ends_with("/replaced") && !key.contains("/leases/"));
+    cluster.objects(
+        r#"del pods/shop/replaced leases/shop/l $things/db; put /busy 1
+        del configmaps/shop/child; put /busy 2; del configmaps/shop/grandchild
+        del configmaps/ci/revoked; cm shop between x
+        cm shop a 1x "$(at 10)"; put /busy 3; cm shop b 1x "$(at 11)"; del configmaps/shop/a
+        cm ci elsewhere x; cm shop c 1x "$(at 12)"; del configmaps/shop/b
+        cm shop late 1x "$(at 40)"; del configmaps/shop/late; compact"#,
+    );
+    for (key, value) in cluster.values() {
+        expected.entry(key).or_insert(value);
+    }
+    let list = cluster.incidents("");
+    cluster.offline(0, "test $(ls d) = member");
+    let [late, sweep, revoked, owner] = &list[..] else {
+        panic!("{list:#?}");
+    };
+    assert_has(
+        late,
+        &["at 2026-01-01T00:00:40Z", "configmap/late in shop\n"],
+    );
+    assert_has(
+        sweep,
+        &["configmap/a in shop, configmap/b in shop, configmap/c"],
+    );
+    assert_has(owner, &["things/db in shop\n", "configmaps (2)\n"]);
+    assert_eq!(cluster.incidents("-n ci"), [format!("{revoked}\n")]);
+
+    // Each commit starts a new WAL, and only the first WAL has the compacted values.
+    for entry in [late, owner, sweep] {
+        cluster.follow(0, entry);
+    }
+    assert_eq!(cluster.incidents("").len(), 1);
+    assert_has(&cluster.undelete(2, "--incident 2"), &["no incident"]);
+    assert_has(&cluster.undelete(2, "--output x"), &["need a NAME"]);
+    cluster.offline(0, "boltfs etcd get d cm/c >c; not grep deletion c");
+    let mut after = cluster.values();
+    for values in [&mut expected, &mut after] {
+        values.remove("/registry/configmaps/ci/revoked");
+    }
+    assert_eq!(after, expected);
+}
+
+// Proves K50.
+#[test]
+fn a_name_selects_from_its_incident_with_its_dependents() {
+    let mut cluster = Cluster::new();
+    cluster.objects(
+        r#"ns shop; thing db; thing other; cm shop child x "$(owner example.com/v1 Thing db db)"
+        for name in a b earlier; do cm shop $name x; done; secret shop s YQ==
+        etcdctl snapshot save backup.db
+        del configmaps/shop/earlier; cm shop between x
+        cm shop a x "$marked"; put /busy 1; del configmaps/shop/a; put /busy 2
+        del configmaps/shop/b $things/{db,other}; put /busy 3
+        del configmaps/shop/child secrets/shop/s; etcdctl snapshot save late.db"#,
+    );
+    let mut added = |status, arguments: &str| {
+        let line = format!("boltfs etcd undelete {arguments} --dry-run");
+        let output = cluster.offline(status, &line);
+        let lines = output.text();
+        let names = lines.lines().filter_map(|line| line.rsplit('/').next());
+        (names.collect::<Vec<_>>().join(" "), output.stderr)
+    };
+    assert_eq!(added(0, "d /registry/configmaps/shop").0, "a b child");
+    let with_keys = "d thing/db --encryption-config enc.yaml";
+    assert_eq!(added(0, with_keys).0, "child db");
+    assert_eq!(added(0, "d thing/db --revision 10").0, "child db");
+    let (names, report) = added(1, "d thing/db");
+    assert_eq!(names, "child db");
+    assert_has(&report, &["may be dependents", "/secrets/shop/s\n"]);
+
+    // Without any trace of the deletion, the backup shows the dependents.
+    cluster.offline(0, "boltfs etcd compact late.db");
+    let line = "boltfs etcd undelete late.db thing/db --from backup.db --encryption-config enc.yaml
+        boltfs etcd get late.db thing/db cm/child; not boltfs etcd get late.db cm/earlier";
+    cluster.offline(0, line);
+}
+
+// Proves K50.
+#[test]
+fn a_helm_release_comes_back_as_deployed() {
+    for end in [
+        "del secrets/shop/sh.helm.release.v1.web.v{1,2}",
+        // --keep-history
+        "record 2 uninstalled",
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.objects(
+            r#"ns shop; record 0 superseded; del secrets/shop/sh.helm.release.v1.web.v0
+            record 1 superseded; record 2 pending-upgrade; cm shop app a "$released"
+            record 2 deployed"#,
+        );
+        let before = cluster.values();
+        cluster.objects(&format!(
+            "record 2 uninstalling; del configmaps/shop/app; {end}"
+        ));
+        if end.starts_with("del") {
+            let list = cluster.incidents("");
+            let report = cluster.follow(1, &format!("{} --dry-run", list[0].trim_end()));
+            assert_has(&list[0], &["add --encryption-config"]);
+            assert_has(&report, &["may have the status uninstalling"]);
+        }
+        let list = cluster.incidents("--encryption-config enc.yaml");
+        assert_eq!(list.len(), 1, "{list:#?}");
+        assert_has(&list[0], &["Helm release web in shop\n"]);
+        cluster.follow(0, &list[0]);
+        assert_eq!(cluster.values(), before);
+    }
+}
+
+// Proves K50.
+#[test]
+fn a_backup_supplies_only_the_values_that_the_history_lacks() {
+    // Also after a first attempt without the backup, whose commit has started a new WAL.
+    for first_attempt in [false, true] {
+        let mut cluster = Cluster::new();
+        cluster.client(
+            "ns shop; for name in old changed revoked gone; do cm shop $name a; done
+             etcdctl snapshot save backup.db; del configmaps/shop/gone; compact",
+        );
+        cluster.start_new_wal().client(
+            "put /first 1; cm shop changed b; cm shop later b; del configmaps/shop/revoked",
+        );
+        // The WAL is all that is left.
+        cluster.offline(0, "rm -r d/member.old-*");
+        let mut before = cluster.values();
+        cluster.client(
+            "terminate shop; del configmaps/shop/{old,changed,later} namespaces/shop; compact",
+        );
+        assert_has(&cluster.incidents("")[0], &["1 value is older"]);
+        if first_attempt {
+            assert_has(&cluster.undelete(1, "ns/shop"), &["--from SNAPSHOT"]);
+        }
+        let report = cluster.undelete(0, "ns/shop --from backup.db");
+        let (_, listed) = report.split_once("only the backup").expect("a note");
+        let listed = listed.lines().filter(|line| line.starts_with("    "));
+        assert!(listed.eq(["    /registry/configmaps/shop/old"]), "{report}");
+        let mut after = cluster.values();
+        // The newest value of the namespace is the marked one, without its mark.
+        for values in [&mut before, &mut after] {
+            values.remove("/registry/namespaces/shop").unwrap();
+        }
+        assert_eq!(after, before);
+    }
+}
+
+// Proves K50.
+#[test]
+fn a_backup_names_the_keys_of_a_deleted_range() {
+    let mut cluster = Cluster::new();
+    cluster.client("put /app/old 1; put /app/new 1; etcdctl snapshot save backup.db; compact");
+    cluster.start_new_wal().client("put /app/new 2");
+    cluster.offline(0, "rm -r d/member.old-*");
+    let before = cluster.values();
+    cluster.client("etcdctl del --prefix /app/; compact");
+    let entry = cluster.incidents("").remove(0);
+    let report = cluster.follow(1, &format!("{} --dry-run", entry.trim_end()));
+    assert_has(&report, &["cannot name"]);
+    let entry = cluster.incidents("--from backup.db").remove(0);
+    cluster.follow(0, &entry);
+    assert_eq!(cluster.values(), before);
+}
+
+// Proves K50.
+#[test]
+fn the_member_that_a_restore_has_replaced_is_no_part_of_the_history() {
+    let mut cluster = Cluster::new();
+    cluster.client("put /a 1; put /b 1; compact; etcdctl snapshot save backup.db; etcdctl del /a");
+    cluster.client("put /c 1; etcdctl del /c");
+    cluster.offline(0, "boltfs etcd restore backup.db d");
+    assert_eq!(cluster.incidents(""), [""; 0]);
+}
