@@ -118,6 +118,14 @@ impl UndeleteArgs {
         for target in &plan.targets {
             report_target(target, &undelete);
         }
+        for (incident, &left) in &plan.partly_undone {
+            say(&format!(
+                "note: the same incident has deleted {}. To undo all of it: {} --incident \
+                 {incident}",
+                plural::count(left, "more key"),
+                undelete.command()
+            ));
+        }
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
             let (text, keys) = (describe(finding, &found.older_sources), list(keys));
@@ -222,8 +230,8 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
     say(&format!("{name}: using the values of revision {revision}"));
     if target.deleted_earlier > 0 {
         say(&format!(
-            "note: {} of it had been deleted separately, and will not come back. List the \
-             deletions: {}",
+            "note: {} of it had been deleted separately, and will not come back: an earlier \
+             --revision includes more. List the deletions: {}",
             plural::count(target.deleted_earlier, "key"),
             undelete.command()
         ));
@@ -276,6 +284,9 @@ fn describe(finding: &Finding, older: &str) -> String {
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
              a range deletion removed keys that are older than the WAL. {older}"
         ),
+        Finding::Expired => "not brought back: the leases of these keys have ended. To bring one \
+            back without its lease, name it"
+            .to_owned(),
         Finding::MayDepend => "not brought back: these objects were deleted in the same incident, \
             and may be dependents, but their owners cannot be read. Name them too, or add \
             --encryption-config FILE or --from SNAPSHOT"

@@ -16,7 +16,7 @@ thing() { json $things/$1 '"name":"'$1'","namespace":"shop","uid":"'$1'"'; }
 owner() { echo ", ownerReferences: [{apiVersion: $1, kind: $2, name: $3, uid: $4}]"; }
 pod() {
     object pods/shop/$1 v1 Pod "name: $1, namespace: shop, uid: $1$2" \
-        'spec: {containers: [{name: c, image: c}]}'
+        'spec: {containers: [{name: c, image: c}]}\nstatus: {phase: Pending}'
 }
 at() { echo ", deletionTimestamp: \"2026-01-01T00:00:$1Z\""; }
 record() {
@@ -129,7 +129,20 @@ fn a_name_selects_from_its_incident_with_its_dependents() {
     assert_eq!(added(0, "d thing/db --revision 10").0, "child db");
     let (names, report) = added(1, "d thing/db");
     assert_eq!(names, "child db");
-    assert_has(&report, &["may be dependents", "/secrets/shop/s\n"]);
+    assert_has(
+        &report,
+        &[
+            "may be dependents",
+            "/secrets/shop/s\n",
+            "deleted 4 more keys",
+        ],
+    );
+
+    // A second run does not go on to the previous incident.
+    let line = "cp late.db twice.db
+        for run in 1 2; do boltfs etcd undelete twice.db /registry/configmaps/shop; done
+        not boltfs etcd get twice.db cm/earlier";
+    cluster.offline(0, line);
 
     // Without any trace of the deletion, the backup shows the dependents.
     cluster.offline(0, "boltfs etcd compact late.db");
@@ -221,6 +234,27 @@ fn a_backup_names_the_keys_of_a_deleted_range() {
     let entry = cluster.incidents("--from backup.db").remove(0);
     cluster.follow(0, &entry);
     assert_eq!(cluster.values(), before);
+}
+
+// Proves K50.
+#[test]
+fn a_directory_that_does_not_come_back_whole_is_not_called_complete() {
+    let mut cluster = Cluster::new();
+    cluster.client(
+        "lease=$(etcdctl lease grant 100000 | cut -d' ' -f2); etcdctl put /lock/a 1 --lease $lease
+         etcdctl lease revoke $lease; etcdctl snapshot save locks.db
+         for key in a b c; do put /app/$key 1; done; etcdctl snapshot save backup.db
+         etcdctl del /app/a; etcdctl del /app/b
+         etcdctl compact --physical $(etcdctl get /app/c -w json | jq .header.revision)
+         etcdctl del /app/c; etcdctl snapshot save late.db",
+    );
+    let report = cluster.offline(1, "boltfs etcd undelete locks.db /lock");
+    assert_has(&report.stderr, &["have ended", "/lock/a"]);
+    let report = cluster.offline(1, "boltfs etcd undelete late.db /app --dry-run");
+    assert_has(&report.stderr, &["began before the oldest revision"]);
+    let line = "boltfs etcd undelete late.db /app --from backup.db
+        boltfs etcd get late.db /app/{a,b,c}";
+    cluster.offline(0, line);
 }
 
 // Proves K50.

@@ -85,7 +85,7 @@ impl<'d, 'a> Candidates<'d, 'a> {
     }
 
     fn cause_of(&self, deletion: &'d Deletion<'a>) -> Option<usize> {
-        if deletion.is_bookkeeping() {
+        if deletion.is_bookkeeping {
             return None;
         }
         let cause = self.owner(deletion).or_else(|| self.service(deletion));

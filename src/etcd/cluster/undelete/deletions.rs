@@ -55,6 +55,8 @@ pub struct Deletion<'a> {
     pub undone_at: Option<Revision>,
     /// Earlier writes of the deletion may have been compacted.
     pub is_before_history: bool,
+    /// The key is an Event, a Lease or the like, or its etcd lease has ended.
+    pub is_bookkeeping: bool,
     /// The content of the object; `None` if its value is unknown or cannot be decoded.
     pub facts: Option<Facts>,
     /// The position of the deletion that caused this one, and of those that this one caused.
@@ -161,8 +163,18 @@ impl<'a> Deletion<'a> {
         let is_back = |next: &&Change<'_>| {
             value.is_none_or(|value| history.is_same_object(key, value, next.kv.value))
         };
+        let place = history.place_in_cluster(key);
+        let is_bookkeeping = match place {
+            Some(place) => BOOKKEEPING.contains(&place.directory),
+            None => {
+                let split = history.databases.roots.split(key);
+                split.is_some_and(|split| split.directory == "masterleases")
+                    || before.is_some_and(|before| history.has_ended(before.kv.lease))
+            }
+        };
         let mut deletion = Deletion {
-            place: history.place_in_cluster(key),
+            place,
+            is_bookkeeping,
             first,
             before: before.copied(),
             begin: first.revision,
@@ -177,7 +189,7 @@ impl<'a> Deletion<'a> {
         if last.is_tombstone || span.start() < span.end() && helm::is_record(key) {
             deletion.end = last.revision;
         }
-        if let Some(place) = deletion.place.filter(|_| !deletion.is_bookkeeping()) {
+        if let Some(place) = place.filter(|_| !is_bookkeeping) {
             let object = value.and_then(|value| history.object(key, value));
             deletion.facts = object.map(|object| Facts::of(&place, &object));
         }
@@ -237,18 +249,6 @@ impl<'a> Deletion<'a> {
         self.place.is_some_and(is_owner) || self.uninstalled_release().is_some()
     }
 
-    /// Returns true for an Event, a Lease and the like, and for any key with a lease.
-    pub fn is_bookkeeping(&self) -> bool {
-        let Some(place) = self.place else {
-            let is_master_lease = self
-                .key()
-                .split(|&b| b == b'/')
-                .any(|s| s == b"masterleases");
-            return is_master_lease || self.before.is_some_and(|before| before.kv.lease != 0);
-        };
-        BOOKKEEPING.contains(&place.directory)
-    }
-
     /// Returns true if such a deletion is no mistake, unless another one has caused it.
     pub fn is_routine(&self) -> bool {
         let is_replaced = match &self.facts {
@@ -258,7 +258,7 @@ impl<'a> Deletion<'a> {
                 place.directory != "jobs" && REPLACED.contains(&place.directory)
             }),
         };
-        is_replaced || self.is_bookkeeping()
+        is_replaced || self.is_bookkeeping
     }
 }
 

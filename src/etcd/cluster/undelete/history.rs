@@ -12,6 +12,7 @@ use super::helm;
 use super::plan::{Databases, PlanError};
 use super::sources::{Change, Changes, Past, Sources, is_same_history, join};
 use super::target::Target;
+use crate::etcd::buckets::{LEASE_BUCKET, bucket};
 use crate::etcd::mvcc::record::Revision;
 use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::deletion_mark::is_marked;
@@ -185,6 +186,15 @@ impl<'a> History<'a> {
         puts.unwrap_or_default()
     }
 
+    /// Returns true if a run of deletions that begins `at` may have begun before the compaction:
+    /// no put separates the two, and there is no WAL to show the compacted deletions.
+    pub(super) fn touches_compaction(&self, at: Revision) -> bool {
+        self.oldest > 0
+            && self.oldest_uncertainty().is_none()
+            && (self.oldest..=self.oldest.saturating_add(1)).contains(&at.main)
+            && self.is_one_run(Revision::first_of(self.oldest), at)
+    }
+
     /// Returns true if no key was put between two points, in either order.
     pub(super) fn is_one_run(&self, one: Revision, other: Revision) -> bool {
         self.puts(one.min(other), one.max(other)).is_empty()
@@ -246,6 +256,22 @@ impl<'a> History<'a> {
         !change.is_tombstone
             && change.kv.version != 1
             && self.plaintext(change.kv.key, change.kv.value).is_none()
+    }
+
+    /// Returns true for a key that would have expired by now, such as an old Event.
+    pub(super) fn has_expired(&self, key: &[u8]) -> bool {
+        let mut changes = self.changes(key).iter();
+        match changes.rfind(|change| !change.is_tombstone) {
+            Some(put) => self.has_ended(put.kv.lease),
+            None => self.place(key).is_some_and(|key| key.directory == "events"),
+        }
+    }
+
+    /// Returns true for the ID of a lease that no longer exists.
+    pub(super) fn has_ended(&self, lease: i64) -> bool {
+        let leases = || bucket(self.databases.live, LEASE_BUCKET).ok().flatten();
+        let id = lease.to_be_bytes();
+        lease != 0 && leases().is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
     }
 
     /// Returns true if only a backup has the change.

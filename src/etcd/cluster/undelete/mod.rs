@@ -45,6 +45,7 @@ impl Plan {
             planner.add_target(&target, request.revision)?;
         }
         planner.check_relations()?;
+        planner.count_the_rest();
         Ok(planner.plan)
     }
 }

@@ -39,6 +39,9 @@ pub struct Plan {
     pub puts: BTreeMap<Vec<u8>, Put>,
     /// The outcome for each incident and name of the request.
     pub targets: Vec<TargetOutcome>,
+    /// The incidents of which names undo only a part: the number of keys that stay deleted, by the
+    /// revision of the incident.
+    pub partly_undone: BTreeMap<i64, u64>,
     /// The keys that need the user's attention.
     pub findings: BTreeMap<Finding, BTreeSet<Vec<u8>>>,
 }
@@ -83,6 +86,8 @@ pub enum Finding {
     BeganBeforeHistory,
     /// Records are damaged, or a deleted range had keys that no WAL entry names.
     Unnamed,
+    /// The lease of the key has ended, as that of every deleted key in its directory.
+    Expired,
     /// The object may be a dependent of a named one, but its owners cannot be read.
     MayDepend,
     /// The record of a Helm release is encrypted, and may have the status `uninstalling`.

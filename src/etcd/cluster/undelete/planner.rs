@@ -8,7 +8,6 @@ use super::history::{History, Start, State};
 use super::incidents::Incidents;
 use super::plan::{Finding, Plan, PlanError, Put};
 use super::sources::Change;
-use crate::etcd::buckets::{LEASE_BUCKET, bucket};
 use crate::k8s::deletion_mark::unmarked;
 use crate::k8s::encryption::DecryptError;
 use crate::k8s::object::{self, ENCRYPTED};
@@ -57,32 +56,13 @@ impl<'h, 'a> Planner<'h, 'a> {
         }
     }
 
-    /// Returns true for a key that would have expired by now, such as an old Event.
-    pub fn has_expired(&self, key: &[u8]) -> bool {
-        let mut changes = self.history.changes(key).iter();
-        match changes.rfind(|change| !change.is_tombstone) {
-            Some(put) if put.kv.lease == 0 => false,
-            Some(put) => {
-                let leases = bucket(self.history.databases.live, LEASE_BUCKET)
-                    .ok()
-                    .flatten();
-                let id = put.kv.lease.to_be_bytes();
-                leases.is_none_or(|leases| matches!(leases.get(&id), Ok(None)))
-            }
-            None => self
-                .history
-                .place(key)
-                .is_some_and(|object| object.directory == "events"),
-        }
-    }
-
     /// Plans to bring `key` back to its state at `start`.
     ///
     /// # Errors
     /// The value cannot be decrypted with the given keys.
     pub fn restore(&mut self, key: &'a [u8], start: &Start, role: Role) -> Result<(), PlanError> {
         let history = self.history;
-        if role == Role::Selected && self.has_expired(key) {
+        if role == Role::Selected && history.has_expired(key) {
             return Ok(());
         }
         let (state, live) = (history.state(key, start), history.live(key));

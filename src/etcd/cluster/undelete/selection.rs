@@ -4,7 +4,7 @@
 //! causes. Within an incident of several such deletions, this is the state from before the
 //! incident, plus any update that reached an object before its own turn came.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::deletions::Deletion;
 use super::history::{Start, State};
@@ -29,7 +29,9 @@ impl<'a> Planner<'_, 'a> {
         for &root in roots {
             let deletion = &all[root];
             self.undo(root, Role::Selected)?;
-            if deletion.is_before_history && !deletion.is_container() {
+            let is_cut = deletion.is_before_history
+                || root == roots[0] && self.history.touches_compaction(deletion.begin);
+            if is_cut && !deletion.is_container() {
                 self.plan.note(Finding::BeganBeforeHistory, deletion.key());
             }
         }
@@ -79,16 +81,10 @@ impl<'a> Planner<'_, 'a> {
         let keys = history.content(target);
         let inside = keys.iter().flat_map(|key| incidents.deletions.of(key));
         let inside: Vec<_> = inside.copied().collect();
-        // A replaced Pod, or an incident that was undone, must not hide the mistake before it.
+        // A replaced Pod must not hide the mistake before it.
         let last = inside.iter().copied().max_by_key(|&position| {
-            let (deletion, top) = (&all[position], incidents.top(position));
-            let is_open = deletion.undone_at.is_none();
-            (
-                is_open,
-                !top.is_routine(),
-                !top.first.is_inferred,
-                top.begin,
-            )
+            let top = incidents.top(position);
+            (!top.is_routine(), !top.first.is_inferred, top.begin)
         });
         let Some(last) = last else {
             return match history.backup_end {
@@ -98,23 +94,27 @@ impl<'a> Planner<'_, 'a> {
         };
         let is_part =
             |&position: &usize| incidents.incident_of(position) == incidents.incident_of(last);
-        let parts = inside.iter().filter(|position| is_part(position));
-        let starts: Vec<_> = parts.map(|&position| self.start_of(position)).collect();
-        let is_before_history = starts.iter().any(|start| start.is_before_history);
-        let start = starts.into_iter().min_by_key(|start| start.at);
+        let parts: Vec<_> = inside.iter().copied().filter(is_part).collect();
+        let starts = parts.iter().map(|&position| self.start_of(position));
+        let start = starts.min_by_key(|start| start.at);
         let start = start.unwrap_or_else(|| self.start_of(last));
+        let is_before_history = start.is_before_history || history.touches_compaction(start.at);
         for position in inside {
             if is_part(&position) || is_before_history && all[position].first.is_inferred {
                 self.undo(position, Role::Selected)?;
                 self.note_unreadable_dependents(position);
             }
         }
+        let deleted = || parts.iter().map(|&position| all[position].key());
+        if deleted().all(|key| history.has_expired(key)) {
+            deleted().for_each(|key| self.plan.note(Finding::Expired, key));
+        }
         if is_before_history && history.backup_end.is_none() {
             self.plan.note(Finding::BeganBeforeHistory, &target.key);
         }
         self.note_unnamed(target, &start);
         let is_left = |key: &&&[u8]| {
-            history.live(key).is_none() && !self.plan.mentions(key) && !self.has_expired(key)
+            history.live(key).is_none() && !self.plan.mentions(key) && !history.has_expired(key)
         };
         let left = keys.iter().filter(is_left).count() as u64;
         self.report(Subject::Key(target.key.clone()), &start, left, None);
@@ -208,6 +208,10 @@ impl<'a> Planner<'_, 'a> {
                 }
             }
         }
+        let (history, key) = (self.history, deletions.all[position].key());
+        if history.live(key).is_none() && !self.plan.mentions(key) && !history.has_expired(key) {
+            self.plan.note(Finding::NoValue, key);
+        }
         Ok((start, deleted_earlier))
     }
 
@@ -229,7 +233,7 @@ impl<'a> Planner<'_, 'a> {
         let history = self.history;
         let mut deleted_earlier = 0;
         for key in history.content(target) {
-            if self.has_expired(key) {
+            if history.has_expired(key) {
                 continue;
             }
             let was_deleted = match history.state(key, start) {
@@ -283,6 +287,25 @@ impl<'a> Planner<'_, 'a> {
         };
         if target.has_content() && ranges.any(overlaps) {
             self.plan.note(Finding::Unnamed, &target.key);
+        }
+    }
+
+    /// Counts the keys that stay deleted in each incident of which a part is undone.
+    pub fn count_the_rest(&mut self) {
+        let incidents = self.incidents;
+        let all = &incidents.deletions.all;
+        let undone = self.undone.iter().map(|&one| incidents.incident_of(one));
+        for incident in undone.collect::<BTreeSet<_>>() {
+            let first = &all[incidents.all[incident][0]];
+            let is_left = |member: &usize| {
+                let key = all[*member].key();
+                !self.undone.contains(member) && self.result(key).is_none()
+            };
+            let left = incidents.members(incident).into_iter().filter(is_left);
+            let left = left.count() as u64;
+            if left > 0 && !first.is_routine() && !first.first.is_inferred {
+                self.plan.partly_undone.insert(first.begin.main, left);
+            }
         }
     }
 
