@@ -19,7 +19,8 @@ export ETCDCTL_API=3
 put() { etcdctl put -- "$@" >/dev/null; }
 del() { for key in "$@"; do etcdctl del "/registry/$key" >/dev/null; done; }
 object() {
-    printf 'apiVersion: %s\nkind: %s\nmetadata: {%s}\n%b\n' "$2" "$3" "$4" "${5-}" |
+    local metadata="creationTimestamp: '2025-12-31T23:59:59Z', $4"
+    printf 'apiVersion: %s\nkind: %s\nmetadata: {%s}\n%b\n' "$2" "$3" "$metadata" "${5-}" |
         boltfs etcd encode - --encryption-config enc.yaml --key "/registry/$1" | put "/registry/$1"
 }
 ns() { object namespaces/$1 v1 Namespace "name: $1, uid: ns-$1${2-}" "${3-}"; }
