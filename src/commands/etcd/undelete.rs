@@ -272,39 +272,45 @@ fn list(keys: &BTreeSet<Vec<u8>>) -> String {
 
 /// Returns the text that introduces the keys of a finding.
 fn describe(finding: &Finding, older: &str) -> String {
-    match finding {
+    let text: &str = match finding {
         Finding::NoValue => {
             format!("not found: the last values of these keys are older than the history. {older}")
         }
-        Finding::BeganBeforeHistory => format!(
+        Finding::BeganBeforeHistory => &format!(
             "the deletion began before the oldest revision in the history, so keys may be missing \
              that boltfs cannot name. {older}"
         ),
-        Finding::Unnamed => format!(
+        Finding::Unnamed => &format!(
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
              a range deletion removed keys that are older than the WAL. {older}"
         ),
-        Finding::Expired => "not brought back: the leases of these keys have ended. To bring one \
+        Finding::Expired => {
+            "not brought back: the leases of these keys have ended. To bring one \
             back without its lease, name it"
-            .to_owned(),
-        Finding::MayDepend => "not brought back: these objects were deleted in the same incident, \
+        }
+        Finding::MayDepend => {
+            "not brought back: these objects were deleted in the same incident, \
             and may be dependents, but their owners cannot be read. Name them too, or add \
             --encryption-config FILE or --from SNAPSHOT"
-            .to_owned(),
-        Finding::EncryptedRelease => "not brought back: these Helm records are encrypted, and may \
+        }
+        Finding::EncryptedRelease => {
+            "not brought back: these Helm records are encrypted, and may \
             have the status uninstalling. Add --encryption-config FILE, or name them with a \
             --revision from before the uninstall"
-            .to_owned(),
-        Finding::FromBackup => "only the backup has the values of these keys; they may have been \
+        }
+        Finding::FromBackup => {
+            "only the backup has the values of these keys; they may have been \
             changed, or deleted on purpose, since it was made"
-            .to_owned(),
-        Finding::Recreated => "not overwritten: these keys exist again, with other values. To see \
+        }
+        Finding::Recreated => {
+            "not overwritten: these keys exist again, with other values. To see \
             the old ones: boltfs etcd get DB KEY --revision N"
-            .to_owned(),
-        Finding::Undecodable => "not brought back: boltfs cannot decode these objects, and so \
+        }
+        Finding::Undecodable => {
+            "not brought back: boltfs cannot decode these objects, and so \
             cannot remove their deletion marks"
-            .to_owned(),
-        Finding::AddressTaken(other) => format!(
+        }
+        Finding::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service. Create \
              the Service with kubectl, from: boltfs etcd get DB KEY --revision N",
             visible::key(other)
@@ -312,7 +318,6 @@ fn describe(finding: &Finding, older: &str) -> String {
         Finding::Uncertain => {
             "these values may not be the last ones: the WAL does not prove which \
             writes succeeded. Compare: boltfs etcd log -p DB KEY"
-                .to_owned()
         }
         Finding::NoVolume => {
             format!("not found: these volumes, whose claims will be Lost until they exist. {older}")
@@ -320,31 +325,37 @@ fn describe(finding: &Finding, older: &str) -> String {
         Finding::VolumeTaken => {
             "not overwritten: these volumes now belong to other claims, so the \
             restored claims will be Lost"
-                .to_owned()
         }
-        Finding::UnreadableClaim => "the volumes of these claims are unknown, because the objects \
+        Finding::UnreadableClaim => {
+            "the volumes of these claims are unknown, because the objects \
             are encrypted: add --encryption-config FILE"
-            .to_owned(),
-        Finding::StorageMayBeDeleted => "the reclaim policy of these volumes erases a released \
+        }
+        Finding::StorageMayBeDeleted => {
+            "the reclaim policy of these volumes erases a released \
             volume, and boltfs restores only the objects. Check that the storage still has the \
             data; to keep a provisioner from erasing it now, set persistentVolumeReclaimPolicy to \
             Retain before the cluster starts"
-            .to_owned(),
-        Finding::NoDefinition(name) => format!(
+        }
+        Finding::NoDefinition(name) => &format!(
             "these objects are not served until their definition is back: undelete crd/{} too",
             line(name)
         ),
-        Finding::NoOwner => "the garbage collector will delete these objects again, because their \
+        Finding::NoOwner => {
+            "the garbage collector will delete these objects again, because their \
             owners are gone: undelete the owners too"
-            .to_owned(),
-        Finding::Unmarked => "these objects are still Terminating or uninstalled, and only lose \
+        }
+        Finding::Unmarked => {
+            "these objects are still Terminating or uninstalled, and only lose \
             that mark"
-            .to_owned(),
-        Finding::LaterValue => "the values of these keys were written just after that revision; \
+        }
+        Finding::LaterValue => {
+            "the values of these keys were written just after that revision; \
             the earlier ones are older than the history"
-            .to_owned(),
-        Finding::MayBeMarked => "if these encrypted objects had finalizers, they come back marked \
+        }
+        Finding::MayBeMarked => {
+            "if these encrypted objects had finalizers, they come back marked \
             for deletion: --encryption-config FILE prevents that"
-            .to_owned(),
-    }
+        }
+    };
+    text.to_owned()
 }

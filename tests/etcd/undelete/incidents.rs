@@ -221,6 +221,23 @@ fn a_backup_supplies_only_the_values_that_the_history_lacks() {
 
 // Proves K50.
 #[test]
+fn an_earlier_deletion_that_the_wal_cannot_prove_is_no_loss() {
+    let mut cluster = Cluster::new();
+    cluster.client("ns shop; cm shop revoked a; cm shop kept a; etcdctl snapshot save backup.db");
+    cluster.start_new_wal().client(
+        r#"delete() { printf 'value("%s") != "x"\n\ndel %s\n\n\n' $1 $1 | etcdctl txn; }
+        delete /never; delete /registry/configmaps/shop/revoked; delete /neither
+        terminate shop; del configmaps/shop/kept namespaces/shop; compact"#,
+    );
+    let line = "rm -r d/member.old-*; boltfs etcd log d cm/revoked | grep '~.*delete'
+        boltfs etcd undelete d ns/shop --from backup.db || test $? = 1
+        boltfs etcd get d cm/kept; not boltfs etcd get d cm/revoked 2>error";
+    let report = cluster.offline(0, line).stderr;
+    assert!(!report.contains("shop/revoked"), "{report}");
+}
+
+// Proves K50.
+#[test]
 fn a_backup_names_the_keys_of_a_deleted_range() {
     let mut cluster = Cluster::new();
     cluster.client("put /app/old 1; put /app/new 1; etcdctl snapshot save backup.db; compact");

@@ -288,6 +288,11 @@ impl<'a> History<'a> {
     pub(super) fn is_uncertain(&self, key: &[u8], start: &Start) -> bool {
         let changes = self.changes(key);
         let before = changes.partition_point(|change| change.revision < start.at);
+        // A key that is gone, and has no later change, proves that its last deletion succeeded.
+        let is_gone = changes.last().is_some_and(|last| last.is_tombstone);
+        if is_gone && before == changes.len() {
+            return false;
+        }
         let nearest = changes.get(before.saturating_sub(1));
         let gaps = nearest.and_then(|change| self.sources.get(change.source)?.uncertainty);
         gaps.is_some_and(|gaps| gaps.is_unknown(key, start.revision()))

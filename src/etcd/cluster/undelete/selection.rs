@@ -24,7 +24,10 @@ impl<'a> Planner<'_, 'a> {
             let (deletion, top) = (&all[position], incidents.top(position));
             deletion.begin.main == revision && !top.is_routine() && !top.first.is_inferred
         });
-        let incident = found.map(|position| incidents.incident_of(position)).min();
+        // Another source or key file can change the grouping, so any deletion identifies its
+        // incident. Uncertain revisions can coincide; the one in the list is that of the first.
+        let found = found.map(|position| incidents.incident_of(position));
+        let incident = found.max_by_key(|&incident| all[incidents.all[incident][0]].begin.main);
         let roots = &incidents.all[incident.ok_or(PlanError::NoIncident(revision))?];
         for &root in roots {
             let deletion = &all[root];
