@@ -11,7 +11,7 @@ use super::direct::steps::{make_bucket, store_value};
 use super::direct::{Source, refused};
 use crate::bolt::Snapshot;
 use crate::datadir::history::{HistoryRange, old_member, old_members};
-use crate::datadir::key_files::read_keys;
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::joined;
 use crate::etcd::cluster::undelete::{
@@ -170,7 +170,8 @@ impl Undelete<'_> {
         let live = &opened.snapshot;
         let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
-        let index = index.with_keys(live, &read_keys(&self.source.view.key_files)?);
+        let keys = read_keys_for(&self.source.database, &self.source.view.key_files)?;
+        let index = index.with_keys(live, &keys);
         let older = || old_members.iter().copied().chain(backup);
         if let Some(revision) = self.revision
             && let Err(failure) = own.verify(revision)

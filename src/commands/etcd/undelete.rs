@@ -270,12 +270,47 @@ fn list(keys: &BTreeSet<Vec<u8>>) -> String {
     lines.collect()
 }
 
+// The texts of the findings that have no variable part.
+const EXPIRED: &str = "not brought back: the leases of these keys have ended. To bring one back \
+    without its lease, name it";
+const MAY_DEPEND: &str = "not brought back: these objects were deleted in the same incident, and \
+    may be dependents, but their owners cannot be read. Name them too, or add --encryption-config \
+    FILE or --from SNAPSHOT";
+const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encrypted, and may have \
+    the status uninstalling. Add --encryption-config FILE, or name them with a --revision from \
+    before the uninstall";
+const FROM_BACKUP: &str = "only the backup has the values of these keys; they may have been \
+    changed, or deleted on purpose, since it was made";
+const RECREATED: &str = "not overwritten: these keys exist again, with other values. To see the \
+    old ones: boltfs etcd get DB KEY --revision N";
+const UNDECODABLE: &str = "not brought back: boltfs cannot decode these objects, and so cannot \
+    remove their deletion marks";
+const UNCERTAIN: &str = "these values may not be the last ones: the WAL does not prove which \
+    writes succeeded. Compare: boltfs etcd log -p DB KEY";
+const VOLUME_TAKEN: &str = "not overwritten: these volumes now belong to other claims, so the \
+    restored claims will be Lost";
+const UNREADABLE_CLAIM: &str = "the volumes of these claims are unknown, because the objects are \
+    encrypted: add --encryption-config FILE";
+const STORAGE_MAY_BE_DELETED: &str = "the reclaim policy of these volumes erases a released \
+    volume, and boltfs restores only the objects. Check that the storage still has the data; to \
+    keep a provisioner from erasing it now, set persistentVolumeReclaimPolicy to Retain before \
+    the cluster starts";
+const NO_OWNER: &str = "the garbage collector will delete these objects again, because their \
+    owners are gone: undelete the owners too";
+const UNMARKED: &str = "these objects are still Terminating or uninstalled, and only lose that \
+    mark";
+const LATER_VALUE: &str = "the values of these keys were written just after that revision; the \
+    earlier ones are older than the history";
+const MAY_BE_MARKED: &str = "if these encrypted objects had finalizers, they come back marked for \
+    deletion: --encryption-config FILE prevents that";
+
 /// Returns the text that introduces the keys of a finding.
 fn describe(finding: &Finding, older: &str) -> String {
     let text: &str = match finding {
-        Finding::NoValue => {
-            format!("not found: the last values of these keys are older than the history. {older}")
-        }
+        Finding::NoValue => &format!(
+            "not found: the last values of these keys are older than the history, so they stay \
+             deleted. {older}"
+        ),
         Finding::BeganBeforeHistory => &format!(
             "the deletion began before the oldest revision in the history, so keys may be missing \
              that boltfs cannot name. {older}"
@@ -284,78 +319,33 @@ fn describe(finding: &Finding, older: &str) -> String {
             "keys may be missing that boltfs cannot name, because records are damaged, or because \
              a range deletion removed keys that are older than the WAL. {older}"
         ),
-        Finding::Expired => {
-            "not brought back: the leases of these keys have ended. To bring one \
-            back without its lease, name it"
-        }
-        Finding::MayDepend => {
-            "not brought back: these objects were deleted in the same incident, \
-            and may be dependents, but their owners cannot be read. Name them too, or add \
-            --encryption-config FILE or --from SNAPSHOT"
-        }
-        Finding::EncryptedRelease => {
-            "not brought back: these Helm records are encrypted, and may \
-            have the status uninstalling. Add --encryption-config FILE, or name them with a \
-            --revision from before the uninstall"
-        }
-        Finding::FromBackup => {
-            "only the backup has the values of these keys; they may have been \
-            changed, or deleted on purpose, since it was made"
-        }
-        Finding::Recreated => {
-            "not overwritten: these keys exist again, with other values. To see \
-            the old ones: boltfs etcd get DB KEY --revision N"
-        }
-        Finding::Undecodable => {
-            "not brought back: boltfs cannot decode these objects, and so \
-            cannot remove their deletion marks"
-        }
+        Finding::Expired => EXPIRED,
+        Finding::MayDepend => MAY_DEPEND,
+        Finding::EncryptedRelease => ENCRYPTED_RELEASE,
+        Finding::FromBackup => FROM_BACKUP,
+        Finding::Recreated => RECREATED,
+        Finding::Undecodable => UNDECODABLE,
         Finding::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service. Create \
              the Service with kubectl, from: boltfs etcd get DB KEY --revision N",
             visible::key(other)
         ),
-        Finding::Uncertain => {
-            "these values may not be the last ones: the WAL does not prove which \
-            writes succeeded. Compare: boltfs etcd log -p DB KEY"
-        }
-        Finding::NoVolume => {
-            format!("not found: these volumes, whose claims will be Lost until they exist. {older}")
-        }
-        Finding::VolumeTaken => {
-            "not overwritten: these volumes now belong to other claims, so the \
-            restored claims will be Lost"
-        }
-        Finding::UnreadableClaim => {
-            "the volumes of these claims are unknown, because the objects \
-            are encrypted: add --encryption-config FILE"
-        }
-        Finding::StorageMayBeDeleted => {
-            "the reclaim policy of these volumes erases a released \
-            volume, and boltfs restores only the objects. Check that the storage still has the \
-            data; to keep a provisioner from erasing it now, set persistentVolumeReclaimPolicy to \
-            Retain before the cluster starts"
-        }
+        Finding::Uncertain => UNCERTAIN,
+        Finding::NoVolume => &format!(
+            "not found: these volumes. The restored claims will be Lost until their volumes exist. \
+             {older}"
+        ),
+        Finding::VolumeTaken => VOLUME_TAKEN,
+        Finding::UnreadableClaim => UNREADABLE_CLAIM,
+        Finding::StorageMayBeDeleted => STORAGE_MAY_BE_DELETED,
         Finding::NoDefinition(name) => &format!(
             "these objects are not served until their definition is back: undelete crd/{} too",
             line(name)
         ),
-        Finding::NoOwner => {
-            "the garbage collector will delete these objects again, because their \
-            owners are gone: undelete the owners too"
-        }
-        Finding::Unmarked => {
-            "these objects are still Terminating or uninstalled, and only lose \
-            that mark"
-        }
-        Finding::LaterValue => {
-            "the values of these keys were written just after that revision; \
-            the earlier ones are older than the history"
-        }
-        Finding::MayBeMarked => {
-            "if these encrypted objects had finalizers, they come back marked \
-            for deletion: --encryption-config FILE prevents that"
-        }
+        Finding::NoOwner => NO_OWNER,
+        Finding::Unmarked => UNMARKED,
+        Finding::LaterValue => LATER_VALUE,
+        Finding::MayBeMarked => MAY_BE_MARKED,
     };
     text.to_owned()
 }
