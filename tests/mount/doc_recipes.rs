@@ -372,6 +372,18 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "; grep 10.0.0.99 mnt/.etcd/registry/configmaps/shop/app.yaml; boltfs umount mnt",
     ),
     (
+        "list the recent deletions",
+        "",
+        "",
+        "| grep 'boltfs etcd undelete db --incident 80$'; not boltfs etcd get db cm/notes",
+    ),
+    (
+        "undo an incident",
+        "",
+        "",
+        "; boltfs etcd get db cm/notes -n shop | grep plumber",
+    ),
+    (
         "see what would come back",
         "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop",
         "",
@@ -397,7 +409,7 @@ const ETCD: &[(&str, &str, &str, &str)] = &[
         "; boltfs etcd get db cm/notes -n shop | grep plumber",
     ),
     (
-        "take the values from a backup",
+        "fill the gaps of the history",
         "cp db backup.db; boltfs rm -r db .etcd/registry/{configmaps,secrets,namespaces}/shop
          boltfs etcd compact db",
         "",
