@@ -26,6 +26,14 @@ pub struct Input {
     pub member: Option<OtherMember>,
 }
 
+impl Input {
+    /// Returns true if the state has the member `id`, or if that is lost and so 0.
+    pub fn has_member(&self, id: u64) -> bool {
+        let members = Cluster::read(&self.state).members;
+        id == 0 || members.iter().any(|member| member.id == id)
+    }
+}
+
 /// The data directory of another member.
 pub struct OtherMember {
     /// The plan for that directory by itself.

@@ -113,6 +113,7 @@ fn witness<'a>(input: &'a Input, wal: &Wal<'_>) -> OtherState<'a> {
     OtherState {
         database: &input.state,
         is_true: (input.member.as_ref()).is_none_or(|member| member.plan.is_true_state()),
+        has_other_members: !input.has_member(wal.metadata.member),
         is_continued: continuity == Some(Ok(Continuity::SharesWrites))
             && !wal.has_lost_after(applied),
     }

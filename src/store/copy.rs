@@ -177,11 +177,15 @@ pub fn layer(source: &DbFile, base: &Snapshot) -> Result<Layered, CommitError> {
         let new = NewFile::start(place)?;
         Layered::new(source, base, new.file().try_clone()?)
     };
-    // On a nearly full disk the remaining space is left to the result.
-    let disk = rustix::fs::fstatvfs(source.file());
+    // On a nearly full disk the remaining space is left to the result. The layer over an empty
+    // database can grow as large as a WAL segment, and `source` can be a stand-in on another disk.
+    const SEGMENT: u64 = 64 << 20;
+    let directory = source.path().parent().map(rustix::fs::statvfs);
+    let disk = directory.and_then(Result::ok);
+    let disk = disk.map_or_else(|| rustix::fs::fstatvfs(source.file()), Ok);
     let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let mut places = [source.path().to_owned(), temporary()];
-    if free / 2 < base.file_len() {
+    if free / 2 < base.file_len().max(SEGMENT) {
         places.reverse();
     }
     // A user who may only read the database cannot create a file next to it.

@@ -85,7 +85,10 @@ impl Plan {
                 format!("A repair drops the keys of the v2 store. To accept that, run: {command}")
             }
             _ if self.would_backup_help() => {
-                format!("A backup can fill the gaps: add --from SNAPSHOT. Run: {command}")
+                format!(
+                    "{}: add --from SNAPSHOT. Run: {command}",
+                    self.use_of_backup()
+                )
             }
             _ => format!("Run: {command}"),
         }
@@ -106,6 +109,14 @@ impl Plan {
     /// WAL, and nothing that an undamaged database lacks.
     pub fn would_backup_help(&self) -> bool {
         self.inputs.is_empty() && self.source != Source::Database && self.lacks_old_data()
+    }
+
+    /// Says that a backup helps, and how recent it must be.
+    pub fn use_of_backup(&self) -> String {
+        match self.report.missing.first() {
+            Some((first, _)) => format!("A backup of revision {first} or later can fill the gaps"),
+            None => "A backup can fill the gaps".to_owned(),
+        }
     }
 
     /// Returns true if `boltfs repair` cannot tell which member the directory is.

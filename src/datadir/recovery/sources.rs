@@ -26,7 +26,7 @@ use crate::datadir::replay::{ReplayOptions, committed_limit, settle};
 use crate::datadir::state::layered;
 use crate::etcd::audit::{Evidence, Horizon, LiveKeys};
 use crate::etcd::membership::members::raft;
-use crate::etcd::meta::{Cluster, Compaction};
+use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::append::last_revision;
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::rebuild::inspect::inspect;
@@ -185,7 +185,7 @@ impl<'a> Sources<'a> {
                 let (file, state) = self.write(&Content::default())?;
                 self.replay(&file, &state, Source::WalAlone)
             }
-            Attempt::Backup(input) if last < self.applied => {
+            Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
                 (self.not_replayed).push((input.path.clone(), NotReplayed::WalEndsEarly));
                 Ok(None)
             }
@@ -443,11 +443,7 @@ impl<'a> Sources<'a> {
 
     /// Returns false if the members of `input` lack the directory's own.
     fn is_of_cluster(&self, input: &Input) -> bool {
-        let (own, members) = (
-            self.wal.metadata.member,
-            Cluster::read(&input.state).members,
-        );
-        own == 0 || members.iter().any(|member| member.id == own)
+        input.has_member(self.wal.metadata.member)
     }
 
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.

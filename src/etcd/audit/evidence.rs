@@ -27,6 +27,9 @@ pub struct OtherState<'a> {
     pub is_true: bool,
     /// The WAL provably has every request since this state.
     pub is_continued: bool,
+    /// The member of the WAL is not among the members: the state is from before a restore, or is
+    /// that of another cluster.
+    pub has_other_members: bool,
 }
 
 /// The end of a state that leaves out later writes, or that has records beyond the WAL.
@@ -80,7 +83,16 @@ impl<'a> Evidence<'a> {
         );
         let mut compacted = pages.compacted.max(requests.compacted);
         let mut tombstones = HashMap::new();
-        for other in others {
+        let read = |other: &OtherState<'a>| {
+            let live = LiveKeys::read(other.database).unwrap_or_default();
+            // The state of another cluster proves nothing.
+            if other.has_other_members && pages.conflict_with(&live) {
+                return (*other, LiveKeys::default());
+            }
+            (*other, live)
+        };
+        let others = Vec::from_iter(others.iter().map(read));
+        for (other, _) in others.iter().filter(|(_, live)| live.revision > 0) {
             compacted = compacted.max(Compaction::read(other.database).revision());
             let records = bucket(other.database, KEY_BUCKET).ok().flatten();
             let elements = records.iter().flat_map(|records| records.iter().flatten());
@@ -90,14 +102,12 @@ impl<'a> Evidence<'a> {
                 *newest = key.revision.main.max(*newest);
             }
         }
-        let read =
-            |other: &OtherState<'a>| (*other, LiveKeys::read(other.database).unwrap_or_default());
         Evidence {
             database,
             received: received.to_vec(),
             horizon: None,
             wal: wal.continuing(u64::MAX),
-            others: others.iter().map(read).collect(),
+            others,
             pages,
             requests,
             tombstones,

@@ -1,13 +1,14 @@
 //! The newest MVCC record of each key, on any page of some database files.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 
+use super::LiveKeys;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
 use crate::etcd::meta::{Compaction, SCHEDULED};
-use crate::etcd::mvcc::record::{KEY_LEN, Record, Revision};
+use crate::etcd::mvcc::record::{KEY_LEN, KeyValue, Record, Revision};
 
 /// The newest record of a key.
 pub struct Newest<'a> {
@@ -60,6 +61,20 @@ impl<'a> Pages<'a> {
             pages.tree_revision = pages.tree_revision.min(until);
         }
         pages
+    }
+
+    /// Returns true if the pages have other values than `live` at most of the revisions that both
+    /// have.
+    pub fn conflict_with(&self, live: &LiveKeys<'_>) -> bool {
+        let own = self.newest.values().map(|newest| newest.record);
+        let revisions: HashSet<_> = own.map(|record| record.key.revision.main).collect();
+        let shared = (live.keys.values()).filter(|kv| revisions.contains(&kv.mod_revision));
+        let is_on_page = |kv: &&KeyValue<'_>| {
+            let newest = self.newest.get(kv.key);
+            newest.is_some_and(|newest| newest.has_value(kv.value))
+        };
+        let matches = shared.clone().filter(is_on_page).count();
+        matches * 2 < shared.count()
     }
 
     fn add_element(&mut self, file: &RawFile<'a>, element: &Element<'a>) {

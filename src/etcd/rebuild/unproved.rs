@@ -110,8 +110,8 @@ pub enum Unproved {
     },
     /// The WAL does not continue the newest readable buckets other than `key`.
     #[error(
-        "members, users and alarms are known only up to raft index {index}, and as far as the WAL \
-         changes them"
+        "changes of members, users and alarms may be lost, if they came after raft index {index} \
+         and the WAL lacks them"
     )]
     OldClusterState {
         /// The `consistent_index` of the buckets.
@@ -143,7 +143,10 @@ pub enum Unproved {
         requests: u64,
     },
     /// Entries in the middle of the WAL are unreadable.
-    #[error("WAL entries {first} to {last} are unreadable, and their writes may be lost")]
+    #[error(
+        "the WAL has lost {} from raft index {first} on, and their writes may be lost",
+        plural::count(last.saturating_sub(*first) + 1, "record")
+    )]
     WalGap {
         /// The first unreadable entry.
         first: u64,
@@ -165,7 +168,7 @@ pub enum Unproved {
     /// No write shows that the WAL continues the snapshot.
     #[error(
         "the WAL has no write from before the snapshot, so only the member IDs show that it \
-         continues the snapshot"
+         continues the snapshot. If the cluster was restored from another snapshot, keys are wrong"
     )]
     OnlyMemberIdsMatch,
     /// The cluster has voting members that were not compared.

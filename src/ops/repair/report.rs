@@ -47,7 +47,10 @@ impl Reporter<'_> {
         let head = format!("Dry run; nothing was written. A repair gives {outcome}");
         let mut tail = self.installed.warnings.clone();
         if self.plan.would_backup_help() {
-            tail.push("A backup can fill the gaps: add --from SNAPSHOT.".to_owned());
+            tail.push(format!(
+                "{}: add --from SNAPSHOT.",
+                self.plan.use_of_backup()
+            ));
         }
         tail.push(format!("Run: {}", self.plan.command(self.given, |_| true)));
         RepairReport {
@@ -114,7 +117,8 @@ impl Reporter<'_> {
         if self.plan.would_backup_help() {
             let command = self.repeated_with("--from SNAPSHOT");
             steps.push(format!(
-                "A backup can fill the gaps, before etcd starts: {command}"
+                "{}, before etcd starts: {command}",
+                self.plan.use_of_backup()
             ));
         }
         steps.push(format!(

@@ -248,3 +248,23 @@ fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
     assert!(matches!(output.code(), Some(0 | 1)), "{output}");
     assert_exact(&truth, &site.serve("d").0);
 }
+
+#[test]
+fn the_backup_of_another_cluster_shows_no_loss() {
+    let (site, other) = (Site::new(), Site::new());
+    let etcd = other.start("d", &[]);
+    for number in 0..30 {
+        super::put(&Gateway::new(&etcd), &format!("/other/{number}"), "v");
+    }
+    save(&etcd, "other.db");
+    etcd.stop();
+    fs::copy(other.case.join("other.db"), site.case.join("other.db")).unwrap();
+    let etcd = site.start("d", &[]);
+    fill(&Gateway::new(&etcd), 0..20);
+    etcd.stop();
+    lose_wal_from(&Victim(site.case.join("d")), "value015-");
+
+    let plan = repair(&site, "d --from other.db");
+    assert_eq!(plan["losses"], serde_json::json!([]));
+    assert_eq!(plan["keys"], 20);
+}
