@@ -57,7 +57,7 @@ fn up_to(keys: &Keys, revision: i64) -> Keys {
         .collect()
 }
 
-// Proves KHOLE.
+// Proves K78.
 #[test]
 fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     let site = Site::new();
@@ -88,7 +88,7 @@ fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     assert_exact(&up_to(&truth, first - 1), &site.serve("d").0);
 }
 
-// Proves KHOLE.
+// Proves K78.
 #[test]
 fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     let site = Site::new();
@@ -109,7 +109,7 @@ fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
     assert_exact(&up_to(&truth, 91), &site.serve("d").0);
 }
 
-// Proves KBASE.
+// Proves K79.
 #[test]
 fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     let site = Site::new();
@@ -131,7 +131,7 @@ fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
     assert_exact(&truth, &site.serve("d").0);
 }
 
-// Proves KBASE.
+// Proves K79.
 #[test]
 fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     let site = Site::new();
@@ -163,7 +163,7 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     assert_eq!(wrong, [""; 0]);
 }
 
-// Proves KTOP.
+// Proves K80.
 #[test]
 fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     let site = Site::new();
@@ -180,7 +180,7 @@ fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
     assert_exact(&truth, &site.serve("d").0);
 }
 
-// Proves KTOP.
+// Proves K80.
 #[test]
 fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditional() {
     let site = Site::new();
@@ -208,7 +208,7 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
     assert_exact(&truth, &site.serve("d").0);
 }
 
-// Proves KTOP.
+// Proves K80.
 #[test]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     let site = Site::new();

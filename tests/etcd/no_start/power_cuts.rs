@@ -5,7 +5,7 @@ use std::fs;
 
 use super::{Site, boltfs};
 
-// Proves KHOLE.
+// Proves K78.
 #[test]
 fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
     let site = Site::new();
