@@ -67,8 +67,12 @@ impl Failure {
     /// Inserts `addition` after each occurrence of `words` in the advice.
     #[must_use]
     pub fn with_words_after(self, words: &str, addition: &str) -> Self {
-        let next = self.next.replace(words, &format!("{words}{addition}"));
-        Failure { next, ..self }
+        let longer = format!("{words}{addition}");
+        Failure {
+            next: self.next.replace(words, &longer),
+            alternative: self.alternative.replace(words, &longer),
+            ..self
+        }
     }
 
     /// Sets a sentence that follows the advice, after a space or its own line feed.

@@ -208,7 +208,17 @@ fn the_copy_of_a_running_etcd_that_is_advised_has_the_separate_wal() {
     fill(&Gateway::new(&etcd), 0..5);
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
         let said = site.sh(&format!("not boltfs {command} d --wal-dir wal"));
-        assert_eq!(said.matches("db --wal-dir wal ").count(), 2, "{said}");
+        // A command that has --snapshot itself advises that in place of the second command.
+        let commands = if said.contains("add --snapshot") {
+            1
+        } else {
+            2
+        };
+        assert_eq!(
+            said.matches("db --wal-dir wal ").count(),
+            commands,
+            "{said}"
+        );
     }
     let said = site.exits(2, "check d --wal-dir wal");
     let command = printed(&said, "boltfs snapshot")
