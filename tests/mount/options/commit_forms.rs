@@ -27,7 +27,8 @@ const FORMS: &[&str] = &[
     "EDITOR='cp value' boltfs edit $OPTIONS db $KEY",
     "boltfs put $OPTIONS db $KEY value",
     "cat value | boltfs put $OPTIONS db $KEY",
-    "jq -cRs '{path: env.KEY, text: .}' value | boltfs load $OPTIONS db",
+    // A line gives the exact value, so it must not have the final newline of the file.
+    "jq -cR '{path: env.KEY, text: .}' value | boltfs load $OPTIONS db",
     "boltfs export db files; cp value files/$KEY; boltfs apply $OPTIONS files",
 ];
 
