@@ -91,7 +91,9 @@ impl Dead {
     fn backups(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.case.join("d")).expect("the data directory");
         let paths = entries.map(|entry| entry.expect("an entry").path());
-        let mut paths: Vec<_> = paths.filter(|path| !path.ends_with("member")).collect();
+        let is_report = |path: &PathBuf| path.extension().is_some_and(|end| end == "txt");
+        let others = paths.filter(|path| !path.ends_with("member") && !is_report(path));
+        let mut paths: Vec<_> = others.collect();
         paths.sort();
         paths
     }
