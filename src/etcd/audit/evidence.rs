@@ -86,7 +86,7 @@ impl<'a> Evidence<'a> {
         let read = |other: &OtherState<'a>| {
             let live = LiveKeys::read(other.database).unwrap_or_default();
             // The state of another cluster proves nothing.
-            if other.has_other_members && pages.conflict_with(&live) {
+            if other.has_other_members && pages.conflict_with(&live.keys) {
                 return (*other, LiveKeys::default());
             }
             (*other, live)

@@ -3,7 +3,6 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 
-use super::LiveKeys;
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Element, Map, OpenOptions, Snapshot};
 use crate::etcd::buckets::{KEY_BUCKET, META_BUCKET, bucket};
@@ -63,12 +62,14 @@ impl<'a> Pages<'a> {
         pages
     }
 
-    /// Returns true if the pages have other values than `live` at most of the revisions that both
-    /// have.
-    pub fn conflict_with(&self, live: &LiveKeys<'_>) -> bool {
+    /// Returns true if the pages have other values than the `live` keys at most of the revisions
+    /// that both have.
+    pub fn conflict_with(&self, live: &HashMap<&[u8], KeyValue<'_>>) -> bool {
         let own = self.newest.values().map(|newest| newest.record);
         let revisions: HashSet<_> = own.map(|record| record.key.revision.main).collect();
-        let shared = (live.keys.values()).filter(|kv| revisions.contains(&kv.mod_revision));
+        let shared = live
+            .values()
+            .filter(|kv| revisions.contains(&kv.mod_revision));
         let is_on_page = |kv: &&KeyValue<'_>| {
             let newest = self.newest.get(kv.key);
             newest.is_some_and(|newest| newest.has_value(kv.value))
