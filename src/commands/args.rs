@@ -120,6 +120,11 @@ pub struct WalArgs {
     #[arg(long, hide_short_help = true)]
     include_uncommitted: bool,
 
+    /// If a damaged data directory has lost a write, keep the later ones that survive; the cluster
+    /// never had that state
+    #[arg(long, conflicts_with = "ignore_wal", hide_short_help = true)]
+    keep_later: bool,
+
     /// Use etcd's database file alone, without the writes that are only in the WAL
     #[arg(long, conflicts_with = "include_uncommitted", hide_short_help = true)]
     ignore_wal: bool,
@@ -131,6 +136,7 @@ impl WalArgs {
         WalOptions {
             dir: self.wal_dir.clone(),
             include_uncommitted: self.include_uncommitted,
+            keep_later: self.keep_later,
             ignore: self.ignore_wal,
         }
     }

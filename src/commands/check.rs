@@ -50,7 +50,10 @@ pub struct CheckArgs {
     database: PathBuf,
 
     /// More files, or the data directories of other members of the same etcd cluster
-    #[arg(value_name = "PATH", conflicts_with_all = ["meta", "ignore_wal", "include_uncommitted"])]
+    #[arg(
+        value_name = "PATH",
+        conflicts_with_all = ["meta", "ignore_wal", "include_uncommitted", "keep_later"]
+    )]
     others: Vec<PathBuf>,
 
     /// Check the state of this meta page, 0 or 1 (default: the newer one)

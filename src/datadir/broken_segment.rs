@@ -49,7 +49,7 @@ impl Discarded {
                 "etcd has taken other writes since, so the discarded ones cannot be replayed. To \
                  accept their loss, move the .broken file out of the WAL directory. To read their \
                  keys: mkdir -p OLD/member/wal && cp {shown} OLD/member/wal/{} && boltfs etcd get \
-                 OLD",
+                 OLD --keep-later",
                 segment.file_name().unwrap_or_default().maybe_quote()
             )
         } else {

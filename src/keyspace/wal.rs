@@ -11,6 +11,8 @@ pub struct WalOptions {
     pub dir: Option<PathBuf>,
     /// `--include-uncommitted`: also replay entries that raft is not known to have committed.
     pub include_uncommitted: bool,
+    /// `--keep-later`: in a damaged directory, keep the writes after one that is lost.
+    pub keep_later: bool,
     /// `--ignore-wal`: use the database file alone.
     pub ignore: bool,
 }
@@ -32,6 +34,7 @@ impl WalOptions {
         let dir = dir.map(|dir| format!("--wal-dir {} ", dir.maybe_quote()));
         let flags = [
             (self.include_uncommitted, "--include-uncommitted "),
+            (self.keep_later, "--keep-later "),
             (self.ignore, "--ignore-wal "),
         ];
         let flags = flags.into_iter().filter(|(is_given, _)| *is_given);

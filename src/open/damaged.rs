@@ -176,7 +176,7 @@ impl Diagnosed {
         let recovery = RecoveryOptions {
             include_uncommitted: options.wal.include_uncommitted,
             inputs: &[],
-            keep_later: false,
+            keep_later: options.wal.keep_later,
             place,
         };
         let recovered = recover(files, &diagnosis, recovery, &progress)?;

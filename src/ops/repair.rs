@@ -38,8 +38,6 @@ pub struct DirectoryRepair {
     pub backup: Option<PathBuf>,
     /// etcd snapshots, and the data directories of other members.
     pub from: Vec<PathBuf>,
-    /// Keep the writes after a lost revision.
-    pub keep_later: bool,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
     /// Override the refusals of the plan that `--force` overrides.
@@ -102,7 +100,7 @@ impl DirectoryRepair {
         let options = RecoveryOptions {
             inputs: &inputs,
             include_uncommitted: self.options.wal.include_uncommitted,
-            keep_later: self.keep_later,
+            keep_later: self.options.wal.keep_later,
             place: (!self.dry_run).then_some(place),
         };
         let recovered = recover(&files, &diagnosis, options, &progress);
@@ -164,7 +162,6 @@ impl DirectoryRepair {
         let from = self.from.iter();
         let from = from.map(|path| format!("--from {}", path.maybe_quote()));
         let flags = [
-            (self.keep_later, "--keep-later"),
             (self.force, "--force"),
             (self.force_new_cluster, "--force-new-cluster"),
         ];
@@ -258,7 +255,7 @@ impl DirectoryRepair {
             let options = RecoveryOptions {
                 inputs,
                 include_uncommitted: self.options.wal.include_uncommitted,
-                keep_later: self.keep_later,
+                keep_later: self.options.wal.keep_later,
                 place: None,
             };
             recover(files, diagnosis, options, progress).map(|recovered| recovered.plan)

@@ -74,6 +74,7 @@ impl Verdict {
         let plan_with = |wal: &WalOptions| {
             let recovery = RecoveryOptions {
                 include_uncommitted: wal.include_uncommitted,
+                keep_later: wal.keep_later,
                 ..RecoveryOptions::default()
             };
             recover(files, &diagnosis, recovery, &progress).map(|recovered| recovered.plan)

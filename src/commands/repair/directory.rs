@@ -27,10 +27,6 @@ pub struct DirectoryArgs {
     #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
     from: Vec<PathBuf>,
 
-    /// Keep the surviving writes after a lost one; the cluster never had that state
-    #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
-    keep_later: bool,
-
     /// Make this member of several the only member of a new cluster
     #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
     force_new_cluster: bool,
@@ -122,7 +118,6 @@ impl DirectoryArgs {
             output: request.output.clone(),
             backup: request.backup.clone(),
             from: self.from.clone(),
-            keep_later: self.keep_later,
             force_new_cluster: self.force_new_cluster,
             force: request.force,
             dry_run: request.dry_run,

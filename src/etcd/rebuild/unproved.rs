@@ -59,7 +59,10 @@ pub enum Unproved {
         keys: u64,
     },
     /// The state stops before a hole.
-    #[error("the write after revision {revision} is lost, so all later writes are left out")]
+    #[error(
+        "the write after revision {revision} is lost, so all later writes are left out (see \
+         --keep-later)"
+    )]
     Hole {
         /// The revision of the state.
         revision: i64,

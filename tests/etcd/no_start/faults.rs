@@ -322,9 +322,14 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     site.copy("purged", "d");
     d.zero_pages_with("value005-");
     site.exits(1, "repair d --from early.snapshot");
-    assert_contains(&site.sh("cat d/repair-*.txt"), "/app/k005");
+    let report = site.sh("cat d/repair-*.txt");
     let keys = site.serve("d").0;
-    assert!(!keys.contains_key(&b"/app/k005"[..]) && !keys.contains_key(&b"/app/k007"[..]));
+    assert!(keys.contains_key(&b"/app/k005"[..]), "{report}");
+    // If the deleted key was in the lost leaf, it comes back, and is listed.
+    if keys.contains_key(&b"/app/k007"[..]) {
+        assert_contains(&report, "doubtful: /app/k007");
+    }
+    assert_contains(&report, "doubtful: /app/k005");
 
     site.copy("both", "d");
     remove(&d.db());

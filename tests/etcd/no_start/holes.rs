@@ -78,6 +78,10 @@ fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
     surviving.retain(|_, seen| !(first..=end).contains(&seen.mod_revision));
     assert_exact(&surviving, &site.serve("mixed").0);
 
+    let keys = |option| site.exits(1, &format!("etcd get d -o keys {option}"));
+    assert!(!keys("").lines().any(|key| key == "/app/k129"));
+    assert!(keys("--keep-later").lines().any(|key| key == "/app/k129"));
+
     let plan = repair(&site, "d");
     assert_eq!(plan["revision"], first - 1);
     assert_eq!(plan["is_mixture"], false);

@@ -73,7 +73,9 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     assert_eq!(site.serve("forced").0.len(), 30);
 
     site.sh(&advised(&site, "check again: "));
-    site.exits(1, "repair d");
+    site.exits(1, "repair d --output earlier");
+    assert_eq!(site.serve("earlier").0.len(), 30);
+    site.exits(1, "repair d --keep-later");
     let wrong = wrong_values(&source.keys, &site.serve("d").0);
     assert_eq!(wrong, ["/app/k030", "/app/k031"]);
 }

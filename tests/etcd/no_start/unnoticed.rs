@@ -181,8 +181,9 @@ fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
     d.roll_back(&site.case.join("late.db"));
     d.zero_pages_with("value010-");
     zero_wal_from(&d, "value060-");
-    let report = site.exits(1, "repair d --dry-run --from early.snapshot");
-    assert_contains(&report, "The snapshot was not replayed");
+    let report = site.exits(1, "repair d --dry-run --json --from early.snapshot");
+    assert_contains(&report, r#""input": "early.snapshot""#);
+    assert_contains(&report, "the end of the WAL is lost");
 
     site.copy("intact", "d");
     d.snaps().iter().for_each(|snap| remove(snap));
