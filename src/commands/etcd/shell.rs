@@ -29,7 +29,8 @@ use crate::ops::kube_api::objects::{Objects, roots};
 /// kubeconfig is removed, when COMMAND exits. Until then etcd cannot start on the database.
 ///
 /// In bash, zsh, fish and sh, kubectl and Helm reach the database whatever the startup files set.
-/// sudo, nested shells and scripts that name a cluster can still reach the live one.
+/// sudo, nested shells, scripts, and a client that is run by its path or through a variable can
+/// still reach the live cluster. So can an alias or function in which boltfs does not see that.
 ///
 /// Exit status: that of COMMAND; 125 boltfs failed; 126 COMMAND cannot be run; 127 COMMAND was not
 /// found.
@@ -134,9 +135,10 @@ impl ShellArgs {
         if launch.is_interactive && launch.guard == Guard::StartupFiles {
             say(&format!(
                 "at the (boltfs) prompt, kubectl, helm and k9s read revision {revision} of \
-                 {database}. sudo, nested shells and scripts that name a cluster can still reach \
-                 the live one. Leave the shell (exit, Ctrl-D) before you start etcd on that \
-                 database"
+                 {database}. sudo, nested shells, scripts, and a client that is run by its path or \
+                 through a variable can still reach the live cluster, and so can an alias or \
+                 function in which boltfs does not see that. Leave the shell (exit, Ctrl-D) before \
+                 you start etcd on that database"
             ));
         }
         if launch.guard == Guard::Unsure {

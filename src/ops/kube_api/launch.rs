@@ -37,13 +37,10 @@ const OVERRIDES: [&str; 6] = [
     "BASH_FUNC_helm%%",
 ];
 
-/// An extended regular expression for an alias or a function that bypasses the function of the
-/// client's name: it runs the client by its path, or through another command.
-const BYPASS: &str = "(/|\\\\|microk8s[.]|(sudo|doas|command|env|exec|microk8s|minikube|k0s|k3s)\
-                      [[:space:]]([^;|&]*[[:space:]])?)(kubectl|helm|k9s|oc)([^-[:alnum:]_./]|$)";
-
 /// The files that every known shell may need.
-const SCRIPTS: [(&str, &str); 5] = [
+const SCRIPTS: [(&str, &str); 7] = [
+    ("names.sed", include_str!("startup/names.sed")),
+    ("review.sed", include_str!("startup/review.sed")),
     ("client.sh", include_str!("startup/client.sh")),
     ("guard.sh", include_str!("startup/guard.sh")),
     ("rc.bash", include_str!("startup/rc.bash")),
@@ -120,10 +117,9 @@ impl Launch {
         }
         if launch.guard == Guard::StartupFiles {
             write_scripts(directory)?;
-            launch.variables.extend([
-                ("BOLTFS_SHELL_DIR", directory.path().into()),
-                ("BOLTFS_SHELL_BYPASS", BYPASS.into()),
-            ]);
+            launch
+                .variables
+                .push(("BOLTFS_SHELL_DIR", directory.path().into()));
         }
         Ok(launch)
     }

@@ -33,7 +33,7 @@ export PATH="$HOME/bin"
 "#;
 
 const FUNCTION: &str = "f() { command kubectl --kubeconfig ~/live \"$@\"; }\n";
-const HOOK: &str = "hook() { export KUBECONFIG=~/live; }\n";
+const HOOK: &str = "_hook() { export KUBECONFIG=~/live; }\n";
 
 const LINES: &str = "kubectl a\nhelm b\nk c\nroot no\ndirect no\nf no\nenv kubectl d\nharmless\n";
 
@@ -55,7 +55,7 @@ fn case() -> Case {
         ("env", ALIASES),
         (
             ".bashrc",
-            &format!("{ALIASES}{FUNCTION}{HOOK}PROMPT_COMMAND='hook;'\nexec sh"),
+            &format!("{ALIASES}{FUNCTION}{HOOK}PROMPT_COMMAND='_hook;'\nexec sh"),
         ),
         (
             ".zshenv",
@@ -63,7 +63,7 @@ fn case() -> Case {
         ),
         (
             ".zshrc",
-            &format!("{ALIASES}{FUNCTION}{HOOK}precmd_functions+=(hook)"),
+            &format!("{ALIASES}{FUNCTION}{HOOK}precmd_functions+=(_hook)"),
         ),
         (".config/fish/config.fish", ALIASES),
     ] {
@@ -110,6 +110,64 @@ fn clients_reach_the_database_whatever_the_startup_files_set() {
     for shell in ["zsh", "fish"] {
         let (used, _) = run(&case, &format!("-- {shell} -c 'bin/helm a'"));
         assert_eq!(used, "a boltfs\n", "{shell}");
+    }
+}
+
+/// Aliases that must be removed, and two that must stay. `tool` is a client of another name.
+const INDIRECT: &str = r#"
+export KB=$HOME/rke2/kubectl FLAGS="--kubeconfig $HOME/live" AS=sudo TOOL=tool
+alias a1='$KB --kubeconfig ~/live'
+alias a2='sudo $KB'
+alias a3='tool --kubeconfig ~/live'
+alias a4='env KUBECONFIG=$HOME/live tool'
+alias a5='tool $FLAGS'
+alias a6='$AS kubectl'
+alias a7='$TOOL --context live'
+alias flags='kubectl $FLAGS'
+alias search='echo grep --context 3 $TOOL >/dev/null; kubectl'
+"#;
+
+const POSIX_FUNCTIONS: &str = r#"
+ARRAY=(sudo ~/rke2/kubectl)
+f1() { $KB --kubeconfig ~/live "$@"; }
+f2() { "${ARRAY[@]}" "$@"; }
+f3() { export KUBECONFIG=~/live; tool "$@"; }
+"#;
+
+const FISH_FUNCTIONS: &str = "
+set ARRAY sudo ~/rke2/kubectl
+function f1; $KB --kubeconfig ~/live $argv; end
+function f2; $ARRAY $argv; end
+function f3; set -lx KUBECONFIG ~/live; tool $argv; end
+";
+
+// Proves K73.
+#[test]
+fn definitions_that_name_a_cluster_or_hold_a_client_in_a_variable_are_removed() {
+    let case = case();
+    case.sh("cp bin/helm bin/tool").expect_success();
+    for (file, functions) in [
+        ("env", ""),
+        (".bashrc", POSIX_FUNCTIONS),
+        (".zshrc", POSIX_FUNCTIONS),
+        (".config/fish/config.fish", FISH_FUNCTIONS),
+    ] {
+        fs::write(case.join(file), [ALIASES, INDIRECT, functions].concat()).unwrap();
+    }
+    let names = ["a1", "a2", "a3", "a4", "a5", "a6", "a7", "f1", "f2", "f3"];
+    let lines = names.map(|name| format!("{name} no\n")).concat();
+    fs::write(case.join("lines"), lines + "flags a\nsearch b\n").unwrap();
+    for line in [
+        "-- bash -i <lines",
+        "-- sh -i <lines",
+        "-- zsh -i <lines",
+        "-- fish -i -c 'while read line; eval $line; end' <lines",
+    ] {
+        let (used, said) = run(&case, line);
+        assert_eq!(used, "a boltfs\nb boltfs\n", "{line}: {said}");
+        assert!(said.contains("a1 could reach the live"), "{said}");
+        let has_banner = said.contains("through a variable");
+        assert!(has_banner || line.contains("fish"), "{said}");
     }
 }
 

@@ -10,13 +10,17 @@ for boltfs_name in kubectl helm k9s oc; do
     unset -f $boltfs_name 2>/dev/null
 done
 
-# Removes the alias or function $2 if its definition, $3, bypasses the functions below.
+boltfs_held=$(set | LC_ALL=C command sed -nE -f "$BOLTFS_SHELL_DIR/names.sed" |
+    command sed -n -e H -e '$!d' -e x -e 's/\n//gp')
+
+# Removes the alias or function $2 if its definition, $3, may bypass the functions below.
 boltfs_review() {
     case $3 in
-    *kubectl* | *helm* | *k9s* | *oc*) ;;
+    *kube* | *KUBE* | *helm* | *k9s* | *oc* | *'$'*) ;;
     *) return 0 ;;
     esac
-    printf '%s\n' "$3" | command grep -Eq -e "$BOLTFS_SHELL_BYPASS" || return 0
+    [ -n "$(printf '%s\n' "$3" | LC_ALL=C command sed -nE -f "$BOLTFS_SHELL_DIR/review.sed" \
+        -e '/[$][{=]*('"$boltfs_held"'KUBECTL)([^[:alnum:]_]|$)/p')" ] || return 0
     if [ "$1" = alias ]; then unalias -- "$2"; else unset -f -- "$2"; fi
     echo "boltfs: the $1 $2 could reach the live cluster, and is removed in this shell" >&2
 }

@@ -1,10 +1,19 @@
 # Runs in fish after the user's configuration, and leads the clients to the database.
 
+set -g boltfs_held (set --long | LC_ALL=C command sed -nE -f $BOLTFS_SHELL_DIR/names.sed)
+
+# Succeeds if the lines of a definition may bypass the functions below.
+function boltfs_bypasses
+    set -l names (string join '' $boltfs_held KUBECTL)
+    printf '%s\n' $argv | LC_ALL=C command sed -nE -f $BOLTFS_SHELL_DIR/review.sed \
+        -e '/[$]('$names')([^[:alnum:]_]|$)/p' | string length -q
+end
+
 # An alias is a function in fish. Those that come with fish are not loaded for a review.
 for name in (functions --names)
     string match -qr '^(kubectl|helm|k9s|oc)$' -- $name; and continue
     test -f $__fish_data_dir/functions/$name.fish; and continue
-    if functions --no-details -- $name | string match -qr -- $BOLTFS_SHELL_BYPASS
+    if boltfs_bypasses (functions --no-details -- $name)
         functions --erase -- $name
         echo "boltfs: the function $name could reach the live cluster," \
             "and is removed in this shell" >&2
@@ -24,7 +33,8 @@ for client in kubectl helm k9s oc
 end
 
 if status is-interactive
-    for line in (abbr --show | string match -er -- $BOLTFS_SHELL_BYPASS)
+    for line in (abbr --show)
+        boltfs_bypasses (string replace -r -- '^.*? -- \S+ ' '' $line); or continue
         abbr --erase -- (string match -rg -- ' -- (\S+)' $line)
     end
     functions --copy fish_prompt boltfs_user_prompt

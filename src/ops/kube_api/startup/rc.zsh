@@ -16,6 +16,9 @@ source "$BOLTFS_SHELL_DIR/guard.sh"
 for boltfs_name in "${(@k)aliases}"; do
     boltfs_review alias "$boltfs_name" "${aliases[$boltfs_name]}"
 done
+for boltfs_name in "${(@k)galiases}"; do
+    boltfs_review alias "$boltfs_name" "${galiases[$boltfs_name]}"
+done
 for boltfs_name in "${(@)${(@k)functions}:#_*}"; do
     boltfs_review function "$boltfs_name" "${functions[$boltfs_name]}"
 done
