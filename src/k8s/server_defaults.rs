@@ -99,6 +99,12 @@ fn completed(
     // An earlier object of the same name, or one from another cluster.
     let is_copy = !is_manifest && was.is_some_and(|was| uid(was) != uid(written));
     let was = was.filter(|was| !(is_copy && must_be_recreated(written, was)));
+    // The creation time of its original would let a copy pass for a restored Service, which may
+    // share an address: see `is_from_manifest`.
+    let is_new_service = kind == "Service" && is_manifest && was.is_none();
+    if is_new_service && let Some(metadata) = node.map_at(&["metadata"]) {
+        metadata.remove(&["creationTimestamp"]);
+    }
     set_metadata(&mut node, key, was, new_uid);
     match was {
         None => created::complete(&mut node, is_manifest),

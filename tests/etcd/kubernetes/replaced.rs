@@ -70,6 +70,26 @@ fn two_live_objects_cannot_share_a_uid() {
 
 // Proves K37.
 #[test]
+fn a_copied_service_cannot_take_an_address_and_a_restored_one_gets_a_warning() {
+    let case = cluster();
+    let mut copy = get(&case, "/registry/services/specs/default/kubernetes");
+    copy["metadata"]["name"] = json!("copy");
+    copy["metadata"]["creationTimestamp"] = json!("2020-01-02T03:04:05Z");
+    copy["metadata"].as_object_mut().unwrap().remove("uid");
+    fs::write(case.join("f"), copy.to_string()).unwrap();
+    let words = "has the same cluster IP";
+    refused(&case, PUT, words);
+    refused(
+        &case,
+        "boltfs put db /registry/services/specs/default/copy f",
+        words,
+    );
+    copy["metadata"]["uid"] = json!("of-a-deleted-service");
+    assert!(put(&case, &copy.to_string()).contains(words));
+}
+
+// Proves K37.
+#[test]
 fn fields_whose_absence_makes_a_controller_panic_are_required() {
     let case = cluster();
     let job = |fields: &str| {
