@@ -100,6 +100,12 @@ impl DbFile {
         }
     }
 
+    /// Returns true for a file from [`contained_in`](Self::contained_in).
+    #[doc(hidden)]
+    pub fn is_contained(&self) -> bool {
+        self.is_contained
+    }
+
     /// Takes bbolt's lock without waiting: `flock(2)` on the database file, exclusive for
     /// writing and shared for reading. Held until the file is dropped.
     ///

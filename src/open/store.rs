@@ -11,6 +11,7 @@ use crate::etcd::is_etcd;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
 use crate::overlay::ViewOptions;
+use crate::store::archive;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
@@ -45,6 +46,9 @@ impl Opened {
             }
             Some(failure) => return Err(failure),
             None => {}
+        }
+        if destination == Destination::DryRun && !view.read_only {
+            archive::warn_of_dry_run(&self.file);
         }
         view.keyring = Some(read_keys_for(self.file.path(), &view.key_files)?);
         let is_edited =
@@ -94,6 +98,9 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             Access::Read
         };
         let opened = open(path, access, WalMode::Leave, &options)?;
+        if request.dry_run && request.output.is_none() {
+            archive::warn_of_dry_run(&opened.file);
+        }
         if let Some(output) = &request.output {
             refuse_copy_without_wal(request, output, &opened, &options)?;
             lost_commit::warn_of_copy(path, &opened.snapshot);

@@ -254,6 +254,73 @@ fn an_archive_without_exactly_one_database_gets_a_command_that_unpacks_it() {
 
 // Proves K74.
 #[test]
+fn a_truncated_archive_gets_a_command_only_if_that_unpacks_something() {
+    let case = case();
+    for (archive, is_readable) in [
+        ("rke1.zip", false),
+        ("db.zst", false),
+        ("db.gz", true),
+        ("db.tar.gz", true),
+    ] {
+        let cut = format!("head -c $(($(wc -c <{archive}) * 3 / 4)) {archive} >cut; boltfs ls cut");
+        let output = case.sh(&cut).expect_failure();
+        assert!(output.stderr.contains("truncated"), "{output}");
+        let advice = output.stderr.split_once("salvage: ");
+        assert_eq!(advice.is_some(), is_readable, "{output}");
+        if let Some((_, command)) = advice {
+            case.sh(&format!(
+                "({command}) || true; cmp -n 8192 db $(find unpacked -name db -o -name etcd)
+                rm -r unpacked"
+            ))
+            .expect_success();
+        }
+    }
+}
+
+// Proves K74.
+#[test]
+fn the_member_that_is_read_is_named_if_another_may_hold_a_database() {
+    let case = case();
+    case.sh("cp db.gz other; python3 -m zipfile -c mix.zip db other
+        tar -cf old.tar db; tar -czf mix.tgz old.tar db")
+        .expect_success();
+    for (archive, other) in [("mix.zip", "other"), ("mix.tgz", "old.tar")] {
+        let said = case.boltfs(&["ls", archive]).expect_success().stderr;
+        assert_eq!(said.matches("reading db in").count(), 1, "{said}");
+        assert!(said.contains(other), "{said}");
+    }
+    assert_eq!(case.boltfs(&["ls", "rke1.zip"]).expect_success().stderr, "");
+}
+
+// Proves K74.
+#[test]
+fn a_dry_run_foretells_the_refusal_and_an_output_is_never_an_archive() {
+    let case = case();
+    let run = |backup: &str, line: &str| case.sh(&format!("b={backup}; {line}")).stderr;
+    let edits = TABLE.iter().filter_map(|(_, used)| match used {
+        Edits(line) => Some(*line),
+        _ => None,
+    });
+    for line in edits.clone().chain(["boltfs wipe $b", "boltfs repair $b"]) {
+        for (backup, count) in [("db.gz", 1), ("db", 0)] {
+            let said = run(backup, &format!("{line} --dry-run"));
+            let warnings = said.matches("without --dry-run this is refused");
+            assert_eq!(warnings.count(), count, "{line}: {said}");
+        }
+    }
+    for line in edits.map(|line| format!("{line} --output")).chain([
+        "boltfs snapshot $b".to_owned(),
+        "boltfs compact $b".to_owned(),
+    ]) {
+        let said = run("rke1.zip", &format!("rm -f o.zip; {line} o.zip"));
+        let warnings = said.matches("o.zip will be a plain database");
+        assert_eq!(warnings.count(), 1, "{line}: {said}");
+    }
+    assert!(!run("db.gz", "boltfs etcd undelete $b").contains("is refused"));
+}
+
+// Proves K74.
+#[test]
 fn a_declared_size_above_the_limit_is_refused_before_anything_is_unpacked() {
     let output = case().sh(r#"python3 -c "import sys, tarfile
 member = tarfile.TarInfo('huge'); member.size = 17 << 30

@@ -25,6 +25,7 @@ use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::ops::defragment::Defragmentation;
+use crate::store::archive;
 use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::errors::room_for;
 use crate::store::commit::output_lock;
@@ -152,7 +153,10 @@ fn open_to_compact(
     };
     let opened = open::open(path, access, wal, &options)?;
     match destination {
-        Destination::DryRun => warn_of_edits(path),
+        Destination::DryRun => {
+            archive::warn_of_dry_run(&opened.file);
+            warn_of_edits(path);
+        }
         Destination::Database { .. } => refuse_if_journal_exists(path)?,
         Destination::Output { file, .. } => {
             if !force {

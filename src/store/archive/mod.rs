@@ -22,6 +22,7 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::bolt::DbFile;
 use crate::host::failure::Failure;
 use crate::view::visible;
 pub use unpack::unpack;
@@ -45,7 +46,11 @@ impl Format {
     pub fn of(file: &File) -> Option<Format> {
         let mut magic = [0; 4];
         file.read_exact_at(&mut magic, 0).ok()?;
-        match magic {
+        Format::of_start(&magic)
+    }
+
+    fn of_start(bytes: &[u8]) -> Option<Format> {
+        match *bytes.first_chunk::<4>()? {
             [0x1f, 0x8b, 8, _] => Some(Format::Gzip),
             // pzstd starts with a skippable frame.
             [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Some(Format::Zstd),
@@ -55,11 +60,20 @@ impl Format {
     }
 }
 
+/// Returns true if the extension of `name` is that of an archive or a compressed file.
+pub fn has_archive_name(name: &Path) -> bool {
+    const EXTENSIONS: [&str; 9] = ["gz", "tgz", "zst", "zip", "tar", "xz", "bz2", "lz4", "7z"];
+    let extension = name.extension().unwrap_or_default();
+    (EXTENSIONS.iter()).any(|known| extension.eq_ignore_ascii_case(known))
+}
+
 /// The reason why an archive yields no database.
 #[derive(Debug)]
 enum Problem {
     /// The archive is truncated or corrupted, or cannot be read.
     Unreadable(io::Error),
+    /// As `Unreadable`, but after the start of a database, which other tools can unpack too.
+    PartlyReadable(io::Error),
     /// A member of a zip archive is encrypted, or compressed with another method than deflate.
     Unsupported(String),
     /// The content exceeds [`LIMIT_GIB`].
@@ -103,6 +117,10 @@ impl Problem {
         let elsewhere = "Use another directory: TMPDIR=DIRECTORY boltfs …".to_owned();
         let (what, next) = match self {
             Problem::Unreadable(e) => (
+                format!("{shown} is truncated or corrupted: {e}"),
+                "Take another copy of the backup.".to_owned(),
+            ),
+            Problem::PartlyReadable(e) => (
                 format!("{shown} is truncated or corrupted: {e}"),
                 format!(
                     "Take another copy of the backup. If there is none, unpack the readable part \
@@ -165,4 +183,14 @@ pub fn read_only(path: &Path) -> Failure {
              database: boltfs snapshot {shown} copy.db"
         ),
     )
+}
+
+/// Warns that a dry run on `file` would be refused without `--dry-run`, if `file` is from a backup.
+pub fn warn_of_dry_run(file: &DbFile) {
+    if file.is_contained() {
+        log::warn!(
+            "without --dry-run this is refused: {}",
+            read_only(file.path())
+        );
+    }
 }

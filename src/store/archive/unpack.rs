@@ -5,15 +5,17 @@ use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use os_display::Quotable;
 use parking_lot::Mutex;
 
 use super::members::{Archive, LIMIT, Member};
-use super::{Format, Problem, unpack_command};
+use super::{Format, Problem, has_archive_name, unpack_command};
 use crate::bolt::{Metas, OpenError};
 use crate::host::failure::Result;
 use crate::host::file::new_file::NewFile;
 use crate::host::process::signals;
 use crate::store::last_write::LastWrite;
+use crate::view::visible;
 
 /// The unit of writing, in bytes. The first chunk has both meta pages of any usual page size.
 const CHUNK: u64 = 256 << 10;
@@ -32,7 +34,7 @@ pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
     let stamp = LastWrite::of(archive);
     let last = LAST.lock().take().filter(|(last, _)| Some(*last) == stamp);
     let mut walk = Archive::new(archive, format);
-    let database = last.map_or_else(|| find_database(&mut walk), |(_, file)| Ok(file));
+    let database = last.map_or_else(|| find_database(&mut walk, path), |(_, file)| Ok(file));
     let database =
         database.map_err(|it| it.explain(path, &unpack_command(path, format, walk.is_tar)))?;
     // A mount shows the time of its database.
@@ -43,15 +45,22 @@ pub fn unpack(archive: &File, format: Format, path: &Path) -> Result<File> {
     Ok(database)
 }
 
-fn find_database(archive: &mut Archive<'_>) -> Result<File, Problem> {
+fn find_database(archive: &mut Archive<'_>, path: &Path) -> Result<File, Problem> {
     let mut found: Option<(String, File)> = None;
-    archive.walk(&mut |member| {
+    let (mut has_database, mut nested) = (false, None);
+    let walked = archive.walk(&mut |member| {
         if is_wal_segment(&member.name) {
             return Err(Problem::DataDirectory);
         }
         let mut head = Vec::new();
-        member.content.take(CHUNK).read_to_end(&mut head)?;
-        let Some(in_use) = database_size(&head) else {
+        let read = member.content.take(CHUNK).read_to_end(&mut head);
+        let in_use = database_size(&head);
+        has_database |= in_use.is_some();
+        read?;
+        let Some(in_use) = in_use else {
+            if Format::of_start(&head).is_some() || has_archive_name(Path::new(&member.name)) {
+                nested.get_or_insert(member.name);
+            }
             return Ok(());
         };
         if let Some((first, _)) = found.take() {
@@ -60,8 +69,21 @@ fn find_database(archive: &mut Archive<'_>) -> Result<File, Problem> {
         let name = member.name.clone();
         found = Some((name, write(head, member, in_use)?));
         Ok(())
+    });
+    walked.map_err(|problem| match problem {
+        Problem::Unreadable(e) if has_database => Problem::PartlyReadable(e),
+        other => other,
     })?;
-    found.map(|(_, file)| file).ok_or(Problem::NoDatabase)
+    let (name, file) = found.ok_or(Problem::NoDatabase)?;
+    if let Some(nested) = nested {
+        log::warn!(
+            "reading {} in {}. Archives inside it, such as {}, are not searched for a database",
+            visible::line(&name),
+            path.maybe_quote(),
+            visible::line(&nested)
+        );
+    }
+    Ok(file)
 }
 
 /// Returns true for a name such as `member/wal/0000000000000000-0000000000000000.wal`.

@@ -8,6 +8,7 @@ use os_display::Quotable;
 
 use crate::host::failure::{Failure, Result};
 use crate::journal;
+use crate::store::archive::has_archive_name;
 use crate::store::recovery::journal_file::is_in_use;
 use crate::store::recovery::journal_state;
 
@@ -153,6 +154,9 @@ pub fn resolve_new(
         let next = "Give a file in a directory that you can write to.";
         cannot(&e.desc(), next)
     })?;
+    if option != NewFileOption::Report && has_archive_name(given) {
+        log::warn!("despite its name, {shown} will be a plain database: boltfs writes no archives");
+    }
     Ok(path)
 }
 
