@@ -26,10 +26,19 @@ pub enum Lookup<P> {
     Alike(P),
     /// The JSON resembles binary values, but their encodings differ or their fields do.
     Binary,
-    /// The JSON resembles values that are stored as JSON.
+    /// The JSON resembles values that are stored as JSON, or its bucket has only such values.
     Plain,
     /// The JSON resembles no value.
     Unknown,
+}
+
+/// The key of a value, and its bucket.
+#[derive(Clone, Copy)]
+pub struct Address<'a> {
+    /// A hash of the bucket's path; `None` for a new bucket.
+    pub bucket: Option<u64>,
+    /// The key in that bucket.
+    pub key: &'a [u8],
 }
 
 /// A hash by which values are found.
@@ -37,18 +46,20 @@ pub enum Lookup<P> {
 enum Clue {
     /// Of the JSON, perhaps with the key.
     Content(u64),
-    /// Of the names and kinds of the fields, perhaps with the key.
+    /// Of the names and kinds of the fields, perhaps with the bucket or the key.
     Shape(u64),
 }
 
 impl Clue {
-    /// Returns the clues to `node` at `key`, the strongest first. The key tells equal values apart
-    /// when a bucket is copied.
-    fn all(key: &[u8], node: &Node) -> [Clue; 4] {
+    /// Returns the clues to `node` at `address`, the strongest first. The key tells equal values
+    /// apart when a bucket is copied.
+    fn all(address: Address<'_>, node: &Node) -> [Clue; 5] {
+        let Address { bucket, key } = address;
         let (content, shape) = (digest(node), shape(node));
         [
             Clue::Content(hash((key, content))),
             Clue::Content(content),
+            Clue::Shape(hash((shape, bucket))),
             Clue::Shape(hash((key, shape))),
             Clue::Shape(shape),
         ]
@@ -81,6 +92,9 @@ pub struct Catalog<P> {
     /// Hashes of the top-level names in binary values, and in values that are stored as JSON.
     binary_names: HashSet<u64>,
     plain_names: HashSet<u64>,
+    /// The buckets that have binary values, and those that have values stored as JSON.
+    binary_buckets: HashSet<u64>,
+    plain_buckets: HashSet<u64>,
 }
 
 impl<P> Default for Catalog<P> {
@@ -89,17 +103,20 @@ impl<P> Default for Catalog<P> {
             holders: HashMap::new(),
             binary_names: HashSet::new(),
             plain_names: HashSet::new(),
+            binary_buckets: HashSet::new(),
+            plain_buckets: HashSet::new(),
         }
     }
 }
 
 impl<P: Clone> Catalog<P> {
-    /// Adds the `value` of `key`, which is at `place`.
-    pub fn add(&mut self, key: &[u8], value: &[u8], place: P) {
+    /// Adds the `value` at `address`, which can be read again at `place`.
+    pub fn add(&mut self, address: Address<'_>, value: &[u8], place: P) {
         if let Some(part) = read::value(value) {
             let (node, bytes, encodings) = (part.node(), hash(value), encodings(&part));
+            self.binary_buckets.extend(address.bucket);
             self.binary_names.extend(names(&node).map(hash));
-            for clue in Clue::all(key, &node) {
+            for clue in Clue::all(address, &node) {
                 let identity = match clue {
                     Clue::Content(_) => bytes,
                     Clue::Shape(_) => encodings,
@@ -108,8 +125,9 @@ impl<P: Clone> Catalog<P> {
                 self.insert(clue, Holders::Binary { first, identity });
             }
         } else if let Some(node) = plain_json(value) {
+            self.plain_buckets.extend(address.bucket);
             self.plain_names.extend(names(&node).map(hash));
-            for clue in Clue::all(key, &node) {
+            for clue in Clue::all(address, &node) {
                 self.insert(clue, Holders::Plain);
             }
         }
@@ -123,19 +141,20 @@ impl<P: Clone> Catalog<P> {
         }
     }
 
-    /// Looks up the JSON that is saved at `key`. `fetch` returns the value at a place.
+    /// Looks up the JSON that is saved at `address`. `fetch` returns the value at a place.
     pub fn lookup<V>(
         &self,
-        key: &[u8],
+        address: Address<'_>,
         query: Query<'_>,
         fetch: impl Fn(&P) -> Option<V>,
     ) -> Lookup<V> {
         let Query(node) = query;
-        let mut clues = Clue::all(key, node).into_iter();
+        let mut clues = Clue::all(address, node).into_iter();
         match clues.find_map(|clue| self.holders.get_key_value(&clue)) {
             Some((Clue::Content(_), Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Copy)
             }
+            _ if address.bucket.is_some_and(|it| self.has_only_json(it)) => Lookup::Plain,
             Some((Clue::Shape(_), Holders::Binary { first, .. })) => {
                 fetch(first).map_or(Lookup::Binary, Lookup::Alike)
             }
@@ -143,6 +162,10 @@ impl<P: Clone> Catalog<P> {
             Some((_, Holders::Mixed)) => Lookup::Binary,
             None => self.by_names(node),
         }
+    }
+
+    fn has_only_json(&self, bucket: u64) -> bool {
+        self.plain_buckets.contains(&bucket) && !self.binary_buckets.contains(&bucket)
     }
 
     /// Classifies JSON by the values that have most of its names.

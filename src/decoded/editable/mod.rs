@@ -27,7 +27,7 @@ use crate::k8s::node::{Member, Node, Value};
 use crate::k8s::text_encoding;
 use crate::k8s::validation_error::{FieldPath, Reason, ValidationError};
 use crate::view::text::is_text;
-pub use catalog::{Catalog, Lookup, Query};
+pub use catalog::{Address, Catalog, Lookup, Query};
 pub use fields::{FieldLine, fields};
 use part::Part;
 

@@ -230,15 +230,17 @@ impl LastCommit {
         query: Query<'_>,
     ) -> Lookup<Vec<u8>> {
         let mounted = base.snapshot();
-        match (base.latest_tree(), &self.state) {
-            (Some((_, tree)), _) if dir.is_in_tree() => {
-                self.patterns.in_key_tree(tree, mounted, key, query)
-            }
-            (_, State::Written { snapshot, .. }) => {
-                self.patterns.in_buckets(&[mounted, snapshot], key, query)
-            }
-            _ => self.patterns.in_buckets(&[mounted], key, query),
+        if let Some((_, tree)) = base.latest_tree().filter(|_| dir.is_in_tree()) {
+            let key = self.tree(base).key_of(dir, key);
+            return self.patterns.in_key_tree(tree, mounted, &key, query);
         }
+        let states: &[&Snapshot] = match &self.state {
+            State::Written { snapshot, .. } => &[mounted, snapshot],
+            State::Mounted | State::Unreadable => &[mounted],
+        };
+        let path = self.tree(base).path(dir);
+        self.patterns
+            .in_buckets(states, path.as_deref(), key, query)
     }
 
     fn tree<'a>(&'a self, base: &'a Base) -> Merged<'a> {

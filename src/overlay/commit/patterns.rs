@@ -3,11 +3,13 @@
 //! The index is built from all values when it is first needed. An edit of a value at its own key
 //! needs it only if fields were added or removed.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
 
 use crate::bolt::{Element, Snapshot};
-use crate::decoded::editable::{Catalog, Lookup, Query};
+use crate::decoded::editable::{Address, Catalog, Lookup, Query};
 use crate::keyspace::tree::Tree;
 
 /// The values of the mounted state and of the last commit, by their JSON.
@@ -28,37 +30,43 @@ struct Place {
 }
 
 impl Patterns {
-    /// Looks up `query`, saved at `key`, in all buckets of `states`. Every call must pass the same
-    /// states.
+    /// Looks up `query`, saved at `key` of the bucket at `path`, in all buckets of `states`. A new
+    /// bucket has no path. Every call must pass the same states.
     pub fn in_buckets(
         &self,
         states: &[&Snapshot],
+        path: Option<&[Cow<'_, [u8]>]>,
         key: &[u8],
         query: Query<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.buckets.get_or_init(|| {
             let mut catalog = Catalog::default();
             for (state, snapshot) in states.iter().enumerate() {
-                each_value(snapshot, |element| {
-                    let offset = element.offset;
-                    catalog.add(element.key, element.value, Place { state, offset });
+                each_value(snapshot, |bucket, element| {
+                    let (bucket, key, offset) = (Some(bucket), element.key, element.offset);
+                    catalog.add(
+                        Address { bucket, key },
+                        element.value,
+                        Place { state, offset },
+                    );
                 });
             }
             catalog
         });
-        catalog.lookup(key, query, |place| {
+        let bucket = path.map(|path| path.iter().fold(ROOT, |parent, key| hash_of(parent, key)));
+        catalog.lookup(Address { bucket, key }, query, |place| {
             let snapshot = states.get(place.state)?;
             let value = || Some(snapshot.element_at(place.offset).ok()?.value.to_vec());
             snapshot.map().steady(value)
         })
     }
 
-    /// Looks up `query`, saved in a file `name`, in the mounted key tree.
+    /// Looks up `query`, saved at `key`, in the mounted key tree.
     pub fn in_key_tree(
         &self,
         tree: &dyn Tree,
         snapshot: &Snapshot,
-        name: &[u8],
+        key: &[u8],
         query: Query<'_>,
     ) -> Lookup<Vec<u8>> {
         let catalog = self.key_tree.get_or_init(|| {
@@ -67,21 +75,40 @@ impl Patterns {
             let prefixes: [&[u8]; 2] = [b"", b"/"];
             for prefix in prefixes {
                 for key in tree.keys_below(snapshot, prefix) {
-                    let name = key.rsplit(|&byte| byte == b'/').next().unwrap_or(key);
                     let value = tree.value(snapshot, key).unwrap_or_default();
-                    catalog.add(name, value, Arc::from(key));
+                    catalog.add(address_in_tree(key), value, Arc::from(key));
                 }
             }
             catalog
         });
-        catalog.lookup(name, query, |key| Some(tree.value(snapshot, key)?.to_vec()))
+        catalog.lookup(address_in_tree(key), query, |key| {
+            Some(tree.value(snapshot, key)?.to_vec())
+        })
     }
 }
 
-/// Calls `each` with every readable value. Damage only hides patterns, which leads to a refusal.
-fn each_value(snapshot: &Snapshot, mut each: impl FnMut(&Element<'_>)) {
-    let (mut left, mut seen) = (vec![snapshot.root()], HashSet::new());
-    while let Some(bucket) = left.pop() {
+/// The hash of the empty path.
+const ROOT: u64 = 0;
+
+/// Returns the hash of the path of the bucket `key` inside the bucket with the hash `parent`.
+fn hash_of(parent: u64, key: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((parent, key))
+}
+
+/// Splits a key of a key tree at its last slash. The directory counts as its bucket.
+fn address_in_tree(key: &[u8]) -> Address<'_> {
+    let mut parts = key.rsplitn(2, |&byte| byte == b'/');
+    Address {
+        key: parts.next().unwrap_or(key),
+        bucket: Some(hash_of(ROOT, parts.next().unwrap_or_default())),
+    }
+}
+
+/// Calls `each` with every readable value and the hash of its bucket's path. Damage only hides
+/// patterns, which leads to a refusal.
+fn each_value(snapshot: &Snapshot, mut each: impl FnMut(u64, &Element<'_>)) {
+    let (mut left, mut seen) = (vec![(snapshot.root(), ROOT)], HashSet::new());
+    while let Some((bucket, path)) = left.pop() {
         let mut elements = bucket.iter().flatten().peekable();
         // In a corrupted file, buckets can share pages or contain themselves.
         if !elements
@@ -92,9 +119,10 @@ fn each_value(snapshot: &Snapshot, mut each: impl FnMut(&Element<'_>)) {
         }
         for element in elements {
             if element.is_bucket() {
-                left.extend(bucket.sub_bucket(&element));
+                let (inner, path) = (bucket.sub_bucket(&element), hash_of(path, element.key));
+                left.extend(inner.map(|inner| (inner, path)));
             } else {
-                each(&element);
+                each(path, &element);
             }
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! The input is an edit (offset, length, replacement) and then the value.
 
-use boltfs::decoded::editable::{Catalog, Outcome, fields, save, shown};
+use boltfs::decoded::editable::{Address, Catalog, Outcome, fields, save, shown};
 use boltfs::view::text::is_text;
 
 use super::input::Input;
@@ -18,10 +18,11 @@ pub fn run(input: &[u8]) {
         return;
     };
     let mut catalog = Catalog::default();
-    catalog.add(b"key", value, ());
+    let at = |key: &'static [u8]| Address { bucket: None, key };
+    catalog.add(at(b"key"), value, ());
     let saved = |content: &[u8], previous: Option<&[u8]>| {
         save(content, previous, &|node| {
-            catalog.lookup(b"copy", node, |()| Some(value.to_vec()))
+            catalog.lookup(at(b"copy"), node, |()| Some(value.to_vec()))
         })
     };
     assert_eq!(saved(&text, Some(value)), Outcome::Encoded(value.to_vec()));
