@@ -99,6 +99,12 @@ pub fn broken(old: &[u8], new: &[u8]) -> Option<Broken> {
     })
 }
 
+/// Returns true if `value` is valid gob, MessagePack or protobuf.
+pub fn is_structure(value: &[u8]) -> bool {
+    let formats = [Format::Gob, Format::MessagePack, Format::Protobuf];
+    value.len() <= MAX_INPUT && formats.iter().any(|format| format.can_be(value))
+}
+
 /// Returns true if `old` was a protobuf message and `new` is empty, as after `sed s/a/b/ f > f`.
 /// An empty message is valid, so the application would silently read a default for every field.
 pub fn is_emptied_message(old: &[u8], new: &[u8]) -> bool {

@@ -23,7 +23,7 @@ mod protobuf;
 use std::borrow::Cow;
 
 use crate::view::{json, text};
-pub use broken::{Broken, broken, is_emptied_message};
+pub use broken::{Broken, broken, is_emptied_message, is_structure};
 use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
 
 /// Renders `value`: text as in a mount, binary data as its possible readings.

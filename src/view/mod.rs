@@ -24,6 +24,7 @@ pub mod ids;
 pub mod info;
 pub mod json;
 pub mod leftover;
+pub mod likeness;
 pub mod name;
 pub mod number;
 pub mod plural;

@@ -44,6 +44,18 @@ pub fn rounded<'a>(old: &'a [u8], new: &[u8]) -> Option<&'a str> {
     exposed.iter().find(lost).map(|&(number, _)| number)
 }
 
+/// Returns true if `text` has a number that could be the result of rounding a long integer.
+pub fn could_be_rounded(text: &[u8]) -> bool {
+    /// A double holds every integer below this one.
+    const EXACT: f64 = (1u64 << 53) as f64;
+    numbers(text).any(|token| {
+        token.parse::<f64>().is_ok_and(|double| {
+            double.abs() >= EXACT
+                && (digits(token) <= DOUBLE_DIGITS || *token == format!("{double:.0}"))
+        })
+    })
+}
+
 /// Returns an integer with its nearest double, if the two differ.
 fn exposed(token: &str) -> Option<(&str, f64)> {
     let digits = token.strip_prefix('-').unwrap_or(token);

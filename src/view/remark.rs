@@ -402,6 +402,11 @@ pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Remark> {
     number::rounded(old, new).map(|number| Remark::Rounded(number.to_owned()))
 }
 
+/// Returns true if the text `new` would be damage as an edit of some similar value.
+pub fn could_be_damaged_text(new: &[u8]) -> bool {
+    number::could_be_rounded(new) || (looks_like_json(new) && !json::is_json(new))
+}
+
 /// Returns the warning about `new`, which replaces JSON and is not JSON.
 fn no_json(new: &[u8]) -> Remark {
     let why = looks_like_json(new).then(|| broken::why(new)).flatten();

@@ -2,8 +2,8 @@
 //! deleted or moved.
 
 use super::dir_pair::{Below, DirPair};
-use super::original::BucketIndex;
 use super::pending::{Change, Each, Kind, Selection};
+use super::source::Sources;
 use crate::bolt::Result;
 use crate::keyspace::Program;
 use crate::overlay::commit::startup_check::{refusal, refusal_of_none};
@@ -33,7 +33,7 @@ pub fn compare(
     // freed when its last entry is reached.
     let open = |below| DirPair::new(old, new, below, rules).map(|pair| Some(Box::new(pair)));
     let mut stack = vec![open(Below::existing(Ino::ROOT))?];
-    let index = BucketIndex::default();
+    let sources = Sources::new(old, new, rules);
     while let Some(top) = stack.last_mut() {
         let next = top.as_mut().and_then(|pair| pair.entries.next());
         let (Some(pair), Some(entries)) = (top.as_mut(), next) else {
@@ -55,7 +55,7 @@ pub fn compare(
             change.pending.remarks.extend(refusal);
             each(change)
         };
-        let (below, flow) = pair.compare(&entries, &path, &index, &mut with_refusals)?;
+        let (below, flow) = pair.compare(&entries, &path, &sources, &mut with_refusals)?;
         if flow.is_break() {
             break;
         }

@@ -4,6 +4,7 @@
 use super::original::{BucketIndex, Original, OriginalDir};
 use super::pending::{Change, Each, Kind, Pending};
 use super::sequence::{self, sequence};
+use super::source::{NewKey, Pool, Source, Sources};
 use crate::bolt::Result;
 use crate::overlay::base::key_sample::KeySample;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
@@ -12,8 +13,8 @@ use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::{Entry, Staged};
 use crate::view::ids::{self, check_new_key};
-use crate::view::remark::{IntendedKey, Remark, on_numbers};
-use crate::view::text::Stored;
+use crate::view::remark::{IntendedKey, Remark};
+use crate::view::text::{Note, Stored};
 use crate::view::{leftover, name};
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -92,6 +93,8 @@ pub(super) struct DirPair<'a> {
     is_leftover: bool,
     /// Read for the first new key.
     ids: OnceCell<KnownIds>,
+    /// Read for the first new value that could be damaged.
+    neighbors: OnceCell<Pool<'a>>,
     pub entries: Peekable<Box<dyn Iterator<Item = EntryPair<'a>> + 'a>>,
 }
 
@@ -112,6 +115,7 @@ impl<'a> DirPair<'a> {
             original: below.original.and_then(open),
             is_leftover: below.is_leftover,
             ids: OnceCell::new(),
+            neighbors: OnceCell::new(),
             entries: (Box::new(entries(old.staged, new.staged, dir))
                 as Box<dyn Iterator<Item = _>>)
                 .peekable(),
@@ -162,7 +166,7 @@ impl<'a> DirPair<'a> {
         &self,
         entries: &EntryPair<'_>,
         path: &[Vec<u8>],
-        index: &BucketIndex,
+        sources: &Sources<'a>,
         each: &mut Each<'_>,
     ) -> Result<(Option<Below>, ControlFlow<()>)> {
         if entries.old == entries.new && self.is_same_content(entries.new) {
@@ -176,6 +180,8 @@ impl<'a> DirPair<'a> {
         let in_original = original.map_or(StoredEntry::Nothing, |dir| dir.entry(&entries.key));
         let key = KeyPair {
             dirs: self,
+            sources,
+            entry: entries.new,
             trees: [self.old.tree, self.new.tree],
             path,
             old: &old,
@@ -189,7 +195,7 @@ impl<'a> DirPair<'a> {
                 if key.gone(each).is_break() {
                     return Ok((None, ControlFlow::Break(())));
                 }
-                let (below, pending) = key.bucket_added(*new, index)?;
+                let (below, pending) = key.bucket_added(*new, &sources.buckets)?;
                 Ok((Some(below), each(Change::of(pending))))
             }
             (_, StoredEntry::Value(new)) => Ok((None, key.value(new, each))),
@@ -202,6 +208,9 @@ impl<'a> DirPair<'a> {
 struct KeyPair<'a, 'b> {
     /// The parent directory.
     dirs: &'b DirPair<'a>,
+    sources: &'b Sources<'a>,
+    /// The staged entry in the new tree.
+    entry: Option<Entry>,
     /// The old and the new tree.
     trees: [Merged<'a>; 2],
     path: &'b [Vec<u8>],
@@ -243,20 +252,43 @@ impl<'b> KeyPair<'_, 'b> {
         self.dirs.is_leftover || pending.remarks.iter().any(Remark::is_leftover)
     }
 
-    /// Returns the damage that shows when `new` is compared with the value in the original.
-    fn damage_to_original(&self, new: &Stored<'_>) -> Vec<Remark> {
-        let (StoredEntry::Value(was), Some(dir)) = (self.in_original, &self.dirs.original) else {
-            return Vec::new();
+    /// Returns the value that the file of this new key came from.
+    fn source<'k>(&'k self, new: &'k Stored<'_>) -> Option<Source<'k>> {
+        let in_original = match self.in_original {
+            StoredEntry::Value(stored) => Some(&*stored.bytes),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
         };
-        if was.bytes == new.bytes {
-            return Vec::new();
+        let original = self.dirs.original.as_ref();
+        if original.is_some_and(|dir| dir.original.is_replaced) && in_original.is_some() {
+            return in_original.map(|value| Source::certain(Cow::Borrowed(value)));
         }
-        if !dir.original.is_replaced {
-            // A bucket with the same keys may hold values of another kind.
-            return Vec::from_iter(on_numbers(&was.bytes, &new.bytes));
+        if let Some(Entry::Node { ino, .. }) = self.entry
+            && let Some(source) = self.sources.of_renamed(ino)
+        {
+            return Some(source);
         }
-        let mut found = remarks(Some(&was.bytes), new);
-        found.retain(|remark| remark.is_damage() && !remark.is_refusal());
+        if new.note == Note::Unchanged {
+            return None;
+        }
+        self.sources.by_content(&NewKey {
+            dir: self.dirs.dir,
+            key: self.path.last()?,
+            value: &new.bytes,
+            in_original,
+            neighbors: &self.dirs.neighbors,
+        })
+    }
+
+    /// Returns the remarks on the value of a new key.
+    fn remarks_on_added(&self, new: &Stored<'_>) -> Vec<Remark> {
+        let mut found = remarks(None, new);
+        if matches!(self.in_original, StoredEntry::Value(_)) {
+            // The original may have the same oddity.
+            found.retain(|remark| !remark.is_damage() || remark.is_refusal());
+        }
+        let mut damage = self.source(new).map_or(Vec::new(), |it| it.damage(new));
+        damage.retain(|remark| !found.contains(remark));
+        found.extend(damage);
         found
     }
 
@@ -309,12 +341,10 @@ impl<'b> KeyPair<'_, 'b> {
         };
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
-            let mut found = remarks(old, new);
-            if matches!(self.in_original, StoredEntry::Value(_)) {
-                found.retain(|remark| !remark.is_damage() || remark.is_refusal());
-                found.extend(self.damage_to_original(new));
-            }
-            pending.remarks.extend(found);
+            pending.remarks.extend(match old {
+                Some(_) => remarks(old, new),
+                None => self.remarks_on_added(new),
+            });
             let key = self.path.last().map_or(&[][..], |key| key);
             if old.is_none() && pending.remarks.contains(&Remark::EndsInNewline) {
                 let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);

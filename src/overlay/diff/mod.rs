@@ -6,3 +6,4 @@ mod dir_pair;
 mod original;
 pub mod pending;
 mod sequence;
+mod source;

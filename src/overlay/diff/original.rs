@@ -44,16 +44,23 @@ impl<'a> OriginalDir<'a> {
     }
 }
 
-/// The buckets near the root of the mounted state, by their first key. The index is built at its
-/// first use. Its size is limited, so that its cost does not grow with the database.
+/// The buckets and values near the root of the mounted state. The index is built at its first use.
+/// Its size is limited, so that its cost does not grow with the database.
 #[derive(Default)]
-pub(super) struct BucketIndex(OnceCell<HashMap<Vec<u8>, Vec<Ino>>>);
+pub(super) struct BucketIndex(OnceCell<ByKey>);
+
+#[derive(Default)]
+struct ByKey {
+    /// Buckets by their first key.
+    buckets: HashMap<Vec<u8>, Vec<Ino>>,
+    values: HashMap<Vec<u8>, Vec<Ino>>,
+}
 
 impl BucketIndex {
     /// Elements that are read in all, and in one bucket.
     const ELEMENTS: usize = 16_384;
     const ELEMENTS_OF_BUCKET: usize = 256;
-    /// Buckets that are kept for one first key.
+    /// Buckets, and values, that are kept for one key.
     const CANDIDATES: usize = 16;
     /// Fewer keys can be the same by chance.
     const CONVINCING: usize = 3;
@@ -68,38 +75,55 @@ impl BucketIndex {
         };
         keys().nth(Self::CONVINCING - 1)?;
         let index = self.0.get_or_init(|| Self::build(new));
-        let candidates = index.get(&*keys().next()?)?.iter().filter_map(|&other| {
-            let bucket = new.base.dir(other).ok()??.bucket;
-            let mut ours = keys();
-            let has_all = bucket.iter().all(|element| {
-                element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
+        let candidates = index
+            .buckets
+            .get(&*keys().next()?)?
+            .iter()
+            .filter_map(|&other| {
+                let bucket = new.base.dir(other).ok()??.bucket;
+                let mut ours = keys();
+                let has_all = bucket.iter().all(|element| {
+                    element.is_ok_and(|element| ours.next().as_deref() == Some(element.key))
+                });
+                (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
             });
-            (has_all && ours.next().is_none()).then(|| (bucket.sequence(), other))
-        });
         candidates.max().map(|(_, ino)| Original {
             ino,
             is_replaced: false,
         })
     }
 
-    fn build(tree: Merged<'_>) -> HashMap<Vec<u8>, Vec<Ino>> {
-        let mut index: HashMap<Vec<u8>, Vec<Ino>> = HashMap::new();
+    /// Returns the values that `key` has in the mounted buckets.
+    pub fn values_at<'a>(&self, tree: Merged<'a>, key: &[u8]) -> Vec<&'a [u8]> {
+        let index = self.0.get_or_init(|| Self::build(tree));
+        let files = index.values.get(key).into_iter().flatten();
+        let values = files.filter_map(|&ino| Some(tree.base.element(ino).ok()??.value));
+        values.collect()
+    }
+
+    fn build(tree: Merged<'_>) -> ByKey {
+        let mut index = ByKey::default();
+        let add = |to: &mut HashMap<Vec<u8>, Vec<Ino>>, key: &[u8], ino| {
+            let candidates = to.entry(key.to_vec()).or_default();
+            if candidates.len() < Self::CANDIDATES {
+                candidates.push(ino);
+            }
+        };
         let (mut queue, mut left) = (VecDeque::from([Ino::ROOT]), Self::ELEMENTS);
         while let Some(ino) = queue.pop_front() {
             let Ok(Some(dir)) = tree.base.dir(ino) else {
                 continue;
             };
             if let Some(Ok(first)) = dir.bucket.iter().next().filter(|_| !ino.is_root()) {
-                let candidates = index.entry(first.key.to_vec()).or_default();
-                if candidates.len() < Self::CANDIDATES {
-                    candidates.push(ino);
-                }
+                add(&mut index.buckets, first.key, ino);
             }
             let most = left.min(Self::ELEMENTS_OF_BUCKET);
             for element in dir.bucket.iter().take(most).flatten() {
                 left -= 1;
-                if element.is_bucket() {
-                    queue.extend(dir.ino(&element).ok());
+                match dir.ino(&element) {
+                    Ok(ino) if element.is_bucket() => queue.push_back(ino),
+                    Ok(ino) => add(&mut index.values, element.key, ino),
+                    Err(_) => {}
                 }
             }
         }

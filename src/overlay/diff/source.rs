@@ -1,0 +1,249 @@
+//! Finds the value that the file of a new key came from. Damage shows only next to that value.
+//!
+//! The source is certain if the file was renamed, or if its bucket replaces one with the same key.
+//! But `cp` and `sed -i` create new files, and an export records no renamed files. The source is
+//! then the most similar value among those that have the same key, that the commit deletes, or that
+//! are in the same bucket. Each of these sets has a limited size, and is read only for a value that
+//! could be damaged.
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::{BTreeSet, HashMap};
+use std::hash::BuildHasher;
+use std::ops::Bound;
+
+use super::original::BucketIndex;
+use crate::decoded::is_structure;
+use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
+use crate::overlay::form::remarks;
+use crate::overlay::ino::Ino;
+use crate::overlay::merged::{Merged, Position};
+use crate::overlay::staged::Entry;
+use crate::view::likeness::{self, Sketch};
+use crate::view::remark::{self, Remark};
+use crate::view::text::{Stored, is_text};
+
+/// The values that are read of one bucket, and of all deleted keys.
+const VALUES_OF_BUCKET: usize = 256;
+const DELETED_VALUES: usize = 16_384;
+/// The values of one set that are compared with a new value.
+const COMPARED: usize = 4;
+/// The likeness from which one value counts as an edit of another.
+const SIMILAR: f64 = 0.5;
+
+/// The evidence that a value is the source of a new key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Link {
+    /// The file was renamed, or its bucket has replaced that of the value.
+    Certain,
+    /// The value is similar, and has the same key or is deleted.
+    Likely,
+    /// The value is similar, and stays in the same bucket. So does any older record of that kind.
+    Neighbor,
+}
+
+/// The value that the file of a new key came from.
+pub(super) struct Source<'a> {
+    value: Cow<'a, [u8]>,
+    link: Link,
+}
+
+impl<'a> Source<'a> {
+    /// Returns a source that is known without a look at the content.
+    pub fn certain(value: Cow<'a, [u8]>) -> Source<'a> {
+        let link = Link::Certain;
+        Source { value, link }
+    }
+
+    /// Returns the damage that the edit from this source to `new` has done.
+    pub fn damage(&self, new: &Stored<'_>) -> Vec<Remark> {
+        if *self.value == *new.bytes {
+            return Vec::new();
+        }
+        let mut found = remarks(Some(&self.value), new);
+        // Without certainty, a value of another kind is no damage: only a malformed one is.
+        found.retain(|remark| match (self.link, remark) {
+            (Link::Certain, _) => remark.is_damage() && !remark.is_refusal(),
+            (Link::Neighbor, Remark::NoLonger { .. }) => !is_structure(&new.bytes),
+            (Link::Neighbor, Remark::Rounded(id)) => !has_next_id(&new.bytes, id),
+            (_, Remark::BrokenJson(_) | Remark::NoLonger { .. } | Remark::Rounded(_)) => true,
+            _ => false,
+        });
+        found
+    }
+}
+
+/// Returns true if `value` contains the number after `id`, as the next record does.
+fn has_next_id(value: &[u8], id: &str) -> bool {
+    let next = id.parse::<u64>().ok().and_then(|id| id.checked_add(1));
+    next.is_some_and(|next| {
+        let next = next.to_string();
+        let mut numbers = value.split(|byte| !byte.is_ascii_digit());
+        numbers.any(|number| number == next.as_bytes())
+    })
+}
+
+/// Values with an index of their words.
+#[derive(Default)]
+pub(super) struct Pool<'a> {
+    values: Vec<Cow<'a, [u8]>>,
+    /// By the hash of a word.
+    words: HashMap<u64, Occurrences>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Occurrences {
+    count: usize,
+    /// The index of the first value with the word.
+    first: usize,
+}
+
+impl<'a> Pool<'a> {
+    fn add(&mut self, value: Cow<'a, [u8]>) {
+        let first = self.values.len();
+        for word in likeness::words(&value) {
+            let hash = self.words.hasher().hash_one(word);
+            let none = Occurrences { count: 0, first };
+            self.words.entry(hash).or_insert(none).count += 1;
+        }
+        self.values.push(value);
+    }
+
+    /// Returns the values that share the rarest words with `new`, filled up with the first ones.
+    fn candidates(&self, new: &[u8]) -> Vec<&[u8]> {
+        let hashes = likeness::words(new).map(|word| self.words.hasher().hash_one(word));
+        let shared: BTreeSet<_> = hashes.filter_map(|hash| self.words.get(&hash)).collect();
+        let mut seen = BTreeSet::new();
+        let indexes = shared.iter().map(|word| word.first);
+        indexes
+            .chain(0..self.values.len())
+            .filter(|&index| seen.insert(index))
+            .take(COMPARED)
+            .filter_map(|index| self.values.get(index).map(|value| &**value))
+            .collect()
+    }
+}
+
+/// A new key whose source is not certain.
+pub(super) struct NewKey<'k, 'a> {
+    pub dir: Ino,
+    pub key: &'k [u8],
+    pub value: &'k [u8],
+    /// The value at this key in a bucket that has the same keys as `dir`.
+    pub in_original: Option<&'k [u8]>,
+    /// Caches the values of `dir`.
+    pub neighbors: &'k OnceCell<Pool<'a>>,
+}
+
+/// The search for sources in one comparison. Damage in the database only hides sources.
+pub(super) struct Sources<'a> {
+    old: Merged<'a>,
+    new: Merged<'a>,
+    rules: StoreRules<'a>,
+    pub buckets: BucketIndex,
+    deleted: OnceCell<Pool<'a>>,
+}
+
+impl<'a> Sources<'a> {
+    /// Prepares the search. Nothing is read yet.
+    pub fn new(old: Merged<'a>, new: Merged<'a>, rules: StoreRules<'a>) -> Sources<'a> {
+        Sources {
+            old,
+            new,
+            rules,
+            buckets: BucketIndex::default(),
+            deleted: OnceCell::new(),
+        }
+    }
+
+    /// Returns the value that the file `ino` has in the old tree, at whatever key.
+    pub fn of_renamed(&self, ino: Ino) -> Option<Source<'a>> {
+        self.old.kind(ino).ok()??;
+        let (dir, key) = self.old.place(ino).filter(|_| self.old.is_linked(ino))?;
+        match self.old_entry(dir, &key)? {
+            StoredEntry::Value(stored) => Some(Source::certain(stored.bytes)),
+            StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
+        }
+    }
+
+    /// Returns the most similar value, if the value of `new` could be a damaged copy of it.
+    pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<Source<'k>> {
+        let could_be_damaged = !is_text(new.value)
+            || new.value.starts_with(b"\n") // protobuf can consist of text
+            || remark::could_be_damaged_text(new.value);
+        if new.in_original == Some(new.value) || !could_be_damaged {
+            return None;
+        }
+        let sketch = Sketch::of(new.value);
+        let rate = |value: &'k [u8], link| {
+            let likeness = sketch.likeness(&Sketch::of(value));
+            let is_related = likeness >= SIMILAR || remark::on_numbers(value, new.value).is_some();
+            let rating = if value == new.value { 2.0 } else { likeness };
+            let value = Cow::Borrowed(value);
+            is_related.then_some((rating, Source { value, link }))
+        };
+        if let Some((_, source)) = new.in_original.and_then(|value| rate(value, Link::Likely)) {
+            return Some(source);
+        }
+        let deleted = self.deleted.get_or_init(|| self.deleted_values());
+        let neighbors = new.neighbors.get_or_init(|| {
+            let mut pool = Pool::default();
+            self.add_bucket(&mut pool, new.dir);
+            pool
+        });
+        let mut likely: Vec<&'k [u8]> = self.buckets.values_at(self.old, new.key);
+        likely.extend(deleted.candidates(new.value));
+        let neighbors = neighbors.candidates(new.value).into_iter();
+        // Of equal ratings the last one wins, and a deleted value is a neighbor too.
+        neighbors
+            .filter_map(|value| rate(value, Link::Neighbor))
+            .chain(likely.into_iter().filter_map(|it| rate(it, Link::Likely)))
+            .max_by(|a, b| a.0.total_cmp(&b.0))
+            .map(|(_, source)| source)
+    }
+
+    fn deleted_values(&self) -> Pool<'a> {
+        let (old, new) = (self.old.staged, self.new.staged);
+        let mut pool = Pool::default();
+        let dirs: BTreeSet<Ino> = old.dirs().chain(new.dirs()).collect();
+        for dir in dirs.into_iter().filter(|dir| !dir.is_in_tree()) {
+            let hidden = new.entries(dir, Bound::Unbounded);
+            let hidden = hidden.filter(|(_, entry)| *entry == Entry::Whiteout);
+            // A key that an earlier commit of this mount has added leaves no whiteout.
+            let dropped = old.entries(dir, Bound::Unbounded);
+            let dropped = dropped.filter(|(key, _)| new.entry(dir, key).is_none());
+            for (key, _) in hidden.chain(dropped) {
+                if pool.values.len() >= DELETED_VALUES {
+                    return pool;
+                }
+                match self.old_entry(dir, &key) {
+                    Some(StoredEntry::Value(stored)) => pool.add(stored.bytes),
+                    Some(StoredEntry::Bucket(ino)) if !self.new.is_linked(ino) => {
+                        self.add_bucket(&mut pool, ino);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        pool
+    }
+
+    /// Adds the first values that the bucket `dir` has in the old tree.
+    fn add_bucket(&self, pool: &mut Pool<'a>, dir: Ino) {
+        let listing = self.old.list(dir, Position::Start).into_iter().flatten();
+        for entry in listing.take(VALUES_OF_BUCKET).flatten() {
+            if let Some(StoredEntry::Value(stored)) = self.old_entry(dir, entry.key) {
+                pool.add(stored.bytes);
+            }
+        }
+    }
+
+    fn old_entry(&self, dir: Ino, key: &[u8]) -> Option<StoredEntry<'a>> {
+        if dir.is_in_tree() {
+            return None;
+        }
+        let staged = self.old.staged.entry(dir, key);
+        let dir = StagedDir::new(self.old, dir, self.rules).ok()?;
+        dir.stored(key, staged, &mut BaseElement::default()).ok()
+    }
+}

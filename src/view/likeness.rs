@@ -1,0 +1,59 @@
+//! Measures how much two values have in common, to recognize an edited copy by its content.
+//!
+//! Only both ends of a long value count, so the cost has a limit. Whitespace does not count,
+//! because JSON is indented in a file and compact in the database.
+
+/// The bytes that count at each end of a value.
+const END: usize = 512;
+/// The size of a [`Sketch`] in 64-bit words: 16 bits for each byte that counts.
+const SKETCH_WORDS: usize = 256;
+
+fn ends(value: &[u8]) -> [&[u8]; 2] {
+    let (head, rest) = value.split_at(value.len().min(END));
+    [head, rest.split_at(rest.len().saturating_sub(END)).1]
+}
+
+/// Returns the first words and numbers of `value`, by which similar values can be looked up. A long
+/// word is cut, so that a number is the same after rounding.
+pub fn words(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    const SHORTEST: usize = 3;
+    const LONGEST: usize = 14;
+    const WORDS_OF_END: usize = 32;
+    ends(value).into_iter().flat_map(|end| {
+        end.split(|byte| !byte.is_ascii_alphanumeric())
+            .filter(|word| word.len() >= SHORTEST)
+            .map(|word| word.get(..LONGEST).unwrap_or(word))
+            .take(WORDS_OF_END)
+    })
+}
+
+/// The hashed set of the three-byte sequences in a value.
+pub struct Sketch([u64; SKETCH_WORDS]);
+
+impl Sketch {
+    /// Returns the sketch of `value`.
+    pub fn of(value: &[u8]) -> Sketch {
+        let mut bits = [0; SKETCH_WORDS];
+        let bytes = ends(value).into_iter().flatten();
+        let mut window = 0u32;
+        for (at, &byte) in bytes.filter(|b| !b.is_ascii_whitespace()).enumerate() {
+            window = ((window << 8) | u32::from(byte)) & 0x00ff_ffff;
+            // Fibonacci hashing, to 14 bits.
+            let bit = (window.wrapping_mul(0x9e37_79b1) >> 18) as usize;
+            if let Some(word) = bits.get_mut(bit / 64).filter(|_| at >= 2) {
+                *word |= 1 << (bit % 64);
+            }
+        }
+        Sketch(bits)
+    }
+
+    /// Returns the share of sequences that both values have, from 0 to 1 (the Dice coefficient).
+    pub fn likeness(&self, other: &Sketch) -> f64 {
+        let (mut common, mut total) = (0, 0);
+        for (a, b) in self.0.iter().zip(&other.0) {
+            common += (a & b).count_ones();
+            total += a.count_ones() + b.count_ones();
+        }
+        f64::from(2 * common) / f64::from(total.max(1))
+    }
+}
