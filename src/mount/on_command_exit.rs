@@ -49,7 +49,7 @@ pub fn decide(
         exit.status,
         finish::names(store)
     );
-    if let Some(damage) = store.damage_to_confirm() {
+    if let Some(damage) = store.damage_to_confirm_at_end() {
         situation.push_str(&format!("\n{damage}"));
     }
     Some(ask(&situation, FinalAction::CommandFailed, event_rx))
@@ -57,7 +57,7 @@ pub fn decide(
 
 /// Prompts the user if the edits are damage. Returns `None` for an ordinary commit.
 pub fn confirm_damage(store: &Store, event_rx: &Receiver<Event>) -> Option<FinalAction> {
-    let damage = store.damage_to_confirm()?;
+    let damage = store.damage_to_confirm_at_end()?;
     Some(ask(&damage, FinalAction::Declined, event_rx))
 }
 

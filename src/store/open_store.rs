@@ -41,6 +41,8 @@ pub struct Store {
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
     pub(super) proof: OnceLock<check::Report>,
+    /// Warnings about damage that the staged edits alone do not show.
+    pub(super) known_damage: Mutex<Vec<String>>,
     /// Reserves the output file for this mount.
     claim: Mutex<Option<OutputLock>>,
     /// The cached result of [`snapshot_hash::of`] for the mounted state.
@@ -139,6 +141,7 @@ impl Store {
                 unknown: None,
             }),
             proof: OnceLock::new(),
+            known_damage: Mutex::default(),
             trailer: OnceLock::new(),
             progress: Progress::default(),
         };

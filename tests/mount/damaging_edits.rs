@@ -160,6 +160,142 @@ fn strict_tells_damage_from_harmless_edits() {
     }
 }
 
+/// JSON in `j`, protobuf in `p`, MessagePack in `m`, and more records in `many` than are sampled.
+fn formats() -> Case {
+    let case = Case::new();
+    case.sh(r#"rm db; {
+        echo '{"path":"j/a","json":{"id":9007199254740995,"n":1}}'
+        echo '{"path":"p/a","base64":"CAESBWhlbGxvGgcKBXdvcmxk"}'
+        echo '{"path":"m/a","base64":"gaRuYW1loXk="}'
+        for i in $(seq 100 499); do
+            echo '{"path":"many/'k$i'","json":{"id":1234'$i'890123456789}}'
+        done
+        } | boltfs load db"#)
+        .expect_success();
+    case
+}
+
+// Proves V14.
+#[test]
+fn damage_is_found_in_renamed_and_copied_keys() {
+    let case = formats();
+    let (protobuf, json) = ("no longer valid protobuf", "was JSON");
+    let round = "sed s/995/996/";
+    for (edit, said) in [
+        ("mv p/a p/b; sed -i s/hello/hi/ p/b", protobuf),
+        ("cp -a p q; sed -i s/hello/hi/ q/a", protobuf),
+        ("sed s/hello/hi/ p/a >p/b", protobuf),
+        ("sed s/hello/hi/ p/a >j/b; rm -r p", protobuf),
+        ("mv j/a j/b; sed -i s/,$// j/b", json),
+        ("cp -a j k; sed -i s/,$// k/a", json),
+        (&format!("{round} j/a >j/b; rm j/a"), "was rounded"),
+        (&format!("mkdir k; {round} j/a >k/a"), "was rounded"),
+        (
+            "mkdir k; for f in many/*; do echo \"$(<$f)\" >k/new-${f#*/}; done; rm many/*
+             sed -i s/456789/456800/ k/new-k480",
+            "1234480890123456789 was rounded",
+        ),
+    ] {
+        for place in PLACES {
+            let output = edit_copy(&case, place, "--strict", edit);
+            assert_eq!(output.code(), Some(1), "{edit}: {output}");
+            assert!(output.stderr.contains(said), "{edit}: {output}");
+        }
+    }
+    let output = edit_copy(&case, PLACES[0], "--strict", "mv j/a j/b; : >j/b");
+    assert_eq!(output.code(), Some(1), "{output}");
+    for edit in [
+        "mv p/a p/b; sed -i s/hello/howdy/ p/b",
+        "cp -a j k; sed -i s/1$/2/ k/a; mv m/a j/b",
+        // The next record, and values of other kinds.
+        &format!("{round} j/a >j/b"),
+        "rm j/a; echo [section] >j/b; touch j/c",
+        "rm p/a; printf \"\\377\\376\\375 other bytes\" | tail -c +2 >p/b",
+        "printf \"\\b\\1\\22\\2hi\\32\\7\\n\\5world\" >p/b",
+    ] {
+        for place in PLACES {
+            let output = edit_copy(&case, place, "--strict", edit).expect_success();
+            assert!(!output.stderr.contains("warning"), "{edit}: {output}");
+        }
+    }
+}
+
+// Proves V21.
+#[test]
+fn the_bucket_decides_how_new_json_is_stored() {
+    let case = formats();
+    case.sh(
+        r#"printf '{"name":"z"}' | boltfs put db many/named; cp db both
+        boltfs rm db many/named
+        for file in db both; do
+            boltfs --strict --values json $file mnt; jq -n '{name: "x"}' | tee mnt/j/b >mnt/m/b
+            jq -n '{other: 1}' >mnt/j/c; boltfs umount mnt
+            boltfs cat --raw $file j/b j/c m/b |
+                cmp - <(printf '{"name":"x"}{"other":1}\201\244name\241x')
+        done"#,
+    )
+    .expect_success();
+}
+
+// Proves U4.
+#[test]
+fn empty_buckets_that_git_drops_are_damage() {
+    let case = application();
+    case.sh("boltfs db mnt; mkdir -p mnt/hollow/inside; boltfs umount mnt; cp db start")
+        .expect_success();
+    let commit = "git init -q; git add -A; git -c user.name=a -c user.email=a@b commit -qm all";
+    for (export, then, files) in [
+        ("g", "git clone -q g clone", "clone"),
+        ("g", "git -C g clean -qfd", "g"),
+        ("g/sub", "git -C g clean -qfd", "g/sub"),
+    ] {
+        let output = case.sh(&format!(
+            "rm -rf g clone; mkdir -p $(dirname {export}); boltfs export db {export}
+             (cd g; {commit}); {then}
+             boltfs apply --strict {files}"
+        ));
+        assert_eq!(output.code(), Some(1), "{output}");
+        let advice = output.stderr.lines();
+        let advice: Vec<_> = advice.filter_map(|it| it.split_once("bucket: ")).collect();
+        assert_eq!(advice.len(), 2, "{output}");
+        for (_, command) in advice {
+            case.sh(command.trim_end_matches('.')).expect_success();
+        }
+        case.sh(&format!("boltfs apply --strict {files}; cmp db start"))
+            .expect_success();
+    }
+    // A bucket with keys was deleted on purpose, and so was any bucket outside of Git.
+    case.sh(
+        "rm -r g/sub/log; boltfs apply --strict g/sub
+         boltfs export db g/untracked; rm -r g/untracked/hollow; boltfs apply --strict g/untracked",
+    )
+    .expect_success();
+    let output = case.sh("rmdir g/sub/empty; boltfs apply --merge g/sub");
+    let said = output.expect_success().stderr;
+    assert!(said.contains("warning: empty/: "), "{said}");
+    assert!(said.contains("to undo this"), "{said}");
+}
+
+// Proves V17.
+#[test]
+fn advice_names_no_mount_that_has_ended() {
+    let case = application();
+    let copy = "sh -c 'cd $BOLTFS_MOUNT; echo $PWD; cp -r users new'";
+    let committed = case.sh(&format!("cp db copy; boltfs copy -- {copy}"));
+    let refused = case.sh(&format!("boltfs --strict db -- {copy}"));
+    for output in [&committed, &refused] {
+        assert!(output.stderr.contains("raise the sequence"), "{output}");
+        assert!(!output.stderr.contains(output.text().trim()), "{output}");
+    }
+    let (_, advice) = refused.stderr.split_once("mount point: ").unwrap();
+    let command = advice.lines().next().unwrap().trim_end_matches('.');
+    case.sh(&format!(
+        "boltfs --recover db mnt; (cd mnt; {command}); boltfs umount --strict mnt"
+    ))
+    .expect_success();
+    assert_eq!(sequence(&case, "db", "new"), 25);
+}
+
 // Proves V14.
 #[test]
 fn all_notes_take_one_line() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use super::exported::Worktree;
+use super::git;
 use super::intent::CommitIntent;
 use super::interrupted::complete;
 use super::merge::{Merge, conflict};
@@ -65,6 +66,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
         for step in &staged.steps {
             step.perform(&store, &exported.base)?;
         }
+        store.add_damage(git::lost_buckets(&exported, &staged.steps)?);
     }
     let intent = writes.then(|| CommitIntent::before(&exported, &store, &staged.buckets));
     let intent = intent.transpose()?;

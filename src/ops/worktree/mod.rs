@@ -7,6 +7,7 @@
 pub mod apply;
 pub mod export;
 pub mod exported;
+mod git;
 pub mod ignored;
 pub mod intent;
 pub mod interrupted;

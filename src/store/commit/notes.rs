@@ -65,6 +65,17 @@ pub struct CommitNotes {
 }
 
 impl NoteCollector {
+    /// Starts with `warnings`, each about one change that is damage.
+    pub fn with_damage(warnings: &[String]) -> NoteCollector {
+        NoteCollector {
+            damage: Listed {
+                lines: warnings.iter().take(MAX_SHOWN).cloned().collect(),
+                count: warnings.len() as u64,
+            },
+            ..NoteCollector::default()
+        }
+    }
+
     /// Adds one change.
     pub fn add(&mut self, pending: &Pending<'_>) {
         match pending.class() {
@@ -108,18 +119,23 @@ impl NoteCollector {
     }
 
     /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
-    /// lines starts with a line feed.
-    pub fn damage_list(&self, about: &MountInfo) -> String {
+    /// lines starts with a line feed. `mount_point` is given if the mount goes on.
+    pub fn damage_list(&self, about: &MountInfo, mount_point: Option<&str>) -> String {
         let mut lines = self.warnings();
-        lines.extend(self.sequence_advice(|bucket, id| set_sequence(about, bucket, id)));
+        lines.extend(
+            self.sequence_advice(|bucket, id| set_sequence(about, mount_point, bucket, id)),
+        );
         lines.iter().flat_map(|line| ["\n  ", line]).collect()
     }
 
-    /// Returns the notes for a commit to the database that `about` describes.
-    pub fn finish(self, about: &MountInfo) -> CommitNotes {
+    /// Returns the notes for a commit to the database that `about` describes. `mount_point` is
+    /// given if the mount goes on.
+    pub fn finish(self, about: &MountInfo, mount_point: Option<&str>) -> CommitNotes {
         let warnings = self.warnings().into_iter();
         let mut notes: Vec<_> = warnings.map(|line| format!("{WARNING}{line}")).collect();
-        notes.extend(self.sequence_advice(|bucket, id| raise_sequence(about, bucket, id)));
+        notes.extend(
+            self.sequence_advice(|bucket, id| raise_sequence(about, mount_point, bucket, id)),
+        );
         let cautions = self.cautions.lines.clone();
         notes.extend(with_rest(cautions, self.cautions.count, "a note"));
         notes.extend(self.storage_note());
@@ -180,26 +196,29 @@ fn with_rest(mut lines: Vec<String>, count: u64, remark: &str) -> Vec<String> {
 }
 
 /// Returns the commands that raise the sequence of `bucket` to `id` after a commit.
-fn raise_sequence(about: &MountInfo, bucket: &str, id: u64) -> String {
+fn raise_sequence(about: &MountInfo, mount_point: Option<&str>, bucket: &str, id: u64) -> String {
     let database = about.output.as_ref().unwrap_or(&about.database);
     let (database, shown) = (database.maybe_quote(), bucket.maybe_quote());
     let command = format!("boltfs sequence {database} {shown} {id}");
-    if about.mountpoint.is_empty() {
+    if mount_point.is_none() {
         return command;
     }
-    let mounted = set_sequence(about, bucket, id);
+    let mounted = set_sequence(about, mount_point, bucket, id);
     format!("{command}; or, while mounted: {mounted}")
 }
 
 /// Returns the command that raises the sequence of `bucket` to `id` before a commit.
-fn set_sequence(about: &MountInfo, bucket: &str, id: u64) -> String {
-    let directory = Path::new(&about.mountpoint).join(bucket);
+fn set_sequence(about: &MountInfo, mount_point: Option<&str>, bucket: &str, id: u64) -> String {
+    let directory = Path::new(mount_point.unwrap_or_default()).join(bucket);
     let directory = directory.maybe_quote();
     let command = format!("setfattr -n user.bbolt.sequence -v {id} {directory}");
-    if !about.mountpoint.is_empty() {
+    if mount_point.is_some() {
         return command;
     }
-    let after = raise_sequence(about, bucket, id);
+    if !about.mountpoint.is_empty() {
+        return format!("mount again with --recover, and run in the mount point: {command}");
+    }
+    let after = raise_sequence(about, None, bucket, id);
     format!("{after}; or, in an exported directory: {command}")
 }
 

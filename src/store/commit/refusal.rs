@@ -22,6 +22,11 @@ use crate::view::plural;
 use crate::view::remark::Remark;
 
 impl Store {
+    /// Adds `warnings` about damage that only the origin of the staged edits reveals.
+    pub fn add_damage(&self, warnings: Vec<String>) {
+        self.known_damage.lock().extend(warnings);
+    }
+
     /// Returns the reason not to commit the edits staged at `moment`, if one is known in advance.
     /// The options of the mount apply in addition to `policy`.
     pub fn refusal(&self, moment: &StagedSnapshot, policy: CommitPolicy) -> Option<Failure> {
@@ -37,12 +42,21 @@ impl Store {
     /// Returns the description of the damage that a user at a terminal must confirm. Returns `None`
     /// if there is none, if an option of the mount decides, or if nothing would be written anyway.
     pub fn damage_to_confirm(&self) -> Option<String> {
+        self.describe_damage(self.live_mount_point())
+    }
+
+    /// Like [`damage_to_confirm`](Self::damage_to_confirm), for a mount that ends after any answer.
+    pub fn damage_to_confirm_at_end(&self) -> Option<String> {
+        self.describe_damage(None)
+    }
+
+    fn describe_damage(&self, mount_point: Option<&str>) -> Option<String> {
         if !self.policy.asks() || self.destination == Destination::DryRun {
             return None;
         }
         let moment = self.vfs.moment();
         // The commit reports edits that cannot be inspected.
-        let found = self.collect(&moment, Remark::is_damage).ok()?;
+        let found = self.collect_damage(&moment).ok()?;
         if found.damaged() == 0 || self.refusal(&moment, self.policy).is_some() {
             return None;
         }
@@ -50,7 +64,7 @@ impl Store {
             "{} would damage {}:{}",
             plural::count(found.damaged(), "change"),
             self.target().maybe_quote(),
-            found.damage_list(&self.vfs.options().about)
+            found.damage_list(&self.vfs.options().about, mount_point)
         ))
     }
 
@@ -69,9 +83,11 @@ impl Store {
             programs::of(self.vfs.snapshot())?;
         }
         // After an error, the commit reports the corruption and its location.
-        let found = self.collect(moment, Remark::is_refusal).ok()?;
+        let found = self
+            .collect(moment, Remark::is_refusal, NoteCollector::default())
+            .ok()?;
         (found.damaged() > 0).then(|| {
-            let list = found.damage_list(&self.vfs.options().about);
+            let list = found.damage_list(&self.vfs.options().about, self.live_mount_point());
             Failure::new(
                 format!("the application could not use these edits:{list}"),
                 "\nFix them.\nOr store them anyway with --force.",
@@ -86,13 +102,13 @@ impl Store {
         } else {
             ""
         };
-        match self.collect(moment, Remark::is_damage) {
+        match self.collect_damage(moment) {
             Ok(found) if found.damaged() == 0 => None,
             Ok(found) => Some(Failure::new(
                 format!(
                     "--strict commits no damage, and found it in {}:{}",
                     plural::count(found.damaged(), "change"),
-                    found.damage_list(about)
+                    found.damage_list(about, self.live_mount_point())
                 ),
                 format!("\nFix the edits.\nOr commit them{place} without --strict."),
             )),
@@ -106,13 +122,18 @@ impl Store {
         }
     }
 
-    /// Collects the changes at `moment` that have a remark for which `is_wanted` is true.
+    fn collect_damage(&self, moment: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
+        let known = NoteCollector::with_damage(&self.known_damage.lock());
+        self.collect(moment, Remark::is_damage, known)
+    }
+
+    /// Adds to `found` the changes at `moment` that have a remark for which `is_wanted` is true.
     fn collect(
         &self,
         moment: &StagedSnapshot,
         is_wanted: fn(&Remark) -> bool,
+        mut found: NoteCollector,
     ) -> Result<NoteCollector, bolt::Error> {
-        let mut found = NoteCollector::default();
         let selection = Selection::WithoutDeletions;
         self.vfs.pending_at(moment, selection, &mut |change| {
             if change.pending.remarks.iter().any(is_wanted) {

@@ -392,11 +392,11 @@ impl Store {
     /// Collects the warnings for the report. After the first commit of a mount, also counts the
     /// changes since the last one.
     fn survey(&self, moment: &StagedSnapshot) -> CommitNotes {
-        let mut survey = NoteCollector::default();
+        let mut survey = NoteCollector::with_damage(&self.known_damage.lock());
         let counted = self
             .vfs
             .survey_at(moment, &mut |change| survey.add(&change.pending));
-        let mut surveyed = survey.finish(&self.vfs.options().about);
+        let mut surveyed = survey.finish(&self.vfs.options().about, self.live_mount_point());
         match counted {
             Ok(counted) => surveyed.counted = counted,
             Err(e) => surveyed.notes.extend(notes::failed(&e.to_string()).notes),

@@ -1,0 +1,100 @@
+//! Detects the empty buckets that Git has dropped from an exported directory.
+//!
+//! Git stores no empty directories, so `git clone` leaves them out and `git clean -d` removes them.
+//! The result cannot be told from `rmdir`.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use super::exported::Worktree;
+use crate::host::failure::Result;
+use crate::ops::direct::path::names;
+use crate::ops::direct::steps::Step;
+use crate::overlay::{Ino, Kind};
+use crate::vfs::Vfs;
+
+/// Returns a warning for each empty bucket that `steps` delete, if Git manages the directory.
+///
+/// # Errors
+/// The exported content cannot be read.
+pub fn lost_buckets(exported: &Worktree, steps: &[Step]) -> Result<Vec<String>> {
+    let removed = steps.iter().filter_map(|step| match step {
+        Step::Remove(path) => Some(path),
+        _ => None,
+    });
+    let mut removed = removed.peekable();
+    // A tree of etcd's keys has no buckets.
+    if removed.peek().is_none()
+        || exported.origin.view.keys_only
+        || !is_managed(&exported.directory)
+    {
+        return Ok(Vec::new());
+    }
+    let before = exported.before()?;
+    let is_missing = |path: &&PathBuf| exported.directory.join(path).symlink_metadata().is_err();
+    let lost = removed
+        .filter(is_missing)
+        .filter_map(|path| innermost_of_keyless(&before, path));
+    let warning = |path: PathBuf| {
+        format!(
+            "{}/: this empty bucket is missing, and Git drops empty directories; to keep the \
+             bucket: mkdir -p {}",
+            path.display(),
+            exported.directory.join(&path).maybe_quote()
+        )
+    };
+    Ok(lost.flatten().map(warning).collect())
+}
+
+/// Returns the innermost buckets at `path`, if it is a bucket without a key at any depth.
+fn innermost_of_keyless(vfs: &Vfs, path: &Path) -> Option<Vec<PathBuf>> {
+    let mut ino = Ino::ROOT;
+    for name in names(path.as_os_str()) {
+        let attr = vfs.lookup(ino, name).ok()?;
+        ino = (attr.kind == Kind::Directory).then_some(attr.ino)?;
+    }
+    let (mut left, mut innermost) = (vec![(ino, path.to_owned())], Vec::new());
+    while let Some((ino, path)) = left.pop() {
+        let (others, mut has_key) = (left.len(), false);
+        let listed = vfs.readdir(ino, 0, &mut |entry| {
+            has_key |= entry.attr.kind == Kind::File;
+            if entry.name != b"." && entry.name != b".." {
+                left.push((entry.attr.ino, path.join(OsStr::from_bytes(entry.name))));
+            }
+            !has_key
+        });
+        if has_key || listed.is_err() {
+            return None;
+        }
+        if left.len() == others {
+            innermost.push(path);
+        }
+    }
+    Some(innermost)
+}
+
+/// Returns true if `directory` is the root of a Git work tree, or has files that Git tracks.
+fn is_managed(directory: &Path) -> bool {
+    let Ok(directory) = directory.canonicalize() else {
+        return false;
+    };
+    let root = directory.ancestors().find(|it| it.join(".git").exists());
+    root.is_some_and(|root| root == directory || is_tracked(root, &directory).unwrap_or(false))
+}
+
+/// Searches the index of the work tree at `root`, which lists the tracked paths, for `directory`.
+fn is_tracked(root: &Path, directory: &Path) -> Option<bool> {
+    let mut git_dir = root.join(".git");
+    // In a linked work tree or a submodule, a file names the real directory.
+    if let Ok(link) = fs::read_to_string(&git_dir) {
+        git_dir = root.join(link.strip_prefix("gitdir:")?.trim());
+    }
+    let index = fs::read(git_dir.join("index")).ok()?;
+    let prefix = directory.strip_prefix(root).ok()?.join("");
+    let prefix = prefix.as_os_str().as_bytes();
+    Some(index.windows(prefix.len()).any(|bytes| bytes == prefix))
+}
