@@ -2,7 +2,7 @@
 //! incidents or makes a [`Plan`], and stages the plan's values byte for byte.
 
 use std::collections::{HashMap, HashSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use os_display::Quotable;
@@ -15,7 +15,7 @@ use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::layout::all_roots;
 use crate::etcd::cluster::selector::joined;
 use crate::etcd::cluster::undelete::{
-    Databases, History, Listing, Past, Plan, PlanError, Put, Request, Sources,
+    Databases, History, Listing, Location, Origin, Past, Plan, PlanError, Put, Request, Sources,
 };
 use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
@@ -58,6 +58,8 @@ pub struct Found<T> {
     pub result: T,
     /// A sentence that names the argument with which to try again.
     pub older_sources: String,
+    /// The `member.old-DATE` directories before the commit, oldest first.
+    old_members: Vec<PathBuf>,
 }
 
 /// A database with the revisions that its WAL can rebuild, and their range.
@@ -134,6 +136,7 @@ impl Undelete<'_> {
         let found = Found {
             result: plan,
             older_sources: found.older_sources,
+            old_members: found.old_members,
         };
         Ok((store, found))
     }
@@ -165,14 +168,14 @@ impl Undelete<'_> {
         let backup = self.from.map(|from| self.open_backup(from)).transpose()?;
         let backup = backup.as_ref().map(|backup| &backup.rebuilt);
         let own = Rebuilt::take(opened)?;
-        let old_members = self.open_old_members(&own, backup);
-        let old_members: Vec<_> = old_members.iter().map(|old| &old.rebuilt).collect();
+        let members = self.open_old_members(&own, backup);
+        let members: Vec<_> = members.iter().map(|old| &old.rebuilt).collect();
         let live = &opened.snapshot;
         let check = self.source.view.wal.command("check", &self.source.database);
         let index = Index::latest(live).map_err(|e| Failure::new(e.to_string(), &check))?;
         let keys = read_keys_for(&self.source.database, &self.source.view.key_files)?;
         let index = index.with_keys(live, &keys);
-        let older = || old_members.iter().copied().chain(backup);
+        let older = || members.iter().copied().chain(backup);
         if let Some(revision) = self.revision
             && let Err(failure) = own.verify(revision)
             && !older().any(|source| source.verify(revision).is_ok())
@@ -186,7 +189,7 @@ impl Undelete<'_> {
         };
         let sources = Sources {
             own: own.past(),
-            old_members: old_members.iter().map(|old| old.past()).collect(),
+            old_members: members.iter().map(|old| old.past()).collect(),
             backup: backup.map(Rebuilt::past),
         };
         let maps = older().chain([&own]).map(|source| source.snapshot.map());
@@ -202,6 +205,7 @@ impl Undelete<'_> {
             Ok(result) => Ok(Found {
                 result,
                 older_sources,
+                old_members: old_members(&self.source.database),
             }),
             Err(e) => Err(Failure::new(e.to_string(), self.advice(&e, &older_sources))),
         }
@@ -275,10 +279,39 @@ impl Undelete<'_> {
         if let Some(from) = self.from {
             line.push_str(&format!(" --from {}", from.maybe_quote()));
         }
-        for file in &self.source.view.key_files {
-            line.push_str(&format!(" --encryption-config {}", file.maybe_quote()));
-        }
-        line
+        line + &self.key_options()
+    }
+
+    fn key_options(&self) -> String {
+        let files = self.source.view.key_files.iter();
+        let options = files.map(|file| format!(" --encryption-config {}", file.maybe_quote()));
+        options.collect()
+    }
+
+    /// Returns the command line that shows the earlier value of `key`, once the commit is over.
+    /// Returns `None` if no command line can name the key or its source.
+    pub fn show<T>(&self, found: &Found<T>, key: &[u8], location: &Location) -> Option<String> {
+        let (wal, database) = (&self.source.view.wal, &self.source.database);
+        let is_plain = |key: &&str| !key.starts_with('-') && !key.contains(char::is_control);
+        let key = std::str::from_utf8(key).ok().filter(is_plain)?;
+        let moved = old_member(database).filter(|newest| !found.old_members.contains(newest));
+        let other = match location.origin {
+            Origin::Database => None,
+            Origin::Wal if moved.is_some() && wal.dir.is_some() => return None,
+            Origin::Wal => moved.as_deref(),
+            Origin::OldMember(age) => Some(found.old_members.iter().rev().nth(age)?.as_path()),
+            Origin::Backup => Some(self.from?),
+        };
+        let (name, option) = match location.revision {
+            Some(revision) => ("etcd get", format!("--revision {revision}")),
+            None => ("etcd log", "-p".to_owned()),
+        };
+        let line = match other {
+            Some(path) => format!("boltfs {name} {}", path.maybe_quote()),
+            None => wal.command(name, database),
+        };
+        let (key, key_options) = (key.maybe_quote(), self.key_options());
+        Some(format!("{line} {key} {option}{key_options}"))
     }
 
     fn advice(&self, e: &PlanError, older_sources: &str) -> String {

@@ -23,6 +23,10 @@ use crate::store::commit::destination::Destination;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 
+/// The most incidents that a command in a note undoes, and the most commands that show old values.
+const MAX_NEIGHBOURS: usize = 20;
+const MAX_SHOWN: usize = 5;
+
 /// Bring back a deleted namespace, object or key
 ///
 /// Without NAME or --incident, changes nothing and lists the recent incidents, newest first, each
@@ -37,8 +41,10 @@ use crate::view::visible::{self, line};
 /// deleted earlier stays deleted. A live object is never overwritten; one that is still Terminating
 /// loses its deletion mark.
 ///
-/// Exit status: 0 everything is back; 1 the keys that are named in warnings are missing or
-/// uncertain, and the others are back; 2 nothing was changed because of an error.
+/// Exit status: 0 everything that was selected is back, also if a note lists values that only a
+/// backup has; 1 a warning names keys that are or may be missing, that will not work as restored,
+/// or whose last write the WAL cannot prove, and the others are back; 2 nothing was changed because
+/// of an error.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example: boltfs etcd undelete db configmap/notes -n shop",
@@ -126,6 +132,7 @@ impl UndeleteArgs {
                 undelete.command()
             ));
         }
+        report_neighbours(plan, &undelete);
         say(&summary(plan));
         for (finding, keys) in &plan.findings {
             let (text, keys) = (describe(finding, &found.older_sources), list(keys));
@@ -137,6 +144,11 @@ impl UndeleteArgs {
         }
         if reported(commit(&store, self.edit.policy())?) != 0 {
             return Ok(TROUBLE);
+        }
+        let locations = plan.locations.iter();
+        let commands = locations.filter_map(|(key, at)| undelete.show(&found, key, at));
+        for command in commands.take(MAX_SHOWN) {
+            say(&format!("to see an old value: {command}"));
         }
         Ok(u8::from(!plan.is_complete()))
     }
@@ -161,7 +173,14 @@ impl UndeleteArgs {
                 plural::subject(listing.omitted, "older incident")
             ));
         } else if listing.incidents.is_empty() {
-            say(&"the history has no deletion to undo");
+            let scope = self.namespace.as_deref().map(|name| {
+                format!(
+                    " in namespace {}. List all deletions: {command}",
+                    line(name)
+                )
+            });
+            let scope = scope.unwrap_or_default();
+            say(&format!("the history has no deletion to undo{scope}"));
         }
         // Revision 2 is the first write of a cluster.
         if listing.omitted == 0 && listing.oldest > 2 {
@@ -244,6 +263,30 @@ fn report_target(target: &TargetOutcome, undelete: &Undelete<'_>) {
     }
 }
 
+/// Names the incidents that the command of an undone one may have made, too.
+fn report_neighbours(plan: &Plan, undelete: &Undelete<'_>) {
+    let (neighbours, command) = (&plan.neighbours, undelete.command());
+    if neighbours.is_empty() {
+        return;
+    }
+    let next = if neighbours.len() > MAX_NEIGHBOURS {
+        format!("List the deletions: {command}")
+    } else {
+        let options = neighbours
+            .keys()
+            .map(|first| format!(" --incident {first}"));
+        format!(
+            "To undo those too: {command}{}",
+            options.collect::<String>()
+        )
+    };
+    say(&format!(
+        "note: {} just before or after deleted {}, perhaps on purpose. {next}",
+        plural::count(neighbours.len() as u64, "incident"),
+        plural::count(neighbours.values().sum(), "more key")
+    ));
+}
+
 /// Counts the planned keys by resource.
 fn summary(plan: &Plan) -> String {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
@@ -273,7 +316,7 @@ fn list(keys: &BTreeSet<Vec<u8>>) -> String {
 // The texts of the findings that have no variable part.
 const EXPIRED: &str = "not brought back: the leases of these keys have ended. To bring one back \
     without its lease, name it";
-const MAY_DEPEND: &str = "not brought back: these objects were deleted in the same incident, and \
+const MAY_DEPEND: &str = "not brought back: these objects were deleted at about the same time, and \
     may be dependents, but their owners cannot be read. Name them too, or add --encryption-config \
     FILE or --from SNAPSHOT";
 const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encrypted, and may have \
@@ -281,12 +324,11 @@ const ENCRYPTED_RELEASE: &str = "not brought back: these Helm records are encryp
     before the uninstall";
 const FROM_BACKUP: &str = "only the backup has the values of these keys; they may have been \
     changed, or deleted on purpose, since it was made";
-const RECREATED: &str = "not overwritten: these keys exist again, with other values. To see the \
-    old ones: boltfs etcd get DB KEY --revision N";
+const RECREATED: &str = "not overwritten: these keys exist again, with other values";
 const UNDECODABLE: &str = "not brought back: boltfs cannot decode these objects, and so cannot \
     remove their deletion marks";
 const UNCERTAIN: &str = "these values may not be the last ones: the WAL does not prove which \
-    writes succeeded. Compare: boltfs etcd log -p DB KEY";
+    writes succeeded";
 const VOLUME_TAKEN: &str = "not overwritten: these volumes now belong to other claims, so the \
     restored claims will be Lost";
 const UNREADABLE_CLAIM: &str = "the volumes of these claims are unknown, because the objects are \
@@ -297,6 +339,8 @@ const STORAGE_MAY_BE_DELETED: &str = "the reclaim policy of these volumes erases
     the cluster starts";
 const NO_OWNER: &str = "the garbage collector will delete these objects again, because their \
     owners are gone: undelete the owners too";
+const OWNER_REFUSED: &str = "the garbage collector will delete these objects again, because their \
+    owners cannot be brought back";
 const UNMARKED: &str = "these objects are still Terminating or uninstalled, and only lose that \
     mark";
 const LATER_VALUE: &str = "the values of these keys were written just after that revision; the \
@@ -320,6 +364,10 @@ fn describe(finding: &Finding, older: &str) -> String {
              a range deletion removed keys that are older than the WAL. {older}"
         ),
         Finding::Expired => EXPIRED,
+        Finding::Nearby(revision) => &format!(
+            "not brought back: these keys were deleted shortly before the last incident in their \
+             directory, perhaps on purpose. To bring them back too, add --revision {revision}"
+        ),
         Finding::MayDepend => MAY_DEPEND,
         Finding::EncryptedRelease => ENCRYPTED_RELEASE,
         Finding::FromBackup => FROM_BACKUP,
@@ -327,7 +375,7 @@ fn describe(finding: &Finding, older: &str) -> String {
         Finding::Undecodable => UNDECODABLE,
         Finding::AddressTaken(other) => &format!(
             "not brought back: {} now has the cluster IP or a node port of this Service. Create \
-             the Service with kubectl, from: boltfs etcd get DB KEY --revision N",
+             the Service with kubectl, with other addresses",
             visible::key(other)
         ),
         Finding::Uncertain => UNCERTAIN,
@@ -343,6 +391,7 @@ fn describe(finding: &Finding, older: &str) -> String {
             line(name)
         ),
         Finding::NoOwner => NO_OWNER,
+        Finding::OwnerRefused => OWNER_REFUSED,
         Finding::Unmarked => UNMARKED,
         Finding::LaterValue => LATER_VALUE,
         Finding::MayBeMarked => MAY_BE_MARKED,

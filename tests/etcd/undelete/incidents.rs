@@ -35,7 +35,7 @@ impl Cluster {
 
     /// Returns the entries of the list, newest first.
     #[track_caller]
-    fn incidents(&mut self, options: &str) -> Vec<String> {
+    pub(super) fn incidents(&mut self, options: &str) -> Vec<String> {
         let list = self.offline(0, &format!("boltfs etcd undelete d {options}"));
         let list = list.text();
         list.split_terminator("\n\n").map(str::to_owned).collect()

@@ -3,6 +3,7 @@
 mod history;
 mod incidents;
 mod keys;
+mod neighbours;
 mod objects;
 
 use std::collections::BTreeMap;

@@ -9,10 +9,11 @@ use std::collections::HashMap;
 use std::ops::Bound;
 
 use super::helm;
-use super::plan::{Databases, PlanError};
+use super::plan::{Databases, Location, Origin, PlanError};
 use super::sources::{Change, Changes, Past, Sources, is_same_history, join};
 use super::target::Target;
 use crate::etcd::buckets::{LEASE_BUCKET, bucket};
+use crate::etcd::meta::Compaction;
 use crate::etcd::mvcc::record::Revision;
 use crate::etcd::wal::history::Uncertainty;
 use crate::k8s::deletion_mark::is_marked;
@@ -277,6 +278,31 @@ impl<'a> History<'a> {
     /// Returns true if only a backup has the change.
     pub(super) fn is_from_backup(&self, change: &Change<'_>) -> bool {
         change.source >= self.own
+    }
+
+    /// Returns the source of `change`, and a revision at which that source shows the value.
+    pub(super) fn locate(&self, change: &Change<'_>) -> Location {
+        let (key, source) = (change.kv.key, self.sources.get(change.source));
+        let revision = change.revision.main.max(source.map_or(0, Past::oldest));
+        let compacted = Compaction::read(self.databases.live).lowest_shown();
+        let origin = match change.source.checked_sub(1) {
+            None if compacted.is_some_and(|compacted| revision < compacted) => Origin::Wal,
+            None => Origin::Database,
+            Some(_) if self.backup_end.is_some() && change.source + 1 == self.sources.len() => {
+                Origin::Backup
+            }
+            Some(age) => Origin::OldMember(age),
+        };
+        let gaps = source.and_then(|source| source.uncertainty);
+        let is_shown = !change.is_guess()
+            && self.plaintext(key, change.kv.value).is_some()
+            && gaps.is_none_or(|gaps| {
+                gaps.around(revision).is_none() && !gaps.is_unknown(key, revision)
+            });
+        Location {
+            origin,
+            revision: is_shown.then_some(revision),
+        }
     }
 
     /// Returns true if changes may be missing between this one and the oldest revision.

@@ -1,25 +1,40 @@
-//! Groups deletions into incidents: the bursts that one command, such as `kubectl delete pvc
-//! --all`, has probably made.
+//! Groups deletions into incidents: those that one command, such as `kubectl delete pvc --all`, has
+//! probably made.
 //!
-//! etcd records neither the client nor the time of a write. So two deletions that have no cause are
-//! taken for one incident if they are related, and the writes between them show no pause and no
-//! other work. A deletion with a cause belongs to the incident of that cause.
+//! etcd records neither the client nor the time of a write; the request IDs in the WAL only count
+//! requests. So the deletions that have no cause are grouped twice:
+//!
+//! - A burst is all that one command can have deleted: the deletions are related, and the writes
+//!   between them prove no pause and no other work. Bursts decide what the user is told about.
+//! - An incident is a part of a burst without any sign of a second command. Incidents decide what
+//!   comes back, because a key that was deleted on purpose must stay deleted.
+//!
+//! A deletion with a cause belongs to the incident of that cause.
+
+use std::collections::HashSet;
+use std::ops::{Bound, Range};
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::causes::link;
 use super::deletions::{Deletion, Deletions};
-use super::history::History;
+use super::history::{History, State};
 use crate::etcd::mvcc::history::authorship::{Authorship, Before};
 use crate::etcd::mvcc::record::Revision;
 
-/// The longest pause within an incident.
+/// The longest pause within a burst or a sweep.
 const MAX_PAUSE: SignedDuration = SignedDuration::from_secs(5);
-/// The most puts between two deletions of an incident, for objects without readable timestamps.
+/// The longest time between two other deletions of an incident. Timestamps are whole seconds.
+const MAX_STEP: SignedDuration = SignedDuration::from_secs(2);
+/// The most puts between two deletions of a burst, for objects without readable timestamps.
 const MAX_PUTS: usize = 2000;
 /// The number of puts that are searched for a timestamp.
 const MAX_SEARCHED: usize = 32;
-/// The number of incidents that can go on at the same time.
+/// The number of timestamps from which the time of a deletion is estimated.
+const CLOCK_SAMPLES: usize = 4;
+/// The number of keys between two deleted ones that are searched for a live one.
+const MAX_SKIPPED: usize = 256;
+/// The number of bursts that can go on at the same time.
 const MAX_OPEN: usize = 4;
 
 /// The deletions of the history, and their grouping.
@@ -32,6 +47,8 @@ pub struct Incidents<'a> {
     tops: Vec<usize>,
     /// For each such top, the position of its incident.
     incident_of_top: Vec<usize>,
+    /// For each incident, the positions of the incidents of its burst.
+    bursts: Vec<Range<usize>>,
 }
 
 impl<'a> Incidents<'a> {
@@ -40,34 +57,33 @@ impl<'a> Incidents<'a> {
         let tops = link(history, &mut deletions);
         let mut roots: Vec<_> = (0..tops.len()).filter(|&at| tops[at] == at).collect();
         roots.sort_by_key(|&root| deletions.all[root].begin);
-        let mut all: Vec<Vec<usize>> = Vec::new();
+        let batches = batches(&deletions);
+        let is_same = |&last: &usize, &next: &usize| {
+            is_same_command(
+                history,
+                &batches,
+                &deletions.all[last],
+                &deletions.all[next],
+            )
+        };
+        let (mut all, mut ranges) = (Vec::new(), Vec::new());
+        for burst in bursts(history, &deletions, roots) {
+            let first = all.len();
+            all.extend(burst.chunk_by(is_same).map(<[usize]>::to_vec));
+            ranges.resize(all.len(), first..all.len());
+        }
         let mut incident_of_top = vec![0; tops.len()];
-        let (mut routine, mut others) = (Vec::<usize>::new(), Vec::new());
-        for root in roots {
-            let deletion = &deletions.all[root];
-            let open = if deletion.is_routine() {
-                &mut routine
-            } else {
-                &mut others
-            };
-            let mut recent = open.iter().copied().rev().take(MAX_OPEN);
-            let found = recent.find(|&incident| {
-                let last = all[incident].last().map(|&last| &deletions.all[last]);
-                last.is_some_and(|last| continues(history, last, deletion))
-            });
-            let incident = found.unwrap_or(all.len());
-            if found.is_none() {
-                open.push(incident);
-                all.push(Vec::new());
+        for (incident, roots) in all.iter().enumerate() {
+            for &root in roots {
+                incident_of_top[root] = incident;
             }
-            all[incident].push(root);
-            incident_of_top[root] = incident;
         }
         Incidents {
             deletions,
             all,
             tops,
             incident_of_top,
+            bursts: ranges,
         }
     }
 
@@ -81,6 +97,11 @@ impl<'a> Incidents<'a> {
         self.incident_of_top[self.tops[position]]
     }
 
+    /// Returns the positions of the incidents in the burst of `incident`, including that one.
+    pub fn burst(&self, incident: usize) -> Range<usize> {
+        self.bursts[incident].clone()
+    }
+
     /// Returns the positions of all deletions of an incident.
     pub fn members(&self, incident: usize) -> Vec<usize> {
         let roots = self.all[incident].iter();
@@ -89,7 +110,33 @@ impl<'a> Incidents<'a> {
     }
 }
 
-/// Returns true if `next` belongs to the same incident as `last`, which began before it.
+/// Groups the deletions at `roots`, which are in order, into bursts.
+fn bursts(history: &History<'_>, deletions: &Deletions<'_>, roots: Vec<usize>) -> Vec<Vec<usize>> {
+    let mut all: Vec<Vec<usize>> = Vec::new();
+    let (mut routine, mut others) = (Vec::<usize>::new(), Vec::new());
+    for root in roots {
+        let deletion = &deletions.all[root];
+        let open = if deletion.is_routine() {
+            &mut routine
+        } else {
+            &mut others
+        };
+        let mut recent = open.iter().copied().rev().take(MAX_OPEN);
+        let found = recent.find(|&burst| {
+            let last = all[burst].last().map(|&last| &deletions.all[last]);
+            last.is_some_and(|last| continues(history, last, deletion))
+        });
+        if let Some(burst) = found {
+            all[burst].push(root);
+        } else {
+            open.push(all.len());
+            all.push(vec![root]);
+        }
+    }
+    all
+}
+
+/// Returns true if `next` belongs to the same burst as `last`, which began before it.
 fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
     if last.first.is_inferred != next.first.is_inferred {
         return false;
@@ -99,7 +146,7 @@ fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) ->
     }
     let (one, other) = match (last.place, next.place) {
         (Some(one), Some(other)) if !next.is_routine() => (one, other),
-        // Other applications' keys have no timestamps, so any put ends the incident.
+        // Other applications' keys have no timestamps, so any put ends the burst.
         (one, other) => {
             return one.is_some() == other.is_some() && history.is_one_run(last.begin, next.begin);
         }
@@ -124,6 +171,72 @@ fn continues(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) ->
         place.is_some_and(|place| !is_sweep || namespaces.contains(&place.namespace))
             && is_new_work(history, key, revision)
     })
+}
+
+/// Returns the revisions in which one request has deleted several keys.
+fn batches(deletions: &Deletions<'_>) -> HashSet<i64> {
+    let firsts = deletions.all.iter().map(|deletion| deletion.first);
+    let certain = firsts.filter(|first| !first.is_guess() && !first.is_inferred);
+    let mut seen = HashSet::new();
+    let revisions = certain.map(|first| first.revision.main);
+    revisions.filter(|&main| !seen.insert(main)).collect()
+}
+
+/// Returns true if nothing suggests that two commands have made `last` and `next`, which are
+/// neighbours in a burst.
+fn is_same_command(
+    history: &History<'_>,
+    batches: &HashSet<i64>,
+    last: &Deletion<'_>,
+    next: &Deletion<'_>,
+) -> bool {
+    if last.begin.main == next.begin.main || next.first.is_inferred || next.is_routine() {
+        return true;
+    }
+    if batches.contains(&last.begin.main) || batches.contains(&next.begin.main) {
+        return false;
+    }
+    let is_sweep = is_sweep(history, last, next);
+    let (Some(one), Some(other)) = (last.place, next.place) else {
+        return is_sweep && top_directory(last.key()) == top_directory(next.key());
+    };
+    let is_sweep = is_sweep && one.resource == other.resource;
+    let namespaces = one.namespace.zip(other.namespace);
+    if !is_sweep && namespaces.is_some_and(|(one, other)| one != other) {
+        return false;
+    }
+    // Without a put, the clock of the history stands still.
+    if history.is_one_run(
+        last.begin,
+        Revision::first_of(next.begin.main.saturating_add(1)),
+    ) {
+        return true;
+    }
+    let limit = if is_sweep { MAX_PAUSE } else { MAX_STEP };
+    let times = time_of(history, last).time.zip(time_of(history, next).time);
+    times.is_none_or(|(last, next)| next.duration_since(last) <= limit)
+}
+
+/// Returns true if `next` deletes the first live key after that of `last`, as `kubectl delete
+/// --all` and a loop over a directory do.
+fn is_sweep(history: &History<'_>, last: &Deletion<'_>, next: &Deletion<'_>) -> bool {
+    if last.key() >= next.key() {
+        return false;
+    }
+    let start = next.start(history);
+    let bounds = (Bound::Excluded(last.key()), Bound::Excluded(next.key()));
+    let mut between = history.keys.range::<[u8], _>(bounds).take(MAX_SKIPPED);
+    between.all(|(key, _)| match history.state(key, &start) {
+        State::Absent | State::Deleted => true,
+        State::Value(value) => history.is_marked(key, value.kv.value),
+        State::Unknown | State::Later(_) => false,
+    })
+}
+
+/// Returns the outermost directory of `key`, such as `/app`; `None` for a key at the top.
+fn top_directory(key: &[u8]) -> Option<&[u8]> {
+    let slash = key.iter().skip(1).position(|&byte| byte == b'/')?;
+    key.get(..=slash)
 }
 
 /// Returns true if the put creates an object that no controller has created or replaced.
@@ -151,7 +264,7 @@ pub fn time_of(history: &History<'_>, deletion: &Deletion<'_>) -> Authorship {
         let puts = history.puts(Revision::default(), deletion.begin).iter();
         let puts = puts.rev().take(MAX_SEARCHED);
         let times = puts.filter_map(|&(revision, key)| time_of_put(history, key, revision));
-        times.max()
+        times.take(CLOCK_SAMPLES).max()
     };
     Authorship {
         manager: None,

@@ -59,7 +59,10 @@ impl Listing {
             ..Listing::default()
         };
         let (mut newest, mut is_full) = (None::<Timestamp>, false);
-        for (incident, roots) in incidents.all.iter().enumerate().rev() {
+        // The incidents of bursts that went on at the same time are not in order.
+        let mut ordered: Vec<_> = incidents.all.iter().enumerate().collect();
+        ordered.sort_by_key(|(_, roots)| all[roots[0]].begin);
+        for (incident, roots) in ordered.into_iter().rev() {
             let first = &all[roots[0]];
             // Keys that have vanished since a backup were deleted at any time, for any reason.
             if first.is_routine() || first.first.is_inferred {

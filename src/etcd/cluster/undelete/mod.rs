@@ -3,7 +3,7 @@
 //! 1. `history` reads the records of the database, its WAL and older sources once, by key.
 //! 2. `deletions` finds the first write of each deletion; `causes` links a deletion to that of its
 //!    owner, Helm release, namespace or CRD.
-//! 3. `incidents` groups the deletions without a cause into bursts, which `listing` describes.
+//! 3. `incidents` groups the deletions without a cause into incidents, for `listing`.
 //! 4. `resolve` maps an argument to keys, and `selection` to the deletions that are undone.
 //! 5. `planner` compares the earlier values with the live keys, which are never replaced.
 //! 6. `relations` checks the result against the rest of the cluster: volumes, addresses, owners.
@@ -25,7 +25,9 @@ mod target;
 pub use self::history::History;
 use self::incidents::Incidents;
 pub use self::listing::{Listing, Summary};
-pub use self::plan::{Databases, Finding, Plan, PlanError, Put, Request, Subject, TargetOutcome};
+pub use self::plan::{
+    Databases, Finding, Location, Origin, Plan, PlanError, Put, Request, Subject, TargetOutcome,
+};
 use self::planner::Planner;
 pub use self::sources::{Past, Sources};
 
@@ -46,6 +48,7 @@ impl Plan {
         }
         planner.check_relations()?;
         planner.count_the_rest();
+        planner.locate_values();
         Ok(planner.plan)
     }
 }

@@ -42,8 +42,34 @@ pub struct Plan {
     /// The incidents of which names undo only a part: the number of keys that stay deleted, by the
     /// revision of the incident.
     pub partly_undone: BTreeMap<i64, u64>,
+    /// The same for the incidents next to an undone one, which the same command may have made.
+    pub neighbours: BTreeMap<i64, u64>,
+    /// The sources of the earlier values that are refused or uncertain, by key.
+    pub locations: BTreeMap<Vec<u8>, Location>,
     /// The keys that need the user's attention.
     pub findings: BTreeMap<Finding, BTreeSet<Vec<u8>>>,
+}
+
+/// The place of an earlier value in the sources.
+#[derive(Debug, Clone, Copy)]
+pub struct Location {
+    /// The source.
+    pub origin: Origin,
+    /// A revision at which the source shows the value; `None` if only its log does.
+    pub revision: Option<i64>,
+}
+
+/// A source of the history.
+#[derive(Debug, Clone, Copy)]
+pub enum Origin {
+    /// The database that is edited.
+    Database,
+    /// The WAL of that database, which a commit moves to a new `member.old-DATE`.
+    Wal,
+    /// A `member.old-DATE`; 0 is the newest.
+    OldMember(usize),
+    /// The argument of `--from`.
+    Backup,
 }
 
 /// A value to store.
@@ -88,6 +114,8 @@ pub enum Finding {
     Unnamed,
     /// The lease of the key has ended, as that of every deleted key in its directory.
     Expired,
+    /// The key of a named directory was deleted next to its last incident, after this revision.
+    Nearby(i64),
     /// The object may be a dependent of a named one, but its owners cannot be read.
     MayDepend,
     /// The record of a Helm release is encrypted, and may have the status `uninstalling`.
@@ -112,6 +140,8 @@ pub enum Finding {
     NoDefinition(String),
     /// Every owner of the restored object is gone.
     NoOwner,
+    /// Every owner of the restored object is gone, and one of them cannot come back.
+    OwnerRefused,
     /// The object was still live, and only loses its deletion mark.
     Unmarked,
     /// The value is the first one written after the deletion began; the one before is unknown.

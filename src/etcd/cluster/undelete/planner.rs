@@ -1,7 +1,7 @@
 //! Compares the values from before a deletion with the live keys, and decides what to store.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::helm;
 use super::history::{History, Start, State};
@@ -23,10 +23,14 @@ pub struct Planner<'h, 'a> {
     pub single_keys: BTreeSet<&'a [u8]>,
     /// The restored claims, each with the start of its deletion.
     pub claims: BTreeMap<&'a [u8], Start>,
-    /// The objects that may depend on a named one, and the incidents and namespaces that were
+    /// The objects that may depend on a named one, and the bursts and namespaces that were
     /// searched for them.
     pub suspects: Vec<&'a [u8]>,
     pub searched: HashSet<(usize, Option<&'a str>)>,
+    /// The positions of the deletions in a named directory that are next to the selected incident.
+    pub nearby: Vec<usize>,
+    /// The change that has supplied the earlier value of each key.
+    earlier: HashMap<&'a [u8], Change<'a>>,
 }
 
 /// The reason for which a key is brought back.
@@ -53,6 +57,8 @@ impl<'h, 'a> Planner<'h, 'a> {
             claims: BTreeMap::new(),
             suspects: Vec::new(),
             searched: HashSet::new(),
+            nearby: Vec::new(),
+            earlier: HashMap::new(),
         }
     }
 
@@ -85,6 +91,7 @@ impl<'h, 'a> Planner<'h, 'a> {
                 return Ok(());
             }
         };
+        self.earlier.insert(key, change);
         if let Some(live) = live {
             self.keep(&change, live, role);
         } else if self.add(&change, role)? {
@@ -188,6 +195,21 @@ impl<'h, 'a> Planner<'h, 'a> {
         let value = unmarked(&self.history.plaintext(key, marked)?, earlier.as_deref())?;
         let keys = self.history.databases.index.keys();
         Some(keys.encrypt(key, &value, Some(marked)).ok()?.into_owned())
+    }
+
+    /// Finds the sources in which the user can look at the values that are refused or uncertain.
+    pub fn locate_values(&mut self) {
+        for (finding, keys) in &self.plan.findings {
+            let is_refused = matches!(finding, Finding::Recreated | Finding::AddressTaken(_));
+            if !is_refused && *finding != Finding::Uncertain {
+                continue;
+            }
+            for change in keys.iter().filter_map(|key| self.earlier.get(&key[..])) {
+                let mut location = self.history.locate(change);
+                location.revision = location.revision.filter(|_| is_refused);
+                self.plan.locations.insert(change.kv.key.to_vec(), location);
+            }
+        }
     }
 
     /// Returns the stored value that `key` has once the plan is committed.

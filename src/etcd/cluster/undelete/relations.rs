@@ -111,11 +111,8 @@ impl<'a> Planner<'_, 'a> {
             let missing = self.missing_definition(key);
             findings.extend(missing.map(|name| (Finding::NoDefinition(name), key.clone())));
         }
-        let orphans = self
-            .single_keys
-            .iter()
-            .filter(|key| self.is_orphan(key) == Some(true));
-        findings.extend(orphans.map(|key| (Finding::NoOwner, key.to_vec())));
+        let single_keys = self.single_keys.iter();
+        findings.extend(single_keys.filter_map(|key| Some((self.orphaned(key)?, key.to_vec()))));
         let suspects = self.suspects.iter();
         let left = suspects.filter(|key| self.result(key).is_none() && !self.plan.mentions(key));
         findings.extend(left.map(|key| (Finding::MayDepend, key.to_vec())));
@@ -247,12 +244,13 @@ impl<'a> Planner<'_, 'a> {
         (group.contains('.') && self.result(definition.as_bytes()).is_none()).then_some(name)
     }
 
-    /// Returns true if the planned object at `key` has owners, and the result has none of them.
-    /// Returns `None` if that is unknown, as for an owner that is a custom resource.
-    fn is_orphan(&self, key: &[u8]) -> Option<bool> {
+    /// Returns a finding if the planned object at `key` has owners, and the result has none of
+    /// them. Returns `None` also if that is unknown, as for an owner that is a custom resource.
+    fn orphaned(&self, key: &[u8]) -> Option<Finding> {
         let place = self.history.place(key)?;
         let object = self.history.object(key, &self.plan.puts.get(key)?.value)?;
         let owners = object.items_at(&["metadata", "ownerReferences"]);
+        let mut finding = Finding::NoOwner;
         for owner in owners {
             let kind = Resource::of_kind(owner.text_at(&["apiVersion"]), owner.text_at(&["kind"]))?;
             let namespace = place.namespace.map(|name| format!("{name}/"));
@@ -262,11 +260,14 @@ impl<'a> Planner<'_, 'a> {
                 if let Some(value) = self.result(&key)
                     && uid(&self.history.object(&key, value)?) == owner.text_at(&["uid"])
                 {
-                    return Some(false);
+                    return None;
+                }
+                if self.result(&key).is_some() || self.plan.mentions(&key) {
+                    finding = Finding::OwnerRefused;
                 }
             }
         }
-        Some(!owners.is_empty())
+        (!owners.is_empty()).then_some(finding)
     }
 }
 

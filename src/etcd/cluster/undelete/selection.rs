@@ -102,7 +102,7 @@ impl<'a> Planner<'_, 'a> {
         let start = starts.min_by_key(|start| start.at);
         let start = start.unwrap_or_else(|| self.start_of(last));
         let is_before_history = start.is_before_history || history.touches_compaction(start.at);
-        for position in inside {
+        for &position in &inside {
             if is_part(&position) || is_before_history && all[position].first.is_inferred {
                 self.undo(position, Role::Selected)?;
                 self.note_unreadable_dependents(position);
@@ -116,12 +116,40 @@ impl<'a> Planner<'_, 'a> {
             self.plan.note(Finding::BeganBeforeHistory, &target.key);
         }
         self.note_unnamed(target, &start);
+        if !self.is_one_request(target, &parts) {
+            self.note_nearby(&inside, incidents.incident_of(last));
+        }
         let is_left = |key: &&&[u8]| {
             history.live(key).is_none() && !self.plan.mentions(key) && !history.has_expired(key)
         };
         let left = keys.iter().filter(is_left).count() as u64;
         self.report(Subject::Key(target.key.clone()), &start, left, None);
         Ok(())
+    }
+
+    /// Returns true if one request has made the deletions at `parts`, in several entries of the
+    /// directory `target`, as the deletion of that prefix does.
+    fn is_one_request(&self, target: &Target, parts: &[usize]) -> bool {
+        let parts = || {
+            parts
+                .iter()
+                .map(|&part| &self.incidents.deletions.all[part])
+        };
+        let revisions: HashSet<_> = parts().map(|part| part.begin.main).collect();
+        let below = parts().filter_map(|part| part.key().strip_prefix(&target.key[..]));
+        let entries = below.map(|rest| rest.split(|&byte| byte == b'/').next());
+        revisions.len() == 1 && entries.collect::<HashSet<_>>().len() > 1
+    }
+
+    /// Remembers the deletions at `inside` that one command may have made together with `incident`.
+    fn note_nearby(&mut self, inside: &[usize], incident: usize) {
+        let incidents = self.incidents;
+        let burst = incidents.burst(incident);
+        let is_near = |&position: &usize| {
+            let own = incidents.incident_of(position);
+            own != incident && burst.contains(&own)
+        };
+        self.nearby.extend(inside.iter().copied().filter(is_near));
     }
 
     /// Brings back the keys of `target` that existed at `start`, and the dependents that they have
@@ -258,12 +286,15 @@ impl<'a> Planner<'_, 'a> {
     }
 
     /// Remembers the objects that may depend on the one at `position`: they were deleted after it
-    /// in the same incident, and their owners cannot be read.
+    /// in the same burst, and their owners cannot be read.
     fn note_unreadable_dependents(&mut self, position: usize) {
         let incidents = self.incidents;
-        let (all, incident) = (&incidents.deletions.all, incidents.incident_of(position));
-        let owner = &all[position];
-        if !owner.may_own() || !self.searched.insert((incident, owner.namespace())) {
+        let all = &incidents.deletions.all;
+        let (owner, burst) = (
+            &all[position],
+            incidents.burst(incidents.incident_of(position)),
+        );
+        if !owner.may_own() || !self.searched.insert((burst.start, owner.namespace())) {
             return;
         }
         let is_suspect = |other: &&Deletion<'a>| {
@@ -273,7 +304,10 @@ impl<'a> Planner<'_, 'a> {
                     .namespace()
                     .is_none_or(|own| other.namespace() == Some(own))
         };
-        let others = incidents.all[incident].iter().map(|&other| &all[other]);
+        let others = incidents.all[burst]
+            .iter()
+            .flatten()
+            .map(|&other| &all[other]);
         let suspects = others.filter(is_suspect).map(Deletion::key);
         self.suspects.extend(suspects);
     }
@@ -293,23 +327,49 @@ impl<'a> Planner<'_, 'a> {
         }
     }
 
-    /// Counts the keys that stay deleted in each incident of which a part is undone.
+    /// Counts the keys that stay deleted in each incident of which a part is undone, and in the
+    /// other incidents of its burst.
     pub fn count_the_rest(&mut self) {
         let incidents = self.incidents;
         let all = &incidents.deletions.all;
-        let undone = self.undone.iter().map(|&one| incidents.incident_of(one));
-        for incident in undone.collect::<BTreeSet<_>>() {
-            let first = &all[incidents.all[incident][0]];
-            let is_left = |member: &usize| {
-                let key = all[*member].key();
-                !self.undone.contains(member) && self.result(key).is_none()
-            };
-            let left = incidents.members(incident).into_iter().filter(is_left);
-            let left = left.count() as u64;
-            if left > 0 && !first.is_routine() && !first.first.is_inferred {
-                self.plan.partly_undone.insert(first.begin.main, left);
+        let nearby = self
+            .nearby
+            .iter()
+            .copied()
+            .filter(|&one| self.stays_deleted(one));
+        let nearby: Vec<_> = nearby.collect();
+        let starts = nearby.iter().map(|&one| self.start_of(one).revision());
+        if let Some(revision) = starts.min() {
+            for position in nearby {
+                self.plan
+                    .note(Finding::Nearby(revision), all[position].key());
             }
         }
+        let undone = self.undone.iter().map(|&one| incidents.incident_of(one));
+        let undone: BTreeSet<_> = undone.collect();
+        let bursts: HashSet<_> = undone.iter().map(|&one| incidents.burst(one)).collect();
+        for incident in bursts.into_iter().flatten() {
+            let first = &all[incidents.all[incident][0]];
+            let members = incidents.members(incident).into_iter();
+            let left = members.filter(|&member| self.stays_deleted(member)).count() as u64;
+            if left == 0 || first.is_routine() || first.first.is_inferred {
+                continue;
+            }
+            let counts = if undone.contains(&incident) {
+                &mut self.plan.partly_undone
+            } else {
+                &mut self.plan.neighbours
+            };
+            counts.insert(first.begin.main, left);
+        }
+    }
+
+    /// Returns true if the plan does not undo the deletion at `position`, and its key stays away.
+    fn stays_deleted(&self, position: usize) -> bool {
+        let key = self.incidents.deletions.all[position].key();
+        !self.undone.contains(&position)
+            && self.result(key).is_none()
+            && !self.history.has_expired(key)
     }
 
     /// Adds the outcome for one argument.
