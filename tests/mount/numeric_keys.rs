@@ -184,6 +184,6 @@ fn a_missing_path_is_answered_with_its_encoded_name() {
         assert_failed(&case.boltfs(&words), 1, name);
     }
     let restore = case.boltfs(&["restore", "db", "new"]);
-    assert_failed(&restore, 2, "boltfs etcd restore db new");
-    assert_failed(&case.boltfs(&["import", "files"]), 2, "boltfs apply files");
+    assert_failed(&restore, 2, "boltfs etcd restore --help");
+    assert_failed(&case.boltfs(&["import", "files"]), 2, "boltfs load --help");
 }
