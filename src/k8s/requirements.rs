@@ -30,7 +30,7 @@ pub enum Unmet {
     },
     /// This immutable field was changed.
     Immutable(&'static str),
-    /// A request for the object, whose value has this many bytes, exceeds [`MAX_REQUEST`].
+    /// A request for the object, whose value has this many bytes, exceeds `MAX_REQUEST`.
     TooLarge(usize),
 }
 

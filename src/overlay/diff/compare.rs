@@ -16,7 +16,7 @@ use crate::programs;
 use crate::view::remark::Remark;
 
 /// Passes the differences between `old` and `new`, which share a base, to `each` in tree order,
-/// until it returns [`ControlFlow::Break`].
+/// until it returns `ControlFlow::Break`.
 ///
 /// # Errors
 /// Damage in an edited part of the database.

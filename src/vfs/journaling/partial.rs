@@ -1,9 +1,9 @@
 //! Partial recovery: a three-way merge of a journal with a database that has changed since.
 //!
-//! 1. [`net`] reduces the operations to their net result. Temporary files vanish, and a bucket that
+//! 1. `net` reduces the operations to their net result. Temporary files vanish, and a bucket that
 //!    was removed and created again is one bucket with changed keys.
-//! 2. [`merge`] decides each change, and skips the changes that depend on a skipped one.
-//! 3. [`staging`] turns the other changes into the records of a new journal, and tries them. If the
+//! 2. `merge` decides each change, and skips the changes that depend on a skipped one.
+//! 3. `staging` turns the other changes into the records of a new journal, and tries them. If the
 //!    file system refuses one, it is skipped too, and this step is repeated.
 
 mod content;
