@@ -75,6 +75,51 @@ fn patterns_match_the_bytes_of_keys() {
 
 // Proves U1.
 #[test]
+fn a_pattern_never_selects_a_key_that_it_excludes_as_the_user_reads_the_key() {
+    let (alice, bob) = (
+        "0x616c696365000000000000000001",
+        "0x626f62000000000000000001",
+    );
+    let (one, ten, digits) = ("0x00000001", "0x00000010", "0x00003031");
+    let (slash, zero, backup) = ("a%2F", "%30xa", "0x00ff.bak");
+    let case = Case::new();
+    case.sh(&format!(
+        "for name in {alice} {bob} {slash} {zero}; do printf v | boltfs put -p db i/$name; done
+         for name in {one} {ten} {digits}; do printf v | boltfs put -p db n/$name; done
+         printf v | boltfs put -p db d/{backup}"
+    ))
+    .expect_success();
+    for (pattern, expected) in [
+        ("i/[!a]*", &[zero, bob][..]),
+        ("i/[!0]*", &[slash, alice, bob]),
+        ("i/[0-9]*", &[zero]),
+        ("i/[!é]*%01", &[alice, bob]),
+        ("i/*[!%01]", &[zero, slash]),
+        ("i/*F", &[]),
+        ("i/*6*", &[]),
+        ("i/*%2*", &[slash]),
+        ("i/0x61*", &[alice]),
+        ("i/0x*01", &[alice, bob]),
+        ("n/*01", &[one]),
+        ("n/0x00*01", &[one]),
+        ("n/*[!1]", &[ten]),
+        ("n/[!0]*", &[]),
+        ("d/*.bak", &[backup]),
+    ] {
+        let listed = case.boltfs(&["ls", "db", pattern]).text();
+        let names: Vec<_> = listed.lines().map(|line| &line[2..]).collect();
+        assert_eq!(names, expected, "{pattern}");
+    }
+    assert_failed(&case.boltfs(&["rm", "db", "i/*01"]), 1, "pattern '0x*01'");
+    let left = case.sh("boltfs rm db 'i/[!a]*'; boltfs ls db i");
+    assert_eq!(
+        left.expect_success().text(),
+        format!("i/{slash}\ni/{alice}\n")
+    );
+}
+
+// Proves U1.
+#[test]
 fn commands_take_the_names_option_of_a_mount() {
     let case = Case::new();
     let output = case.sh(

@@ -1,88 +1,155 @@
-//! Matches a glob pattern against the name of an entry, and against the bytes of its key.
+//! Matches a glob pattern against an entry: against the bytes of its key, or against its name.
 //!
 //! The name alone is not enough. In a series of keys with a text prefix and a binary suffix, the
-//! suffix decides by chance whether a key is named as text or in hex.
+//! suffix decides by chance whether a key is named as text or in hex. And a match of either is too
+//! much: `[!a]*` matches the name `0x616c…` of the key `alice…`. So the pattern and the start of
+//! the key decide which of the two is meant.
 
 use glob::Pattern;
 
 use crate::bolt::text::is_text;
 use crate::codec::hex;
+use crate::view::name::Style;
 
 /// A pattern for one component of a path.
 pub struct KeyPattern {
     /// The pattern as typed, for names.
     name: Pattern,
-    key: KeyForm,
+    form: Form,
+    style: Style,
+    /// With `%XX` resolved, for a key that is text: `?` is one character.
+    text: Option<Pattern>,
+    /// Likewise for any other key: `?` is one byte. Each byte is the character with its number.
+    bytes: Option<Pattern>,
 }
 
-/// The form of a key that a pattern is matched against.
-enum KeyForm {
-    /// None: the pattern is about names, such as `0x*`.
-    NameOnly,
-    /// The hex digits of a binary key, for a pattern that starts with `0x` and a whole byte.
+/// The kind of a pattern, by its spelling.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    /// About names, such as `0x*`, or `*%~*` with a `%` that is no escape.
+    Name,
+    /// Starts with `0x` and a whole byte: about names, and the hex digits of any binary key.
     Hex,
-    /// The key itself, for a pattern whose `%XX` escapes are resolved.
-    Unescaped {
-        /// For a key that is text: `?` is one character.
-        text: Option<Pattern>,
-        /// For any other key: `?` is one byte. Each byte is the character with its number.
-        bytes: Option<Pattern>,
-    },
+    /// Only wildcards and hex digits, such as `*01`: about the name of a key that does not start
+    /// with text, and about the bytes of any other.
+    Digits,
+    /// About the bytes of keys.
+    Key,
+}
+
+/// The result of matching one entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Selected,
+    Excluded,
+    /// Excluded, but the same pattern after `0x` would select the entry.
+    NeedsHexPrefix,
+}
+
+impl Form {
+    fn of(typed: &str) -> Form {
+        let starts_with_byte = |digits: &str| {
+            let pair = digits.get(..2).map(str::to_ascii_lowercase);
+            pair.and_then(hex::decode).is_some()
+        };
+        let is_digit = |c| matches!(c, '0'..='9' | 'a'..='f') || "*?[]!-".contains(c);
+        match typed.strip_prefix("0x") {
+            Some(digits) if starts_with_byte(digits) => Form::Hex,
+            Some(_) => Form::Name,
+            None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Name,
+            None if typed.chars().all(is_digit) && !has_dash_outside_class(typed) => Form::Digits,
+            None => Form::Key,
+        }
+    }
 }
 
 impl KeyPattern {
-    /// Parses `typed`. Returns `None` if it has no wildcard, or is not a valid pattern.
-    pub fn new(typed: &[u8]) -> Option<KeyPattern> {
+    /// Parses `typed`, for names in `style`. Returns `None` if it has no wildcard, or is not a
+    /// valid pattern.
+    pub fn new(typed: &[u8], style: Style) -> Option<KeyPattern> {
         let typed = str::from_utf8(typed).ok()?;
         if !typed.contains(['*', '?', '[']) {
             return None;
         }
-        let key = match typed.strip_prefix("0x") {
-            Some(digits) if digits.get(..2).and_then(hex::decode).is_some() => KeyForm::Hex,
-            Some(_) => KeyForm::NameOnly,
-            None => {
-                let unescaped = unescape(typed.as_bytes());
-                let text = str::from_utf8(&unescaped).ok();
-                // As bytes, `[é]` would match half of many other characters.
-                let mut classes = typed.split('[').skip(1);
-                let is_bytewise = classes.all(|s| s.split(']').next().is_some_and(str::is_ascii));
-                let bytes = is_bytewise.then(|| as_characters(&unescaped));
-                KeyForm::Unescaped {
-                    text: text.and_then(|text| Pattern::new(text).ok()),
-                    bytes: bytes.and_then(|bytes| Pattern::new(&bytes).ok()),
-                }
-            }
-        };
-        let name = Pattern::new(typed).ok()?;
-        Some(KeyPattern { name, key })
+        let unescaped = unescape(typed.as_bytes());
+        let text = str::from_utf8(&unescaped).ok();
+        // As bytes, `[é]` would match half of many other characters.
+        let mut classes = typed.split('[').skip(1);
+        let is_bytewise = classes.all(|s| s.split(']').next().is_some_and(str::is_ascii));
+        let bytes = is_bytewise.then(|| as_characters(&unescaped));
+        Some(KeyPattern {
+            name: Pattern::new(typed).ok()?,
+            form: Form::of(typed),
+            style,
+            text: text.and_then(|text| Pattern::new(text).ok()),
+            bytes: bytes.and_then(|bytes| Pattern::new(&bytes).ok()),
+        })
     }
 
-    /// Returns true if the pattern matches `name`, or the bytes that `key` returns.
-    pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
-        if self.name.as_str() == "*" || self.name.matches(&String::from_utf8_lossy(name)) {
-            return true;
+    /// Matches the entry `name`, whose key `key` returns.
+    pub fn judge(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> Outcome {
+        let typed = self.name.as_str();
+        if typed == "*" {
+            return Outcome::Selected;
         }
-        let is_own_key = !name.starts_with(b"0x") && !name.contains(&b'%');
-        if is_own_key && !self.name.as_str().contains('%') {
-            return false;
-        }
-        let Some(key) = key() else {
-            return false;
+        let by_name = self.name.matches(&String::from_utf8_lossy(name));
+        let is_hex = name.starts_with(b"0x");
+        let is_own_key = !is_hex && !name.contains(&b'%');
+        let is_selected = if is_own_key && !typed.contains('%') {
+            by_name
+        } else {
+            key().map_or(by_name, |key| self.selects(name, &key, by_name))
         };
-        let is_match = |pattern: &Option<Pattern>, key: &str| {
-            pattern.as_ref().is_some_and(|pattern| pattern.matches(key))
-        };
-        match &self.key {
-            KeyForm::NameOnly => false,
-            KeyForm::Hex => {
-                !is_text(&key) && self.name.matches(&format!("0x{}", hex::encode(&key)))
-            }
-            KeyForm::Unescaped { text, .. } if is_text(&key) => {
-                is_match(text, &String::from_utf8_lossy(&key))
-            }
-            KeyForm::Unescaped { bytes, .. } => is_match(bytes, &as_characters(&key)),
+        if is_selected {
+            Outcome::Selected
+        } else if by_name && is_hex && typed.starts_with('*') && !typed.contains(['[', 'x']) {
+            Outcome::NeedsHexPrefix
+        } else {
+            Outcome::Excluded
         }
     }
+
+    /// Returns true if the pattern selects `key`. `by_name`: it matches the key's `name`.
+    fn selects(&self, name: &[u8], key: &[u8], by_name: bool) -> bool {
+        let by_hex = || !is_text(key) && self.name.matches(&format!("0x{}", hex::encode(key)));
+        match self.form {
+            Form::Name => by_name,
+            Form::Hex => by_name || by_hex(),
+            _ if self.has_suffix(name, key) => {
+                by_name || (!self.name.as_str().contains("[!") && self.matches_key(key))
+            }
+            Form::Digits if !starts_with_text(key) => {
+                // A negated class excludes by either reading.
+                by_name && (!self.name.as_str().contains("[!") || self.matches_key(key))
+            }
+            Form::Digits | Form::Key => self.matches_key(key),
+        }
+    }
+
+    /// Returns true if `name` is more than a spelling of `key`, as `0x00ff.bak` is.
+    fn has_suffix(&self, name: &[u8], key: &[u8]) -> bool {
+        let is_name = |at_root| self.style.encode(key, at_root) == name;
+        self.style.is_derived(key) || !(name.starts_with(b"0x") || is_name(false) || is_name(true))
+    }
+
+    fn matches_key(&self, key: &[u8]) -> bool {
+        match (&self.bytes, &self.text) {
+            (Some(bytes), _) if !is_text(key) => bytes.matches(&as_characters(key)),
+            (_, Some(text)) => text.matches(&String::from_utf8_lossy(key)),
+            (_, None) => false,
+        }
+    }
+}
+
+fn starts_with_text(key: &[u8]) -> bool {
+    let start = key.utf8_chunks().next();
+    let first = start.and_then(|chunk| chunk.valid().chars().next());
+    first.is_some_and(|c| !c.is_control())
+}
+
+fn has_dash_outside_class(typed: &str) -> bool {
+    let mut outside = typed.split(']').filter_map(|part| part.split('[').next());
+    outside.any(|part| part.contains('-'))
 }
 
 /// Replaces each `%XX` in a pattern by its byte, which never becomes a wildcard.
