@@ -10,8 +10,9 @@ use std::path::Path;
 
 use os_display::Quotable;
 
+use crate::open;
 use crate::view::dump::parse::verify_start;
-use crate::view::name;
+use crate::view::name::{self, Decoded};
 
 /// One form of a guessed command.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +65,7 @@ pub const GUESSES: &[Guess] = &[
     guess("tree", "DB BUCKET", "list all keys", "boltfs ls -R {DB} {BUCKET}", "ls"),
     guess(READ, "DB PATH", "read the key", "boltfs cat {DB} {PATH}", "cat"),
     guess(READ, "DB BUCKET KEY", "read the key", "boltfs cat {DB} {BUCKET}/{KEY}", "cat"),
+    guess(READ, "DB PATH OTHER", "read the keys", "boltfs cat {DB} {PATH} {OTHER}", "cat"),
     guess(READ, "DB", "print all keys and values", "boltfs dump {DB}", "cat"),
     guess(SEARCH, "DB WORD", "search the values", GREP, ""),
     guess(SEARCH, "WORD DB", "search the values", GREP, ""),
@@ -79,6 +81,7 @@ pub const GUESSES: &[Guess] = &[
         "edit"),
     guess(REMOVE, "DB PATH", "remove the key", "boltfs rm {DB} {PATH}", "rm"),
     guess(REMOVE, "DB BUCKET KEY", "remove the key", "boltfs rm {DB} {BUCKET}/{KEY}", "rm"),
+    guess(REMOVE, "DB PATH OTHER", "remove the keys", "boltfs rm {DB} {PATH} {OTHER}", "rm"),
     guess(REMOVE, "DB BUCKET", "remove the bucket and its keys", "boltfs rm -r {DB} {BUCKET}",
         "rm"),
     guess("rename move", "DB FROM TO", "rename it", "boltfs mv {DB} {FROM} {TO}", "mv"),
@@ -146,6 +149,9 @@ fn fill(guess: &Guess, arguments: &[OsString]) -> Option<String> {
     if names.len() != arguments.len() || !pairs.all(|(name, argument)| fits(name, argument)) {
         return None;
     }
+    if !names_keys(guess, arguments) {
+        return None;
+    }
     // One pass over the template, because an operand may itself look like a placeholder.
     let mut parts = guess.line.split('{');
     let mut line = parts.next()?.to_owned();
@@ -182,6 +188,40 @@ fn fits(name: &str, argument: &OsStr) -> bool {
     }
 }
 
+/// Returns false if `guess` is about keys that the database lacks. Only the database tells whether
+/// two operands are a bucket and its key, or two paths.
+fn names_keys(guess: &Guess, arguments: &[OsString]) -> bool {
+    let [database, first, second] = arguments else {
+        return true;
+    };
+    let (first, second) = (first.as_encoded_bytes(), second.as_encoded_bytes());
+    let has_key = |path: &[u8]| is_key(Path::new(database), path) == Some(true);
+    match guess.operands {
+        "DB BUCKET KEY" => has_key(&[first, b"/", &key_name(second)].concat()),
+        "DB PATH OTHER" => has_key(first) && has_key(second),
+        _ => true,
+    }
+}
+
+/// Returns whether `path` in `database` is a key, not a bucket; `None` if it cannot be found.
+fn is_key(database: &Path, path: &[u8]) -> Option<bool> {
+    let opened = open::to_check(database, &open::Options::default()).ok()?;
+    let names = path.split(|&byte| byte == b'/');
+    let mut keys = Vec::new();
+    for name in names.filter(|name| !name.is_empty()) {
+        let Decoded::Key(key) = name::decode(name, keys.is_empty()).ok()? else {
+            return None;
+        };
+        keys.push(key);
+    }
+    let (key, above) = keys.split_last()?;
+    let mut bucket = opened.snapshot.root();
+    for key in above {
+        bucket = bucket.bucket(key).ok()??;
+    }
+    Some(!bucket.get(key).ok()??.is_bucket())
+}
+
 /// Returns true if `path` is a file or an etcd data directory.
 pub fn is_database(path: &Path) -> bool {
     path.is_file() || path.join("member/snap/db").is_file()
@@ -193,13 +233,17 @@ fn starts_with_object(path: &Path) -> bool {
     read.is_ok() && verify_start(&start).is_ok()
 }
 
-/// Quotes the operand `name` for a shell. Other programs take a `KEY` as it is stored, so it is
-/// converted to its name in a mount, unless it is such a name.
+/// Quotes the operand `name` for a shell.
 fn quoted(name: &str, argument: &OsStr) -> String {
-    let bytes = argument.as_encoded_bytes();
-    if name == "KEY" && name::decode(bytes, false).is_err() {
-        let encoded = name::encode(bytes, false);
+    if name == "KEY" {
+        let encoded = key_name(argument.as_encoded_bytes());
         return String::from_utf8_lossy(&encoded).maybe_quote().to_string();
     }
     argument.maybe_quote().to_string()
+}
+
+/// Returns the name in a mount for a `KEY`, unless it is such a name. Other programs take a key as
+/// it is stored.
+fn key_name(typed: &[u8]) -> Vec<u8> {
+    name::decode(typed, false).map_or_else(|_| name::encode(typed, false), |_| typed.to_vec())
 }

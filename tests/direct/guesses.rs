@@ -21,6 +21,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("", "db c", "grep -x c/deep/k out"),
     ("", "db b/text", "grep -x 'some text' out"),
     ("echo found | boltfs put db 'b/a%2F b'", "db b 'a/ b'", "grep -x found out"),
+    ("", "db b/text c/deep/k", "grep -x 'some textv' out"),
     ("", "db", "grep 'some text' out"),
     ("", "db 'me te'", "grep -x 'b/text:some text' out"),
     ("", "three db", "grep -x b/line:three out"),
@@ -33,6 +34,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("export EDITOR='sed -i s/.*/new/'", "db b text", IS_NEW),
     ("", "db b/text", IS_GONE),
     ("", "db b text", IS_GONE),
+    ("", "db b/text c/deep/k", "not boltfs cat db b/text; not boltfs cat db c/deep/k"),
     ("", "db c", "not boltfs ls db c; boltfs ls db b"),
     ("", "db b/text b/moved", "not boltfs cat db b/text; boltfs cat db b/moved"),
     ("", "db 'e/f g'", "boltfs ls db e | grep -x 'e/f g/'"),
@@ -119,6 +121,9 @@ fn a_corrected_command_line_runs_as_suggested() {
         ("compcat db", is_help),
         ("--dry-run compact --in-place db", is_help),
         ("del -n db b text", is_help),
+        ("del db b c", is_help),
+        ("del db b/text b/none", is_help),
+        ("get db c/deep k", "grep -x v out"),
         ("mnt", is_help),
     ] {
         follow("", args, check);
