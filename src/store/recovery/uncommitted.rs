@@ -67,13 +67,43 @@ pub fn warn_of_edits(database: &Path) {
     if found.relation != Relation::Own {
         return warn_of_orphan(database, &found.journal);
     }
+    warn_of_hidden(database, &found.journal, current_state(database).as_ref());
+}
+
+fn current_state(database: &Path) -> Option<Snapshot> {
     let options = OpenOptions {
         meta: None,
         allow_truncated: true,
     };
     let map = DbFile::open(database, false).and_then(|file| Map::of(file.file()));
-    let snapshot = map.ok().and_then(|map| Snapshot::open(map, options).ok());
-    warn_of_hidden(database, &found.journal, snapshot.as_ref());
+    Snapshot::open(map.ok()?, options).ok()
+}
+
+/// The way to get the edits of a journal into a database.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Recovery {
+    /// The database lacks no edit.
+    Needless,
+    /// `--recover`.
+    Whole,
+    /// `--recover-partial`, because the edits start from another state.
+    Partial,
+    /// The start of the journal is damaged, or the file is no journal.
+    Impossible,
+}
+
+fn recovery(journal: &Path, snapshot: Option<&Snapshot>) -> Recovery {
+    let bytes = look(journal).and_then(|file| Map::of(&file));
+    let (Ok(bytes), Some(snapshot)) = (bytes, snapshot) else {
+        return Recovery::Whole;
+    };
+    match state(&bytes, snapshot).0 {
+        _ if bytes.has_lost_since(0) => Recovery::Whole,
+        JournalRelation::Empty | JournalRelation::Committed(_) => Recovery::Needless,
+        JournalRelation::Pending(_) => Recovery::Whole,
+        JournalRelation::OtherMeta(_) | JournalRelation::Outdated(_) => Recovery::Partial,
+        JournalRelation::Foreign | JournalRelation::Headless => Recovery::Impossible,
+    }
 }
 
 /// Warns of a journal that fits `database` and is named after a file that does not exist.
@@ -120,21 +150,21 @@ pub(super) fn warn_of_hidden(database: &Path, journal: &Path, snapshot: Option<&
         );
         return;
     }
-    let bytes = look(journal).and_then(|file| Map::of(&file));
-    let has_none = |bytes: Map| {
-        let state = snapshot.map(|snapshot| state(&bytes, snapshot).0);
-        matches!(
-            state,
-            Some(JournalRelation::Empty | JournalRelation::Committed(_))
-        ) && !bytes.has_lost_since(0)
+    let path = journal.maybe_quote();
+    let next = match recovery(journal, snapshot) {
+        Recovery::Needless => return,
+        Recovery::Whole => format!("To recover them: boltfs --recover {shown} MOUNTPOINT"),
+        Recovery::Partial => format!(
+            "They start from another state of the database. To recover those that still fit: \
+             boltfs --recover-partial {shown} MOUNTPOINT"
+        ),
+        Recovery::Impossible => {
+            format!("The file is damaged. See them with: boltfs journal {path}")
+        }
     };
-    if bytes.is_ok_and(has_none) {
-        return;
-    }
     log::warn!(
-        "{} has edits of an earlier mount that were never committed; they are left out here. To \
-         recover them: boltfs --recover {shown} MOUNTPOINT",
-        journal.maybe_quote()
+        "{path} has edits of an earlier mount that were never committed; they are left out here. \
+         {next}"
     );
 }
 
@@ -154,10 +184,16 @@ pub fn refuse_if_journal_exists(database: &Path) -> Result<()> {
                 "Give another name, or unmount that first. See what is mounted: boltfs status",
             ));
         }
-        Relation::Own => format!(
-            "Commit them first, or drop them: mount {target} with --recover or --discard, and \
-             unmount it."
-        ),
+        Relation::Own => {
+            let option = match recovery(&journal, current_state(database).as_ref()) {
+                Recovery::Partial => "--recover-partial",
+                _ => "--recover",
+            };
+            format!(
+                "Commit them first, or drop them: mount {target} with {option} or --discard, and \
+                 unmount it."
+            )
+        }
         Relation::Renamed => format!(
             "Commit them first, or move the journal to another directory. {}",
             both_recoveries(database, &journal)

@@ -48,7 +48,7 @@ fn the_databases_of_real_programs_survive_dump_and_load() {
     files.extend(programs.map(|file| file.unwrap().path().display().to_string()));
     for file in files {
         let case = Case::new();
-        let lines = format!("gzip -dcf '{file}' >db; boltfs dump db | boltfs load new");
+        let lines = format!("gzip -dcf '{file}' >db; boltfs dump db | boltfs load --strict new");
         case.sh(&lines).expect_success();
         let original = Oracle::shared().dump(&case.db()).unwrap();
         original.assert_same(&content(&case, "new"), &file);
@@ -121,4 +121,19 @@ fn each_reading_command_names_snapshot_for_a_held_lock_and_works_with_it() {
     let apply = "printf new >files/b/text; boltfs apply files";
     case.sh(apply).expect_success();
     assert_eq!(case.value("b", "text").unwrap(), "new");
+}
+
+// Proves U11.
+#[test]
+fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
+    let lines = r#"boltfs db mnt; printf new >mnt/b/text; kill -9 $(jq .pid mnt/.boltfs/info)
+        flock db true; not boltfs umount mnt
+        mkdir aside; mv db.boltfs-journal aside; cp db other
+        for key in x y; do printf v | boltfs put other b/$key; done
+        cat other >db; mv aside/* .
+        not boltfs put db b/z /dev/null 2>said; grep -e 'with --recover-partial or' said
+        boltfs dump db 2>said >/dev/null
+        $(sed 's/.*: boltfs --/boltfs --/; s/MOUNTPOINT/mnt/' said); boltfs umount mnt
+        test "$(boltfs cat db b/text b/y)" = newv"#;
+    Case::rich().sh(lines).expect_success();
 }
