@@ -15,10 +15,11 @@ use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::prompt;
 use crate::ops::direct::Source;
-use crate::ops::load::spool::{MissingSequence, Spool};
+use crate::ops::load::spool::{LowSequence, Spool};
 use crate::ops::load::{create, fill, input};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
+use crate::view::dump::write::sequence_advice;
 use crate::view::plural::count;
 
 /// Size of the input buffer in bytes.
@@ -108,16 +109,8 @@ impl LoadArgs {
                 "Check the path; or, to create the database, leave out --output and --backup.",
             ));
         }
-        if let Some(MissingSequence { path, highest }) = &spool.summary.missing_sequence {
-            let line = serde_json::json!({ "path": path, "sequence": highest });
-            let damage = Failure::new(
-                format!(
-                    "{} has IDs up to {highest} but no sequence, so the application would assign \
-                     them again",
-                    path.maybe_quote()
-                ),
-                format!("Add this line to the input: {line}"),
-            );
+        if let Some(low) = &spool.summary.low_sequence {
+            let damage = low_sequence(low);
             if self.edit.policy().strict {
                 say(&"--strict: nothing was written");
                 return Err(damage);
@@ -135,4 +128,17 @@ impl LoadArgs {
         say(&format!("{verb} {shown}: {buckets}, {keys}"));
         Ok(SUCCESS)
     }
+}
+
+fn low_sequence(low: &LowSequence) -> Failure {
+    let sequence = low.sequence.map(|number| format!("the sequence {number}"));
+    Failure::new(
+        format!(
+            "{} has IDs up to {} but {}, so the application would assign them again",
+            low.path.maybe_quote(),
+            low.highest,
+            sequence.as_deref().unwrap_or("no sequence")
+        ),
+        format!("To raise it, {}", sequence_advice(&low.path, low.highest)),
+    )
 }

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
@@ -37,6 +38,8 @@ pub struct Store {
     pub(super) destination: Destination,
     /// The options that apply to every commit.
     pub(super) policy: CommitPolicy,
+    /// The edits are the input of `boltfs load`.
+    pub(super) is_load: AtomicBool,
     pub(super) vfs: Arc<Vfs>,
     pub(super) written: Mutex<CommitState>,
     /// The findings of the check of the mounted state, once it has run.
@@ -142,6 +145,7 @@ impl Store {
             }),
             proof: OnceLock::new(),
             known_damage: Mutex::default(),
+            is_load: AtomicBool::new(false),
             trailer: OnceLock::new(),
             progress: Progress::default(),
         };

@@ -61,37 +61,70 @@ pub fn is_key_of(id: u64, key: &[u8]) -> bool {
     encodings.any(|encoding| encoding.read(key) == Some(id))
 }
 
-/// Returns the highest ID if `keys`, which are all keys of a bucket, seem to come from a sequence.
+/// Finds the highest ID among all keys of a bucket, if they seem to come from a sequence.
 ///
 /// At least half of the keys must be IDs in one encoding, and none may be 0, which a sequence never
 /// assigns. Decimal keys are often years, ports or codes, so they must also be dense from 1 on.
-pub fn highest_id<K: AsRef<[u8]>>(keys: impl Iterator<Item = K>) -> Option<u64> {
-    /// Decimal IDs count as dense if one in this many is present.
-    const SPARSEST: u64 = 10;
-    #[derive(Clone, Copy, Default)]
-    struct Tally {
-        ids: u64,
-        highest: u64,
-        has_zero: bool,
+pub struct IdSurvey {
+    sequence: u64,
+    keys: u64,
+    tallies: [Tally; ENCODINGS.len()],
+}
+
+/// The keys that are IDs in one encoding.
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    ids: u64,
+    highest: u64,
+    has_zero: bool,
+}
+
+impl IdSurvey {
+    /// Starts the survey of a bucket with this `sequence`.
+    pub fn new(sequence: u64) -> IdSurvey {
+        IdSurvey {
+            sequence,
+            keys: 0,
+            tallies: Default::default(),
+        }
     }
-    let (mut tallies, mut total) = ([Tally::default(); ENCODINGS.len()], 0);
-    for key in keys {
-        total += 1;
-        for (encoding, tally) in ENCODINGS.iter().zip(&mut tallies) {
-            if let Some(id) = encoding.read(key.as_ref()).filter(|id| *id <= REACH) {
+
+    /// Adds one key.
+    pub fn add(&mut self, key: &[u8]) {
+        self.keys += 1;
+        let limit = self.sequence.saturating_add(REACH);
+        for (encoding, tally) in ENCODINGS.iter().zip(&mut self.tallies) {
+            if let Some(id) = encoding.read(key).filter(|id| *id <= limit) {
                 tally.ids += 1;
                 tally.highest = tally.highest.max(id);
                 tally.has_zero |= id == 0;
             }
         }
     }
-    let fitting = ENCODINGS.iter().zip(tallies).filter(|(encoding, tally)| {
-        let is_dense = tally.ids > 1 && tally.highest <= tally.ids * SPARSEST;
-        let is_convincing = **encoding != Encoding::Decimal || is_dense;
-        tally.ids > 0 && tally.ids * 2 >= total && !tally.has_zero && is_convincing
-    });
-    let best = fitting.min_by_key(|(_, tally)| (Reverse(tally.ids), tally.highest));
-    best.map(|(_, tally)| tally.highest)
+
+    /// Returns the highest ID if the sequence has yet to reach it.
+    pub fn highest_unreached(&self) -> Option<u64> {
+        /// Decimal IDs count as dense if one in this many is present.
+        const SPARSEST: u64 = 10;
+        let tallies = ENCODINGS.iter().zip(self.tallies);
+        let fitting = tallies.filter(|(encoding, tally)| {
+            let is_dense = tally.ids > 1 && tally.highest <= tally.ids * SPARSEST;
+            let is_convincing = **encoding != Encoding::Decimal || is_dense;
+            tally.ids > 0 && tally.ids * 2 >= self.keys && !tally.has_zero && is_convincing
+        });
+        let (_, best) = fitting.min_by_key(|(_, tally)| (Reverse(tally.ids), tally.highest))?;
+        (best.highest > self.sequence).then_some(best.highest)
+    }
+}
+
+/// Returns the result of an [`IdSurvey`] of `keys`.
+pub fn highest_unreached<K: AsRef<[u8]>>(
+    sequence: u64,
+    keys: impl Iterator<Item = K>,
+) -> Option<u64> {
+    let mut survey = IdSurvey::new(sequence);
+    keys.for_each(|key| survey.add(key.as_ref()));
+    survey.highest_unreached()
 }
 
 /// Returns the binary keys that a user may mean by typing `name`, the likeliest first.
@@ -201,12 +234,15 @@ mod tests {
 
     #[test]
     fn ids_from_a_sequence_are_told_from_other_numbers() {
-        let of = |keys: &[&str]| highest_id(keys.iter());
-        assert_eq!(highest_id([big(700), big(701)].iter()), Some(701));
-        assert_eq!(highest_id((1..300u32).map(u32::to_le_bytes)), Some(299));
+        let of = |keys: &[&str]| highest_unreached(0, keys.iter());
+        assert_eq!(highest_unreached(0, [big(700), big(701)].iter()), Some(701));
+        assert_eq!(
+            highest_unreached(0, (1..300u32).map(u32::to_le_bytes)),
+            Some(299)
+        );
         assert_eq!(of(&["1", "3", "4", "count"]), Some(4));
-        assert_eq!(highest_id([big(0), big(1)].iter()), None);
-        assert_eq!(highest_id([big(1_700_000_000)].iter()), None);
+        assert_eq!(highest_unreached(0, [big(0), big(1)].iter()), None);
+        assert_eq!(highest_unreached(0, [big(1_700_000_000)].iter()), None);
         for keys in [
             &[][..],
             &["1"],

@@ -49,9 +49,9 @@ impl<E: Into<vfs::Error>> From<E> for Refusal {
 /// there.
 pub fn stage(store: &Store, spool: Spool) -> Result<()> {
     let vfs = store.vfs();
-    // The commit must see each key of an application that boltfs knows, and IDs without a sequence.
-    let streams =
-        programs::of(vfs.snapshot()).is_none() && spool.summary.missing_sequence.is_none();
+    store.set_edited_by_load();
+    // The commit must see each key of an application that boltfs knows, and IDs above a sequence.
+    let streams = programs::of(vfs.snapshot()).is_none() && spool.summary.low_sequence.is_none();
     let mut stager = Stager {
         vfs: &vfs,
         streams,
@@ -152,7 +152,10 @@ impl<'a> Stager<'a> {
         let ino = vfs.bucket_by_key(level.ino, key)?;
         let current = base.map_or(0, |base| base.sequence());
         match record.kind.sequence() {
-            Some(sequence) if sequence > current => vfs.set_sequence(ino, sequence)?,
+            // For a new bucket, 0 too is a choice, which the commit must not take for a loss.
+            Some(sequence) if sequence > current || base.is_none() => {
+                vfs.set_sequence(ino, sequence)?;
+            }
             Some(sequence) if sequence < current => self.kept_sequences += 1,
             _ => {}
         }

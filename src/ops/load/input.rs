@@ -139,6 +139,10 @@ impl<R: BufRead> Lines<'_, R> {
         if *why == LineError::Unfinished && is_last && self.unfinished_dumps > 0 {
             return self.truncated(self.number);
         }
+        // After a blank first line, the zero byte is the second half of its line feed.
+        if *why == LineError::Utf16("UTF-16BE") && self.is_empty && self.number == 2 {
+            return bad_line(self.name, self.number, &LineError::Utf16("UTF-16LE"));
+        }
         bad_line(self.name, self.number, why)
     }
 

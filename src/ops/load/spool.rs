@@ -59,13 +59,15 @@ impl Kind {
     }
 }
 
-/// A bucket with IDs as keys, for which the input has no sequence.
+/// A bucket with IDs as keys, for which the input has no sequence, or one below an ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MissingSequence {
+pub struct LowSequence {
     /// The bucket's path, for a message.
     pub path: String,
     /// The highest ID in the bucket.
     pub highest: u64,
+    /// The sequence in the input.
+    pub sequence: Option<u64>,
 }
 
 /// A summary of the input.
@@ -75,8 +77,8 @@ pub struct Summary {
     pub buckets: u64,
     /// The number of keys.
     pub keys: u64,
-    /// The first bucket that seems to lack its sequence.
-    pub missing_sequence: Option<MissingSequence>,
+    /// The first bucket whose sequence seems to be missing or too low.
+    pub low_sequence: Option<LowSequence>,
 }
 
 /// The complete input of a load.

@@ -9,13 +9,14 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use super::spool::{BODY_LEN, HEADER, Kind, MissingSequence, Spool, Summary, bad_line};
+use super::spool::{BODY_LEN, HEADER, Kind, LowSequence, Spool, Summary, bad_line};
 use crate::bolt::Map;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::NewFile;
 use crate::store::copy;
 use crate::view::dump::parse::{Content, Entry};
-use crate::view::{ids, name, side_file};
+use crate::view::ids::IdSurvey;
+use crate::view::{name, side_file};
 
 /// The buffer is written to the file when it has this many bytes.
 const BUFFER: usize = 256 << 10;
@@ -32,8 +33,8 @@ struct OpenBucket {
     /// The file offsets of the record, and of its body.
     start: u64,
     body: u64,
-    /// The highest key so far that looks like an ID; 0 if there is none.
-    highest_id: u64,
+    /// `None` if the input gives the sequence 0, which says that the application does not use it.
+    ids: Option<IdSurvey>,
 }
 
 /// An unfinished spool.
@@ -86,9 +87,6 @@ impl SpoolWriter {
         for bucket in above.iter().skip(shared) {
             self.open_bucket(Kind::Implied, line, bucket)?;
         }
-        if let (Some(bucket), 8) = (self.open.last_mut(), key.len()) {
-            bucket.highest_id = bucket.highest_id.max(binary_id(key).unwrap_or(0));
-        }
         match &entry.content {
             Content::Bucket { sequence } => self.open_bucket(Kind::Bucket(*sequence), line, key)?,
             Content::Value(value) => {
@@ -123,14 +121,14 @@ impl SpoolWriter {
     }
 
     fn open_bucket(&mut self, kind: Kind, line: u64, key: &[u8]) -> Result<()> {
-        let start = self.len();
+        let (start, sequence) = (self.len(), kind.sequence());
         self.record(kind, line, key, &[])?;
         self.summary.buckets += 1;
         self.open.push(OpenBucket {
             kind,
             start,
             body: start + (HEADER + key.len()) as u64,
-            highest_id: 0,
+            ids: (sequence != Some(0)).then(|| IdSurvey::new(sequence.unwrap_or(0))),
         });
         Ok(())
     }
@@ -140,11 +138,13 @@ impl SpoolWriter {
         while self.open.len() > depth
             && let Some(bucket) = self.open.pop()
         {
-            let lacks_sequence = bucket.highest_id > 0 && bucket.kind.sequence().is_none();
-            if lacks_sequence && self.summary.missing_sequence.is_none() {
-                self.summary.missing_sequence = Some(MissingSequence {
+            if self.summary.low_sequence.is_none()
+                && let Some(highest) = bucket.ids.and_then(|ids| ids.highest_unreached())
+            {
+                self.summary.low_sequence = Some(LowSequence {
                     path: self.shown(self.open.len() + 1),
-                    highest: bucket.highest_id,
+                    highest,
+                    sequence: bucket.kind.sequence(),
                 });
             }
             let len = (self.len() - bucket.body).to_le_bytes();
@@ -159,6 +159,9 @@ impl SpoolWriter {
     }
 
     fn record(&mut self, kind: Kind, line: u64, key: &[u8], body: &[u8]) -> Result<()> {
+        if let Some(ids) = self.open.last_mut().and_then(|bucket| bucket.ids.as_mut()) {
+            ids.add(key);
+        }
         let header = kind.header(line, key.len(), body.len());
         self.buffer.extend_from_slice(header.as_flattened());
         self.buffer.extend_from_slice(key);
@@ -198,12 +201,6 @@ impl SpoolWriter {
             summary: self.summary,
         })
     }
-}
-
-/// Returns the ID in `key` if that is a big-endian uint64 that a new bucket would assign.
-fn binary_id(key: &[u8]) -> Option<u64> {
-    let id = u64::from_be_bytes(key.try_into().ok()?);
-    ids::ahead_of(0, key).filter(|&ahead| ahead == id)
 }
 
 /// Returns the failure for an I/O error of the spool.

@@ -80,7 +80,7 @@ struct KnownIds {
     sample: KeySample,
     /// The sequence of the new directory.
     sequence: u64,
-    /// The highest new ID, if the directory was empty and has no sequence.
+    /// The highest new ID, if the directory had no keys and its sequence is lower.
     highest_in_unused: Option<u64>,
 }
 
@@ -134,7 +134,8 @@ impl<'a> DirPair<'a> {
         if let Some(id) = known.highest_in_unused
             && ids::is_key_of(id, key)
         {
-            return Some(Remark::AboveSequence { id, sequence: 0 });
+            let sequence = known.sequence;
+            return Some(Remark::AboveSequence { id, sequence });
         }
         check_new_key(key, known.sample.keys(bucket), known.sequence, |id| {
             let key = id.to_be_bytes();

@@ -36,7 +36,7 @@ pub(super) fn check_new_bucket(
     if is_unused {
         return None;
     }
-    let highest = highest_staged_id(new, ino);
+    let highest = highest_staged_id(new, ino, 0);
     match was {
         Some(was) if was > 0 && highest.is_none_or(|id| id <= was) => {
             Some(Remark::SequenceLost(was))
@@ -47,10 +47,16 @@ pub(super) fn check_new_bucket(
 
 /// Returns the highest ID that was copied into the bucket `ino`, if the bucket was empty in the
 /// tree `old` and still has no sequence. Applications create their buckets at the first start.
+/// Likewise for a new or empty bucket with a sequence below that ID.
 pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -> Option<u64> {
     let existed = !ino.is_root() && matches!(old.kind(ino), Ok(Some(_))) && old.is_linked(ino);
-    let is_unused = !is_set(new, ino) && matches!(sequence(new, ino), Ok(0));
-    (existed && is_unused && is_empty(old, ino)).then(|| highest_staged_id(new, ino))?
+    let now = sequence(new, ino).ok()?;
+    let has_only_new_keys = if existed {
+        (now > 0 || !is_set(new, ino)) && is_empty(old, ino)
+    } else {
+        now > 0 && !ino.is_root()
+    };
+    has_only_new_keys.then(|| highest_staged_id(new, ino, now))?
 }
 
 /// Returns the remark on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
@@ -75,8 +81,8 @@ fn is_empty(tree: Merged<'_>, ino: Ino) -> bool {
     listing.is_ok_and(|mut entries| entries.next().is_none())
 }
 
-fn highest_staged_id(tree: Merged<'_>, ino: Ino) -> Option<u64> {
+fn highest_staged_id(tree: Merged<'_>, ino: Ino, sequence: u64) -> Option<u64> {
     let entries = tree.staged.entries(ino, Bound::Unbounded);
     let present = entries.filter(|(_, entry)| *entry != Entry::Whiteout);
-    ids::highest_id(present.map(|(key, _)| key))
+    ids::highest_unreached(sequence, present.map(|(key, _)| key))
 }

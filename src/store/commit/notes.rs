@@ -13,7 +13,7 @@ use crate::overlay::Pending;
 use crate::programs;
 use crate::view::info::MountInfo;
 use crate::view::remark::{Class, Remark};
-use crate::view::{name, plural};
+use crate::view::{dump, name, plural};
 
 /// Number of lines that one list of a report has at most.
 const MAX_SHOWN: usize = 10;
@@ -119,12 +119,22 @@ impl NoteCollector {
     }
 
     /// Returns the damage of a commit that has not happened yet, as an indented list. Each of its
-    /// lines starts with a line feed. `mount_point` is given if the mount goes on.
-    pub fn damage_list(&self, about: &MountInfo, mount_point: Option<&str>) -> String {
+    /// lines starts with a line feed. `mount_point` is given if the mount goes on. `is_load`: the
+    /// edits are the input of `boltfs load`.
+    pub fn damage_list(
+        &self,
+        about: &MountInfo,
+        mount_point: Option<&str>,
+        is_load: bool,
+    ) -> String {
         let mut lines = self.warnings();
-        lines.extend(
-            self.sequence_advice(|bucket, id| set_sequence(about, mount_point, bucket, id)),
-        );
+        lines.extend(self.sequence_advice(|bucket, id| {
+            if is_load {
+                dump::write::sequence_advice(bucket, id)
+            } else {
+                set_sequence(about, mount_point, bucket, id)
+            }
+        }));
         lines.iter().flat_map(|line| ["\n  ", line]).collect()
     }
 

@@ -7,6 +7,8 @@
 //! | other damage | committed; a terminal asks first | committed | refused | refused |
 //! | only notes | committed | committed | committed | committed |
 
+use std::sync::atomic::Ordering;
+
 use os_display::Quotable;
 
 use crate::bolt;
@@ -64,8 +66,18 @@ impl Store {
             "{} would damage {}:{}",
             plural::count(found.damaged(), "change"),
             self.target().maybe_quote(),
-            found.damage_list(&self.vfs.options().about, mount_point)
+            self.damage_list(&found, mount_point)
         ))
+    }
+
+    /// Records that the edits are the input of `boltfs load`, so that advice refers to its lines.
+    pub fn set_edited_by_load(&self) {
+        self.is_load.store(true, Ordering::Relaxed);
+    }
+
+    fn damage_list(&self, found: &NoteCollector, mount_point: Option<&str>) -> String {
+        let is_load = self.is_load.load(Ordering::Relaxed);
+        found.damage_list(&self.vfs.options().about, mount_point, is_load)
     }
 
     fn refusal_without_force(&self, moment: &StagedSnapshot) -> Option<Failure> {
@@ -87,7 +99,7 @@ impl Store {
             .collect(moment, Remark::is_refusal, NoteCollector::default())
             .ok()?;
         (found.damaged() > 0).then(|| {
-            let list = found.damage_list(&self.vfs.options().about, self.live_mount_point());
+            let list = self.damage_list(&found, self.live_mount_point());
             Failure::new(
                 format!("the application could not use these edits:{list}"),
                 "\nFix them.\nOr store them anyway with --force.",
@@ -108,7 +120,7 @@ impl Store {
                 format!(
                     "--strict commits no damage, and found it in {}:{}",
                     plural::count(found.damaged(), "change"),
-                    found.damage_list(about, self.live_mount_point())
+                    self.damage_list(&found, self.live_mount_point())
                 ),
                 format!("\nFix the edits.\nOr commit them{place} without --strict."),
             )),

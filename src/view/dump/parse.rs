@@ -52,8 +52,8 @@ pub enum Content {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)] // Each variant is explained by its message.
 pub enum LineError {
-    #[error("the text is UTF-16 (convert it: iconv -f UTF-16 -t UTF-8)")]
-    Utf16,
+    #[error("the text is UTF-16 (convert it: iconv -f {0} -t UTF-8)")]
+    Utf16(&'static str),
     #[error("the file is compressed (unpack it with gunzip)")]
     Gzip,
     #[error("byte {0} is not UTF-8 (save the file as UTF-8, and give binary values as \"base64\")")]
@@ -128,8 +128,13 @@ pub fn parse(line: &[u8]) -> Result<Line> {
 pub fn verify_start(start: &[u8]) -> Result<()> {
     let start = start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(start);
     match start.trim_ascii_start() {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] => {
-            Err(LineError::Utf16)
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(LineError::Utf16("UTF-16")),
+        // Without a byte order mark, iconv must be told the order.
+        [0, b'{' | b' ' | b'\t' | b'\r' | b'\n', ..] if start.starts_with(&[0]) => {
+            Err(LineError::Utf16("UTF-16BE"))
+        }
+        [b'{', 0, ..] | [0, b'{' | b' ' | b'\t' | b'\r' | b'\n', ..] => {
+            Err(LineError::Utf16("UTF-16LE"))
         }
         [0x1f, 0x8b, ..] => Err(LineError::Gzip),
         [] | [b'{', ..] => Ok(()),

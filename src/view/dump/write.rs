@@ -30,6 +30,12 @@ pub fn bucket(out: &mut impl Write, path: &[u8], sequence: u64) -> io::Result<()
     writeln!(out, r#","bucket":true,"sequence":{sequence}}}"#)
 }
 
+/// Returns the advice to give the bucket `path` this `sequence` in the input of a load.
+pub fn sequence_advice(path: &str, sequence: u64) -> String {
+    let line = serde_json::json!({ "path": path, "sequence": sequence });
+    format!("add or replace the bucket's line in the input: {line}")
+}
+
 /// Writes the line of a key. The value is written as JSON if a mount would indent it.
 pub fn key(out: &mut impl Write, path: &[u8], value: &[u8]) -> io::Result<()> {
     out.write_all(br#"{"path":"#)?;

@@ -122,6 +122,40 @@ fn strict_refuses_a_rounded_number_and_ids_without_a_sequence() {
 
 // Proves U12.
 #[test]
+fn ids_above_the_sequence_are_damage_in_any_bucket_and_the_advised_line_repairs_that() {
+    for keys in [
+        ["0x0000000000000002", "0x0000000000000009"],
+        ["0x02000000", "0x09000000"],
+        ["2", "9"],
+    ] {
+        let records = keys.map(|key| format!("{{\"path\":\"u/{key}\",\"json\":{{}}}}\n"));
+        let with = |sequence| {
+            format!(
+                r#"{}{{"path":"u","sequence":{sequence}}}"#,
+                records.concat()
+            )
+        };
+        let case = Case::new();
+        let first = format!(r#"{}{{"path":"u","sequence":2}}"#, records[0]);
+        load(&case, &["--strict", "existing"], first).expect_success();
+        for database in ["new", "db", "existing"] {
+            let refused = load(&case, &["--strict", database], with(1));
+            assert_failed(&refused, 1, r#"in the input: {"path":"u","sequence":9}"#);
+            assert!(!refused.stderr.contains("exported"), "{refused}");
+            let warned = load(&case, &["-n", database], with(1)).expect_success();
+            assert!(warned.stderr.contains("warning"), "{warned}");
+            load(&case, &["--strict", database], with(9)).expect_success();
+        }
+        // The sequence 0 says that the application has its own counter.
+        load(&case, &["--strict", "unused"], with(0)).expect_success();
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/cluster.db");
+        std::fs::copy(sample, case.join("etcd")).unwrap();
+        load(&case, &["--strict", "etcd"], with(0)).expect_success();
+    }
+}
+
+// Proves U12.
+#[test]
 fn dump_and_load_need_less_memory_than_the_data() {
     let case = Case::new();
     let (mut lines, text) = (String::new(), "x".repeat(2000));

@@ -102,3 +102,15 @@ fn a_dump_that_is_cut_anywhere_is_refused() {
     let part = "boltfs dump db | sed '$d' | grep -v '\"format\"' | boltfs load new";
     case.sh(part).expect_success();
 }
+
+// Proves U13.
+#[test]
+fn the_advised_conversion_of_utf_16_gives_text_that_loads() {
+    let lines = r#"for encoding in UTF-16 UTF-16LE UTF-16BE; do for start in '' ' ' '\n' '\r\n'; do
+            printf "$start"'{"path":"b/k","text":"grün"}\n' | iconv -f UTF-8 -t $encoding >in
+            not boltfs load new in 2>said
+            $(sed 's/.*convert it: //; s/).*//' said) in | boltfs load new
+            test "$(boltfs cat new b/k)" = grün; rm new
+        done; done"#;
+    Case::new().sh(lines).expect_success();
+}
