@@ -95,12 +95,12 @@ fn a_pattern_never_selects_a_key_that_it_excludes_as_the_user_reads_the_key() {
         ("i/[0-9]*", &[zero]),
         ("i/[!é]*%01", &[alice, bob]),
         ("i/*[!%01]", &[zero, slash]),
-        ("i/*F", &[]),
-        ("i/*6*", &[]),
+        ("i/*01", &[alice, bob]),
+        ("i/*[6]*", &[]),
         ("i/*%2*", &[slash]),
         ("i/0x61*", &[alice]),
         ("i/0x*01", &[alice, bob]),
-        ("n/*01", &[one]),
+        ("n/*01", &[one, digits]),
         ("n/0x00*01", &[one]),
         ("n/*[!1]", &[ten]),
         ("n/[!0]*", &[]),
@@ -110,7 +110,6 @@ fn a_pattern_never_selects_a_key_that_it_excludes_as_the_user_reads_the_key() {
         let names: Vec<_> = listed.lines().map(|line| &line[2..]).collect();
         assert_eq!(names, expected, "{pattern}");
     }
-    assert_failed(&case.boltfs(&["rm", "db", "i/*01"]), 1, "pattern '0x*01'");
     let left = case.sh("boltfs rm db 'i/[!a]*'; boltfs ls db i");
     assert_eq!(
         left.expect_success().text(),

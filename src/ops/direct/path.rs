@@ -14,9 +14,8 @@ use crate::overlay::{Ino, Kind};
 use crate::programs;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Attr, Error, Vfs};
-use crate::view::plural::count;
 use crate::view::visible::line;
-use pattern::{KeyPattern, Outcome};
+use pattern::KeyPattern;
 
 /// A key or bucket that a path leads to.
 #[derive(Debug, Clone)]
@@ -137,7 +136,7 @@ pub fn find_exact(store: &Store, path: &OsStr) -> Result<Option<PathEntry>> {
 }
 
 /// Returns the entries that `given` matches. `*`, `?` and `[…]` are wildcards, unless an entry has
-/// exactly that name. They match the bytes of keys, or their names in hex.
+/// exactly that name. They match names, and the bytes of keys.
 ///
 /// # Errors
 /// Nothing matches, or a bucket on the path is damaged.
@@ -193,9 +192,8 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> b
     // Damage in one bucket must not hide the matches in the next ones.
     let (mut go_on, mut result) = (true, Ok(()));
     for (depth, name) in names.iter().enumerate() {
-        let mut need_prefix = 0;
         for above in std::mem::take(&mut buckets) {
-            let stepped = step(&vfs, &above, name, &mut need_prefix, &mut |entry| {
+            let stepped = step(&vfs, &above, name, &mut |entry| {
                 if depth + 1 == names.len() {
                     go_on = each(entry);
                 } else if entry.is_bucket() {
@@ -208,24 +206,8 @@ fn each_match(store: &Store, given: &OsStr, each: &mut dyn FnMut(PathEntry) -> b
                 return result;
             }
         }
-        warn_of_hex_names(name, need_prefix);
     }
     result
-}
-
-/// Warns that `pattern` leaves out a number of entries although it matches their names in hex.
-fn warn_of_hex_names(pattern: &[u8], left_out: u64) {
-    if left_out == 0 {
-        return;
-    }
-    let pattern = String::from_utf8_lossy(pattern);
-    log::warn!(
-        "{} leaves out {} of which only the name in hex matches. To select by that name, use the \
-         pattern {}",
-        pattern.maybe_quote(),
-        count(left_out, "key"),
-        format!("0x{pattern}").maybe_quote()
-    );
 }
 
 /// Finds the one entry that `given` names.
@@ -248,12 +230,10 @@ pub fn find_one(store: &Store, given: &OsStr) -> Result<PathEntry> {
 }
 
 /// Calls `each` with the entries of `above` that `name` matches, until it returns `false`.
-/// `need_prefix` counts the entries that the pattern would match after `0x`.
 fn step(
     vfs: &Vfs,
     above: &PathEntry,
     name: &[u8],
-    need_prefix: &mut u64,
     each: &mut dyn FnMut(PathEntry) -> bool,
 ) -> vfs::Result<()> {
     match vfs.lookup(above.attr.ino, name) {
@@ -263,9 +243,8 @@ fn step(
                 return Ok(());
             };
             each_inside(vfs, above, &mut |entry| {
-                let outcome = pattern.judge(&entry.name, || vfs.key_of(entry.attr.ino));
-                *need_prefix += u64::from(outcome == Outcome::NeedsHexPrefix);
-                outcome != Outcome::Selected || each(entry)
+                let is_match = pattern.matches(&entry.name, || vfs.key_of(entry.attr.ino));
+                !is_match || each(entry)
             })?;
         }
         Err(e) => return Err(e),

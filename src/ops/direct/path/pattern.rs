@@ -1,9 +1,9 @@
 //! Matches a glob pattern against an entry: against the bytes of its key, or against its name.
 //!
 //! The name alone is not enough. In a series of keys with a text prefix and a binary suffix, the
-//! suffix decides by chance whether a key is named as text or in hex. And a match of either is too
-//! much: `[!a]*` matches the name `0x616c…` of the key `alice…`. So the pattern and the start of
-//! the key decide which of the two is meant.
+//! suffix decides by chance whether a key is named as text or in hex. With a class, a match of
+//! either is too much: `[!a]*` matches the name `0x616c…` of the key `alice…`. The pattern and the
+//! start of the key then decide which of the two is meant.
 
 use glob::Pattern;
 
@@ -30,20 +30,13 @@ enum Form {
     Name,
     /// Starts with `0x` and a whole byte: about names, and the hex digits of any binary key.
     Hex,
-    /// Only wildcards and hex digits, such as `*01`: about the name of a key that does not start
+    /// Has no class: about names and the bytes of keys alike.
+    Either,
+    /// Only wildcards and hex digits, such as `*0[12]`: about the name of a key that does not start
     /// with text, and about the bytes of any other.
     Digits,
     /// About the bytes of keys.
     Key,
-}
-
-/// The result of matching one entry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
-    Selected,
-    Excluded,
-    /// Excluded, but the same pattern after `0x` would select the entry.
-    NeedsHexPrefix,
 }
 
 impl Form {
@@ -57,6 +50,7 @@ impl Form {
             Some(digits) if starts_with_byte(digits) => Form::Hex,
             Some(_) => Form::Name,
             None if !typed.split('%').skip(1).all(starts_with_byte) => Form::Name,
+            None if !typed.contains('[') => Form::Either,
             None if typed.chars().all(is_digit) && !has_dash_outside_class(typed) => Form::Digits,
             None => Form::Key,
         }
@@ -86,27 +80,18 @@ impl KeyPattern {
         })
     }
 
-    /// Matches the entry `name`, whose key `key` returns.
-    pub fn judge(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> Outcome {
+    /// Returns true if the pattern selects the entry `name`, whose key `key` returns.
+    pub fn matches(&self, name: &[u8], key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
         let typed = self.name.as_str();
         if typed == "*" {
-            return Outcome::Selected;
+            return true;
         }
         let by_name = self.name.matches(&String::from_utf8_lossy(name));
-        let is_hex = name.starts_with(b"0x");
-        let is_own_key = !is_hex && !name.contains(&b'%');
-        let is_selected = if is_own_key && !typed.contains('%') {
-            by_name
-        } else {
-            key().map_or(by_name, |key| self.selects(name, &key, by_name))
-        };
-        if is_selected {
-            Outcome::Selected
-        } else if by_name && is_hex && typed.starts_with('*') && !typed.contains(['[', 'x']) {
-            Outcome::NeedsHexPrefix
-        } else {
-            Outcome::Excluded
+        let is_own_key = !name.starts_with(b"0x") && !name.contains(&b'%');
+        if is_own_key && !typed.contains('%') {
+            return by_name;
         }
+        key().map_or(by_name, |key| self.selects(name, &key, by_name))
     }
 
     /// Returns true if the pattern selects `key`. `by_name`: it matches the key's `name`.
@@ -115,6 +100,7 @@ impl KeyPattern {
         match self.form {
             Form::Name => by_name,
             Form::Hex => by_name || by_hex(),
+            Form::Either => by_name || self.matches_key(key),
             _ if self.has_suffix(name, key) => {
                 by_name || (!self.name.as_str().contains("[!") && self.matches_key(key))
             }
