@@ -124,6 +124,7 @@ fn each_reading_command_names_snapshot_for_a_held_lock_and_works_with_it() {
 }
 
 // Proves U11.
+#[cfg(feature = "mount")]
 #[test]
 fn the_recovery_that_a_dump_advises_works_after_the_database_has_changed() {
     let lines = r#"boltfs db mnt; printf new >mnt/b/text; kill -9 $(jq .pid mnt/.boltfs/info)
