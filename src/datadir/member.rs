@@ -347,12 +347,14 @@ pub fn backup_name(place: &Path) -> PathBuf {
     let now = ZonedDateTime::now()
         .strftime("%Y-%m-%dT%H-%M-%S")
         .to_string();
-    let names = (1..).map(|number| match number {
+    let mut names = (1..).map(|number| match number {
         1 => format!("{name}.old-{now}"),
         number => format!("{name}.old-{now}.{number}"),
     });
-    let mut places = names.map(|name| place.with_file_name(name));
-    let free = places.find(|place| place.symlink_metadata().is_err());
+    // The way back moves the new directory to `NAME.undone`, so that name must be free as well.
+    let is_free = |name: &str| place.with_file_name(name).symlink_metadata().is_err();
+    let free = names.find(|name| is_free(name) && is_free(&format!("{name}.undone")));
+    let free = free.map(|name| place.with_file_name(name));
     free.unwrap_or_default() // never: there are numbers enough
 }
 

@@ -73,8 +73,13 @@ fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
     assert_eq!(site.serve("forced").0.len(), 30);
 
     site.sh(&advised(&site, "check again: "));
-    site.exits(1, "repair d --output earlier");
-    assert_eq!(site.serve("earlier").0.len(), 30);
+    let report = site.exits(1, "repair d --output earlier");
+    if site.sh("etcd --version").contains("etcd Version: 3.4.") {
+        assert_eq!(site.serve("earlier").0.len(), 30);
+    } else {
+        // Later releases have counted their two new entries as applied, which hides the gap.
+        assert_contains(&report, "may lack the writes of the damaged entries");
+    }
     site.exits(1, "repair d --keep-later");
     let wrong = wrong_values(&source.keys, &site.serve("d").0);
     assert_eq!(wrong, ["/app/k030", "/app/k031"]);
