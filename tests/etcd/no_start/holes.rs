@@ -219,14 +219,17 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     restored(&site, 300);
     let etcd = site.start("d", &[]);
     etcd.ask(&["compact", "--physical", "300"]);
-    for first in [300, 305, 310] {
-        fill(&Gateway::new(&etcd), first..first + 5);
-        save(&etcd, "committed.db");
-    }
+    fill(&Gateway::new(&etcd), 300..315);
     let (truth, _) = read(&Gateway::new(&etcd));
     etcd.stop();
     let d = Victim(site.case.join("d"));
-    poke(&d.db(), top_pages(&d)[0], &[0; PAGE]);
+    // etcd may have reused all earlier versions of the page, so one is added as a free page.
+    let (top, mut database) = (top_pages(&d)[0], fs::read(d.db()).unwrap());
+    let pgid = (database.len() / PAGE) as u64;
+    database.extend(pgid.to_le_bytes());
+    database.extend_from_within(top + 8..top + PAGE);
+    database[top..top + PAGE].fill(0);
+    fs::write(d.db(), database).unwrap();
 
     let plan = repair(&site, "d");
     assert_eq!(plan["doubtful_keys"], serde_json::json!([]));
