@@ -2,7 +2,7 @@
 //! `src` import each other in a circle.
 //!
 //! The sources are parsed, and each path in them is followed to the file that defines what it
-//! names: a re-export in a `mod.rs` leads on to the file behind it. Test modules do not count.
+//! names: a re-export leads on to the file behind it. Test modules do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -79,10 +79,7 @@ fn module_of(path: &Path) -> Module {
         .iter()
         .map(|part| part.to_str().unwrap().to_owned())
         .collect();
-    if matches!(
-        module.last().map(String::as_str),
-        Some("mod" | "lib" | "main")
-    ) {
+    if matches!(module.last().map(String::as_str), Some("lib" | "main")) {
         module.pop();
     }
     module
@@ -231,7 +228,7 @@ impl Declarations<'_> {
         let target = absolute(&path, self.module).or_else(|| {
             let child = [self.module.as_slice(), &[first]].concat();
             let file = source_dir().join(child.join("/"));
-            let is_module = file.with_extension("rs").exists() || file.join("mod.rs").exists();
+            let is_module = file.with_extension("rs").exists();
             is_module.then(|| [self.module.as_slice(), &path].concat())
         });
         let Some(target) = target else { return };

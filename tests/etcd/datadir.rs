@@ -127,7 +127,7 @@ fn assert_says(said: &str, words: &str) {
 
 /// Returns the first block of commands under a heading of docs/etcd.md, for the directory `d`.
 fn recipe(heading: &str) -> String {
-    let page = include_str!("../../../docs/etcd.md");
+    let page = include_str!("../../docs/etcd.md");
     let (_, section) = page
         .split_once(&format!("\n## {heading}\n"))
         .expect("the section");

@@ -23,9 +23,9 @@ use super::store::open;
 use crate::common::{Mount, TempDir};
 use crate::edited_in_mount::values;
 
-const OBJECTS: &str = include_str!("objects.yaml");
+const OBJECTS: &str = include_str!("apiserver/objects.yaml");
 /// One of each other kind.
-const KINDS: &str = include_str!("kinds.yaml");
+const KINDS: &str = include_str!("apiserver/kinds.yaml");
 
 /// A webhook whose service is gone: nobody can write a ConfigMap any more.
 const WEBHOOK: &str = r#"

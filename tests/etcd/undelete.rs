@@ -37,7 +37,7 @@ compact() {
 }
 "#;
 
-const KEY_FILE: &str = include_str!("../../../examples/encryption.yaml");
+const KEY_FILE: &str = include_str!("../../examples/encryption.yaml");
 
 /// The values of all keys.
 type Values = BTreeMap<String, Vec<u8>>;

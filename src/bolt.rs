@@ -4,7 +4,7 @@
 //! This program runs as it is in a new project, after `cargo add boltfs --no-default-features`:
 //!
 //! ```
-#![doc = include_str!("../../examples/first.rs")]
+#![doc = include_str!("../examples/first.rs")]
 //! ```
 //!
 //! # Guarantees
