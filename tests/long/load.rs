@@ -45,6 +45,7 @@ fn one_bucket(values: &[(&str, &[u8])]) -> Tree {
 }
 
 /// One random operation on `len` bytes at `at` of a file that should hold `model`.
+#[allow(unsafe_code)]
 fn operate(
     rng: &mut Rng,
     (path, file): (&Path, &File),

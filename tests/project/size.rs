@@ -1,42 +1,11 @@
 //! No file, function or line of the sources is longer than a reader can take in.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use crate::sources::{File, files, rust_files};
 
 const MOST_LINES_OF_A_FILE: usize = 500;
 const MOST_LINES_OF_A_FUNCTION: usize = 70;
 /// In characters.
 const LONGEST_LINE: usize = 100;
-
-fn sources() -> Vec<(PathBuf, String)> {
-    files(&["src", "tests", "benches", "examples"], "rs")
-}
-
-/// The files in these directories whose names end in `kind`, and their text.
-fn files(directories: &[&str], kind: &str) -> Vec<(PathBuf, String)> {
-    fn collect(dir: &Path, kind: &str, found: &mut Vec<(PathBuf, String)>) {
-        for entry in fs::read_dir(dir).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() && !path.ends_with("target") {
-                collect(&path, kind, found);
-            } else if path.extension().is_some_and(|e| e == kind) {
-                let text = fs::read_to_string(&path).unwrap();
-                found.push((path, text));
-            }
-        }
-    }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut found = Vec::new();
-    for directory in directories {
-        let before = found.len();
-        collect(&root.join(directory), kind, &mut found);
-        assert!(found.len() > before, "{directory} has no {kind} files");
-    }
-    for (path, _) in &mut found {
-        *path = path.strip_prefix(root).unwrap().to_owned();
-    }
-    found
-}
 
 /// The functions of a source that rustfmt has formatted: where each starts, and its number of
 /// lines. The closing brace of a function stands below the start of its first line.
@@ -75,7 +44,7 @@ fn the_length_of_a_function_is_found() {
 #[test]
 fn no_file_and_no_function_is_too_long() {
     let mut wrong = Vec::new();
-    for (path, text) in sources() {
+    for File { path, text } in rust_files() {
         let path = path.display();
         let count = text.lines().count();
         if count > MOST_LINES_OF_A_FILE {
@@ -94,8 +63,8 @@ fn no_line_is_too_long() {
     // A row of a table and a single word cannot be broken.
     let is_whole = |line: &str| line.starts_with('|') || !line.trim().contains(' ');
     let mut texts = files(&["."], "md");
-    texts.extend(sources());
-    for (path, text) in texts {
+    texts.extend(rust_files());
+    for File { path, text } in texts {
         let lines = (1..).zip(text.lines());
         let long = lines
             .filter(|(_, line)| line.chars().count() > LONGEST_LINE)

@@ -31,6 +31,7 @@ fn pids_from_proc(path: &Path) -> Vec<u32> {
 /// unlike `/proc` this sees into other containers. Returns `None` if leases are not available: to a
 /// user who does not own the file, or on its file system.
 #[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
 fn can_lease(file: &File) -> Option<bool> {
     use std::os::fd::AsRawFd;
 
