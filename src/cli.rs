@@ -76,6 +76,8 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
         Err(e) => return usage(e),
     };
     logging::start(cli.verbose);
+    #[cfg(mounts)]
+    crate::store::commit::output_lock::set_holder_lookup(crate::control::output::mount_with);
     dispatch(cli, args, process).unwrap_or_else(|failure| {
         say(&failure);
         FAILURE

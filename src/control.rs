@@ -1,15 +1,14 @@
 //! The control socket, through which commands such as `boltfs umount` talk to a mount daemon.
 
-pub mod change;
-pub mod change_values;
 #[cfg(mounts)]
 pub mod client;
 #[cfg(mounts)]
 pub mod identity;
-pub mod policy;
+#[cfg(mounts)]
+pub mod output;
 #[cfg(mounts)]
 pub mod protocol;
-pub mod report;
+pub mod request;
 #[cfg(mounts)]
 pub mod server;
 #[cfg(mounts)]

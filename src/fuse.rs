@@ -32,7 +32,3 @@ pub const EVENT_LOOPS: usize = 4;
 
 /// Largest write, and largest read-ahead, in bytes.
 pub const MAX_TRANSFER: u32 = 1 << 20;
-
-/// The extended attribute of the root that holds the secret of a mount. It is not listed. The
-/// kernel passes on requests for a name like this without looking at the mode of the root.
-pub const SECRET: &str = "system.boltfs.secret";

@@ -4,13 +4,13 @@
 use crate::cli::args::Cli;
 use crate::commands::args::destination;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::Failure;
 use crate::host::terminal::logging::say;
 use crate::ops::direct::Source;
 use crate::ops::worktree::apply::ApplyRequest;
 use crate::ops::worktree::run_command::{CommandRequest, run_command};
 use crate::overlay::ViewOptions;
+use crate::store::commit::policy::CommitPolicy;
 
 /// The role of this process in a background mount, which has two processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use crate::cli::generate::HELPERS;
 use crate::commands::exit;
 use crate::control::client::Unmount;
-use crate::control::policy::CommitPolicy;
 use crate::mount::options::MountOptions;
+use crate::store::commit::policy::CommitPolicy;
 
 /// Success.
 pub const SUCCESS: u8 = 0;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use crate::control::policy::CommitPolicy;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
 use crate::overlay::{Values, ViewOptions};
 use crate::store::commit::destination::Destination;
+use crate::store::commit::policy::CommitPolicy;
 use crate::view::name::Style;
 
 // Doc comments of these types would become the help of the commands.

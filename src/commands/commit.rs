@@ -7,7 +7,7 @@ use clap::Args;
 use super::args::PolicyArgs;
 use super::exit::reported;
 use super::mounted;
-use crate::control::report::ControlRequest;
+use crate::control::request::ControlRequest;
 use crate::host::failure::Result;
 
 /// Commit pending edits and stay mounted

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::exit::reported;
 use super::mounted;
-use crate::control::report::ControlRequest;
+use crate::control::request::ControlRequest;
 use crate::host::failure::Result;
 
 /// Discard pending edits and stay mounted

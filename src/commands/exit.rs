@@ -2,9 +2,9 @@
 
 use clap::error::{ContextKind, ErrorKind};
 
-use crate::control::report::Report;
 use crate::host::failure::Result;
 use crate::host::terminal::logging::say;
+use crate::store::commit::report::Report;
 
 /// The command succeeded, and any edits are committed.
 pub const SUCCESS: u8 = 0;

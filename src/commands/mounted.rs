@@ -15,9 +15,9 @@ pub use diff::run_diff;
 pub use status::run_status;
 
 use crate::control::client::Unmount;
-use crate::control::policy::CommitPolicy;
-use crate::control::report::Report;
 use crate::host::failure::Result;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 
 /// Unmounts `point`. `discard` drops the edits; otherwise they are committed under `policy`.
 ///

@@ -6,12 +6,12 @@ use clap::Args;
 
 use crate::commands::args::{LockArgs, NameStyleArgs, StrictArgs, ViewArgs, destination};
 use crate::commands::exit::reported;
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, FailureKind, Result};
 use crate::open::{self, Access, Opened, WalMode};
 use crate::ops::direct::Source;
 use crate::ops::direct::commit::edit_and_commit;
 use crate::store::commit::destination::Destination;
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 
 // Doc comments of these types would become the help of the commands.

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::control::policy::CommitPolicy;
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::host::failure::{Failure, Result};
 use crate::ops::worktree::status;
 use crate::overlay::Values;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 
 /// Refuses to unmount.
 ///

@@ -11,14 +11,15 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde_json::{Value, json};
 
 use crate::codec::hex;
-use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret, Unreachable};
-use crate::control::policy::CommitPolicy;
 use crate::control::protocol::{
     LONGEST_ANSWER, MountPhase, Refusal, STRICT_UNMOUNT, receive, send, texts,
 };
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::host::mount::mountinfo::Mount;
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::view::visible::{line, visible};
 
 /// Takes one change as JSON, with its old and its new value.

@@ -27,7 +27,7 @@ use rustix::rand::{GetRandomFlags, getrandom};
 use sha2::Sha256;
 
 use crate::codec::hex;
-use crate::fuse::SECRET;
+use crate::host::mount::SECRET_XATTR;
 use crate::host::mount::mountinfo::{self, Mount};
 use crate::host::process::procfs::{self, LEARN};
 
@@ -252,7 +252,7 @@ fn asked(arguments: &[OsString]) -> Result<String, Errno> {
     let path = procfs::path_of_descriptor(&root);
     let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::EINVAL)?;
     let mut value = [0; BYTES + 1];
-    let length = rustix::fs::getxattr(path, SECRET, &mut value[..]).map_err(errno)?;
+    let length = rustix::fs::getxattr(path, SECRET_XATTR, &mut value[..]).map_err(errno)?;
     Ok(format!(
         "secret {}",
         hex::encode(value.get(..length).unwrap_or_default())

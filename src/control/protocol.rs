@@ -33,8 +33,8 @@ use std::os::unix::net::UnixStream;
 use nix::sys::socket::{self, MsgFlags};
 use serde_json::{Value, json};
 
-use crate::control::report::Report;
 use crate::host::terminal::progress::Phase;
+use crate::store::commit::report::Report;
 
 /// The name of an unmount request with `--strict`. The daemon of an earlier release refuses an
 /// unknown name, but would ignore an unknown field and commit the damage.

@@ -14,17 +14,18 @@ use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt::PeerCredentials}
 use serde_json::{Value, json};
 
 use crate::codec::hex;
-use crate::control::change_values::ChangeValue;
 use crate::control::identity::{self, Secret};
-use crate::control::policy::CommitPolicy;
 use crate::control::protocol::{
     LONGEST_REQUEST, MountPhase, Refusal, STRICT_UNMOUNT, mention, receive, report_to_json, send,
 };
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::control::shutdown::{Decided, ShutdownState, UnmountRequest, Waiter};
 use crate::host::process::fd_reserve::Reserve;
 use crate::host::process::procfs::is_connected;
 use crate::host::terminal::progress::Listener;
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 
 /// How long a command that does not read its answer can delay the end of this process.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 
-use crate::control::policy::CommitPolicy;
 use crate::control::protocol::{mention, send};
 use crate::host::process::procfs::is_connected;
+use crate::store::commit::policy::CommitPolicy;
 
 /// The action that an unmounting client wants for the edits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

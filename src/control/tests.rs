@@ -12,13 +12,14 @@ use serde_json::{Value, json};
 
 use super::client::{Answer, Client, Unmount};
 use super::identity::{self, Secret, Unreachable};
-use super::policy::CommitPolicy;
 use super::protocol::{MountPhase, Refusal, mention};
-use super::report::{ControlRequest, Report};
+use super::request::ControlRequest;
 use super::server::{Attempt, ChangesError, EachChange, Respond, Server, Socket};
 use super::shutdown::UnmountRequest;
 use crate::codec::hex;
 use crate::host::terminal::progress::{Listener, Phase};
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 
 /// A mount that ends when it is unmounted, or is in use.
 #[derive(Default)]

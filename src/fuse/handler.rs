@@ -58,7 +58,7 @@ pub trait Control: Send + Sync {
     /// The command failed. The control file has the message.
     fn command(&self, command: &[u8]) -> Result<()>;
 
-    /// The secret of this mount, for a user who may have it ([`SECRET`](super::SECRET)).
+    /// The secret of this mount, for a user who may have it.
     fn secret(&self, _user: u32) -> Option<&[u8]> {
         None
     }

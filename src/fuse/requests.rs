@@ -1,11 +1,12 @@
 //! The handler of each FUSE request.
 
+use super::MAX_TRANSFER;
 use super::answer;
 use super::convert::{GENERATION, errno, file_attr, file_type, ino, set_time, ttl};
 use super::handler::{Fuse, ask_for_capabilities};
 use super::panics::guarded;
 use super::prefetch::Touch;
-use super::{MAX_TRANSFER, SECRET};
+use crate::host::mount::SECRET_XATTR;
 use crate::vfs::{Error, RenameMode, SetAttr, SetXattr, Vfs, may_open_tree};
 use fuser::{
     AccessFlags, BsdFileFlags, Errno, FileHandle, Filesystem, INodeNo, KernelConfig, LockOwner,
@@ -385,7 +386,7 @@ impl Filesystem for Fuse {
         if name == "security.capability" {
             self.prefetch.touch(ino(node), Touch::Write);
         }
-        let value = if name == SECRET && node == INodeNo::ROOT {
+        let value = if name == SECRET_XATTR && node == INodeNo::ROOT {
             req.uid()
                 .and_then(|user| self.control.secret(user))
                 .map(<[u8]>::to_vec)

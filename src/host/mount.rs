@@ -9,3 +9,8 @@ pub mod mountpoint;
 pub mod own_mount;
 #[cfg(mounts)]
 pub mod syscall;
+
+/// The extended attribute of the root that holds the secret of a mount. It is not listed. The
+/// kernel passes on requests for a name like this without looking at the mode of the root.
+#[cfg(mounts)]
+pub const SECRET_XATTR: &str = "system.boltfs.secret";

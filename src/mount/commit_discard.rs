@@ -8,14 +8,15 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::control::identity::Secret;
-use crate::control::policy::CommitPolicy;
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::fuse::{self, Control};
 use crate::host::mount::own_mount::OwnMount;
 use crate::host::terminal::logging;
 use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Listener;
 use crate::store::commit::finish;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::store::open_store::Store;
 use crate::vfs::Error;
 

@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::control::change;
-use crate::control::policy::CommitPolicy;
 use crate::control::protocol::Refusal;
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::control::server::{Attempt, ChangesError, EachChange, Respond};
 use crate::host::mount::busy::users;
 use crate::host::mount::mountinfo::Mount;
@@ -21,7 +19,10 @@ use crate::host::process::timeout::{self, A_WHILE};
 use crate::host::terminal::progress::Listener;
 use crate::mount::commit_discard::CommitDiscardHandler;
 use crate::mount::watch::Event;
+use crate::overlay::diff::shown_change;
 use crate::overlay::{Change, Selection};
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::store::open_store::Store;
 use crate::vfs::Vfs;
 
@@ -163,7 +164,7 @@ impl Respond for ControlHandler {
         self.vfs
             .pending(Selection::All, &mut |change| {
                 if changes.len() < most {
-                    changes.push(change::to_json(&change.pending));
+                    changes.push(shown_change::to_json(&change.pending));
                 }
             })
             .map_err(|e| e.to_string())?;
@@ -181,7 +182,7 @@ impl Respond for ControlHandler {
         let mut broken = None;
         let mut tell = |change: Change<'_>| {
             if broken.is_none() {
-                let told = change::to_json(&change.pending);
+                let told = shown_change::to_json(&change.pending);
                 let values = change.values();
                 broken = each(told, values.each_ref().map(Option::as_deref)).err();
             }

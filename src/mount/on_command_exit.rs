@@ -11,10 +11,10 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 use os_display::Quotable;
 
-use crate::control::policy::CommitPolicy;
 use crate::host::process::command::Exit;
 use crate::mount::watch::Event;
 use crate::store::commit::finish::{self, FinalAction};
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 use crate::view::visible::visible;
 

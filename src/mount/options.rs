@@ -8,11 +8,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use crate::control::policy::CommitPolicy;
 use crate::host::mount::syscall::Allow;
 use crate::host::process::accounts::{group, user};
 use crate::keyspace::objects::ObjectFormat;
 use crate::overlay::{Values, ViewOptions};
+use crate::store::commit::policy::CommitPolicy;
 use crate::view::name::Style;
 
 /// The list of boltfs's own options, for an error message.

@@ -8,7 +8,6 @@ use std::time::Duration;
 use os_display::Quotable;
 
 use crate::bolt::OpenOptions;
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::Result;
 use crate::host::mount::syscall::{self, Allow, MountPlan, UnmountMode};
 use crate::host::mount::{mountinfo, mountpoint};
@@ -19,6 +18,7 @@ use crate::mount::serve::{Ended, Mode, serve};
 use crate::open::{self, Access, Depth, Idle, Opened, WalMode};
 use crate::overlay::ViewOptions;
 use crate::store::commit::destination::Destination;
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::damage;
 use crate::store::database::{self, Created};

@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 use os_display::Quotable;
 
 use crate::control::protocol::MountPhase;
-use crate::control::report::Report;
 use crate::control::server::{Server, Socket, Waiters};
 use crate::fuse;
 use crate::host::failure::{Failure, Result};
@@ -30,6 +29,7 @@ use crate::mount::ready;
 use crate::mount::session::{self, Session, Undo};
 use crate::mount::watch::{Event, MountEnd, SessionEnd, until_end};
 use crate::store::commit::finish::{self, FinalAction};
+use crate::store::commit::report::Report;
 use crate::store::damage;
 use crate::store::open_store::Store;
 

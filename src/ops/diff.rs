@@ -11,10 +11,10 @@ pub use lines::compare;
 
 use std::io::{self, BufWriter, StdoutLock, Write};
 
-use crate::control::change::{self, ShownChange};
-use crate::control::change_values::ChangeValue;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::overlay::{Change, Form};
 use stat::Stat;
 use unified::Diff;
@@ -51,7 +51,7 @@ impl Printer {
 
     /// Prints a staged change.
     pub fn change(&mut self, change: &Change<'_>) {
-        if let Some(shown) = change::from_json(&change::to_json(&change.pending)) {
+        if let Some(shown) = shown_change::from_json(&shown_change::to_json(&change.pending)) {
             let values = change.values();
             let [old, new] = values
                 .each_ref()

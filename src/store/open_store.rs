@@ -13,7 +13,6 @@ use os_display::Quotable;
 use parking_lot::Mutex;
 
 use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, Snapshot, check};
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::file::permissions;
@@ -22,6 +21,7 @@ use crate::keyspace::OpenError;
 use crate::overlay::{Owner, ViewOptions};
 use crate::store::commit::destination::Destination;
 use crate::store::commit::output_lock::{self, OutputLock};
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::view::info::{Mode, MountInfo};

@@ -8,9 +8,10 @@ use super::{confirm, connect};
 use os_display::Quotable;
 
 use crate::control::protocol::MountPhase;
-use crate::control::report::{ControlRequest, Report};
+use crate::control::request::ControlRequest;
 use crate::host::failure::{Failure, Result};
 use crate::host::process::timeout::{self, SlowNotice};
+use crate::store::commit::report::Report;
 
 /// Sends `order` to the daemon of the mount that contains `given`, and returns its report.
 ///

@@ -3,11 +3,11 @@
 use os_display::Quotable;
 
 use crate::control::client::Client;
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::Mount;
 use crate::host::process::timeout::{SlowNotice, unanswered};
 use crate::host::terminal::prompt;
+use crate::store::commit::policy::CommitPolicy;
 
 /// Asks whether to commit, if the edits of `mount` are damage and a user can answer.
 ///

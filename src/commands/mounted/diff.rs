@@ -7,9 +7,9 @@ use std::path::Path;
 use os_display::Quotable;
 
 use super::connect;
-use crate::control::change;
 use crate::host::failure::{Failure, Result};
 use crate::ops::diff::Printer;
+use crate::overlay::diff::shown_change;
 use crate::overlay::{Values, ViewOptions};
 
 /// Prints the pending changes of the mount at `given`; with `stat`, only their sizes. `values`
@@ -42,7 +42,7 @@ pub fn run_diff(given: &Path, values: Option<Values>, stat: bool) -> Result<u8> 
     };
     let mut printer = Printer::new(view.form_in_buckets(), stat);
     let received = client.changes(&mut |value, sides| {
-        let change = change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
+        let change = shown_change::from_json(value).ok_or(io::ErrorKind::InvalidData)?;
         match printer.show(&change, sides) {
             true => Ok(()),
             false => Err(io::ErrorKind::Interrupted.into()),

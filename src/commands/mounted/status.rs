@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::connect::{self, ForeignMount, NoAnswer};
 use crate::commands::size::size;
-use crate::control::change::{self, ShownChange};
 use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -18,6 +17,7 @@ use crate::host::mount::mountpoint::no_table;
 use crate::host::process::timeout::A_WHILE;
 use crate::host::terminal::stdout::{self, printed};
 use crate::ops::diff::list::{self, MAX_LISTED};
+use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::view::plural::count;
 use crate::view::visible::line;
 
@@ -303,7 +303,7 @@ fn print_pending(out: &mut dyn Write, mount: &Mount, status: &Value) -> io::Resu
         return writeln!(out, "Nothing is pending.");
     }
     let changes = status["changes"].as_array().into_iter().flatten();
-    let changes: Vec<ShownChange> = changes.filter_map(change::from_json).collect();
+    let changes: Vec<ShownChange> = changes.filter_map(shown_change::from_json).collect();
     let more = mount.point.join(PENDING).maybe_quote().to_string();
     out.write_all(list::pending(&changes, pending, &more).as_bytes())?;
     let writes = info["mode"] == "read-write" || info["mode"] == "output";

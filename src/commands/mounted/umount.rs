@@ -14,7 +14,6 @@ use super::confirm;
 use super::connect::{self, NoAnswer};
 use crate::control::client::{Answer, Client, Unmount};
 use crate::control::protocol::{MountPhase, Refusal};
-use crate::control::report::Report;
 use crate::control::server::namespace;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::busy;
@@ -24,6 +23,7 @@ use crate::host::mount::own_mount;
 use crate::host::mount::syscall::{self, Refused, UnmountMode};
 use crate::host::process::timeout::{self, SlowNotice, unanswered};
 use crate::journal;
+use crate::store::commit::report::Report;
 use crate::store::recovery::discard::discard;
 use crate::view::visible::visible;
 

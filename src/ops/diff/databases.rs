@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use os_display::Quotable;
 
-use crate::control::change::ShownChange;
-use crate::control::change_values::ChangeValue;
 use crate::datadir::key_files::with_backup_folders;
 use crate::etcd::directory::DataDir;
 use crate::host::failure::{Failure, Result};
@@ -18,6 +16,8 @@ use crate::ops::direct::Source;
 use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequence};
 use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
 use crate::ops::direct::value::content;
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::overlay::diff::shown_change::ShownChange;
 use crate::overlay::{Values, ViewOptions};
 use crate::programs;
 use crate::store::database;

@@ -1,6 +1,6 @@
 //! Formats changes as a list: one line each, without values.
 
-use crate::control::change::ShownChange;
+use crate::overlay::diff::shown_change::ShownChange;
 use crate::view::plural::{count, subject};
 
 /// Maximum number of changes that are listed.

@@ -6,9 +6,9 @@ use similar::ChangeTag;
 
 use super::lines::{compare, lines};
 use super::unified::text_of;
-use crate::control::change::ShownChange;
-use crate::control::change_values::ChangeValue;
 use crate::overlay::Form;
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::overlay::diff::shown_change::ShownChange;
 use crate::view::plural::count;
 
 /// The column of paths is at most this wide, in characters.

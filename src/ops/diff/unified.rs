@@ -10,9 +10,9 @@ use similar::ChangeTag;
 
 use super::fields::{self, Changed};
 use super::lines::{compare, lines};
-use crate::control::change::ShownChange;
-use crate::control::change_values::ChangeValue;
 use crate::overlay::Form;
+use crate::overlay::diff::change_value::ChangeValue;
+use crate::overlay::diff::shown_change::ShownChange;
 use crate::view::plural::count;
 use crate::view::visible::visible;
 

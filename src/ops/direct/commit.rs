@@ -1,8 +1,6 @@
 //! Stages and commits edits without a mount, with progress on the terminal.
 
 use super::{Source, refused};
-use crate::control::policy::CommitPolicy;
-use crate::control::report::Report;
 use crate::host::failure::Result;
 use crate::host::process::timeout::{self, SlowNotice};
 use crate::host::terminal::prompt;
@@ -10,6 +8,8 @@ use crate::host::terminal::stdout::print;
 use crate::overlay::Selection;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::finish::{self, FinalAction};
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::store::damage;
 use crate::store::open_store::Store;
 use crate::view::visible::line;

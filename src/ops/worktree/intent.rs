@@ -12,9 +12,9 @@ use os_display::Quotable;
 use super::exported::Worktree;
 use super::origin::Origin;
 use super::stat_cache::{Buckets, write_buckets};
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 
 /// The record of a commit that is about to happen.

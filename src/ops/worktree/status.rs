@@ -8,13 +8,13 @@ use serde_json::json;
 use super::exported::Worktree;
 use super::metadata_dir::MetadataDir;
 use super::origin::Origin;
-use crate::control::change::{self, ShownChange};
 use crate::host::failure::Result;
 use crate::host::mount::mountinfo;
 use crate::host::terminal::stdout::print;
 use crate::ops::diff::Printer;
 use crate::ops::diff::list;
 use crate::ops::direct::refused;
+use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::overlay::{Selection, Values};
 
 /// Returns true if `boltfs export` has created `directory`. A boltfs mount is not accessed, since
@@ -44,7 +44,7 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     exported.stage()?;
     let mut changes = Vec::new();
     let listed = exported.base.vfs().pending(Selection::All, &mut |change| {
-        changes.push(change::to_json(&change.pending));
+        changes.push(shown_change::to_json(&change.pending));
     });
     listed.map_err(|e| refused(&exported.base, "the changes", &e.into()))?;
     let origin = &exported.origin;
@@ -62,7 +62,7 @@ pub fn run_status(directory: &Path, as_json: bool) -> Result<u8> {
     }
     let txid = origin.txid();
     let mut out = format!("{shown} was exported from {database} at transaction {txid}\n");
-    let changes: Vec<ShownChange> = changes.iter().filter_map(change::from_json).collect();
+    let changes: Vec<ShownChange> = changes.iter().filter_map(shown_change::from_json).collect();
     if changes.is_empty() {
         out.push_str("Nothing was changed in it.\n");
     } else {

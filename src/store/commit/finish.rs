@@ -5,14 +5,14 @@ use std::path::Path;
 
 use os_display::Quotable;
 
-use crate::control::policy::CommitPolicy;
-use crate::control::report::Report;
 use crate::host::failure::Failure;
 use crate::host::terminal::message::Message;
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::{Change, Pending, Selection};
 use crate::panic_message;
 use crate::store::commit::destination::Destination;
+use crate::store::commit::policy::CommitPolicy;
+use crate::store::commit::report::Report;
 use crate::store::commit::rescue::Rescued;
 use crate::store::commit::staged::CommitOutcome;
 use crate::store::open_store::Store;

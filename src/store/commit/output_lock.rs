@@ -7,18 +7,15 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
 use os_display::Quotable;
 use sha2::{Digest, Sha256};
 
-#[cfg(mounts)]
-use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
-#[cfg(mounts)]
-use crate::host::mount::mountinfo::{self, Mount};
 
 /// A claimed output path. Containers that share a directory but not a network namespace do not see
 /// each other's claims; there the lock on the journal keeps two mounts apart.
@@ -30,8 +27,16 @@ pub struct OutputLock {
 const ATTEMPTS: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// Time limit for another mount to report its output file.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A function that returns the mount point of the mount that has claimed an output path.
+pub type HolderLookup = fn(output: &Path) -> Option<PathBuf>;
+
+static HOLDER_LOOKUP: OnceLock<HolderLookup> = OnceLock::new();
+
+/// Lets [`claim`] name the other mount in its error. Finding that mount takes the control socket,
+/// which this layer does not know, so the program sets the lookup once, at its start.
+pub fn set_holder_lookup(lookup: HolderLookup) {
+    HOLDER_LOOKUP.get_or_init(|| lookup);
+}
 
 /// Claims `path`, whose directory must exist. Returns `None` if abstract sockets are unavailable;
 /// the mount then continues without a claim.
@@ -54,7 +59,8 @@ pub fn claim(path: &Path) -> Result<Option<OutputLock>> {
         }
     }
     let shown = path.maybe_quote();
-    Err(match mount_with(path) {
+    let holder = HOLDER_LOOKUP.get().and_then(|lookup| lookup(path));
+    Err(match holder.as_ref().map(|point| point.maybe_quote()) {
         Some(point) => Failure::new(
             format!("{shown} is already the output of the mount on {point}"),
             format!("Give another name, or unmount that first: boltfs umount {point}"),
@@ -86,25 +92,4 @@ fn abstract_name(name: String) -> io::Result<SocketAddr> {
 #[cfg(not(target_os = "linux"))]
 fn abstract_name(_name: String) -> io::Result<SocketAddr> {
     Err(io::ErrorKind::Unsupported.into())
-}
-
-/// Returns the mount point of the mount that has this output, if it answers this user.
-#[cfg(mounts)]
-fn mount_with(output: &Path) -> Option<String> {
-    let table = mountinfo::table().ok()?;
-    let has_it = |mount: &&Mount| {
-        let timeout = Some(ANSWER_TIMEOUT);
-        let status = Client::connect(mount, timeout).ok().and_then(|mut client| {
-            client.give_up_after(timeout).ok()?;
-            client.status(0).ok()
-        });
-        status.is_some_and(|status| status["info"]["output"] == output.display().to_string())
-    };
-    let mount = table.iter().filter(|mount| mount.is_ours()).find(has_it)?;
-    Some(mount.point.maybe_quote().to_string())
-}
-
-#[cfg(not(mounts))]
-fn mount_with(_output: &Path) -> Option<String> {
-    None
 }

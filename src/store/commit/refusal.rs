@@ -12,12 +12,12 @@ use std::sync::atomic::Ordering;
 use os_display::Quotable;
 
 use crate::bolt;
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::Failure;
 use crate::overlay::Selection;
 use crate::programs;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::notes::NoteCollector;
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 use crate::vfs::StagedSnapshot;
 use crate::view::plural;

@@ -16,7 +16,6 @@ use crate::bolt::{
     CommitError, CommitOptions, Committed, DbFile, Disk, Error, Meta, OpenOptions, Snapshot, check,
     writer,
 };
-use crate::control::policy::CommitPolicy;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::tree::KeyStats;
 use crate::overlay::FileSet;
@@ -25,6 +24,7 @@ use crate::store::commit::destination::{Destination, NewFileOption};
 use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced;
 use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
+use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
 use crate::store::damage;

@@ -1,9 +1,8 @@
-//! Commit and discard requests, and the report of their outcome.
+//! Commit and discard requests.
 
 use std::fmt;
 
-use crate::control::policy::CommitPolicy;
-use crate::host::terminal::message::Message;
+use crate::store::commit::policy::CommitPolicy;
 
 /// A request that leaves the database mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,37 +51,5 @@ impl fmt::Display for ControlRequest {
             f.write_str(if policy.strict { " --strict" } else { "" })?;
         }
         Ok(())
-    }
-}
-
-/// The outcome of the edits. Every command that waits for the end of the mount gets it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
-    /// A commit was due, and failed.
-    pub failed: bool,
-    /// The text for the user.
-    pub message: Message,
-}
-
-impl Report {
-    /// Reports success.
-    pub fn done(message: impl Into<Message>) -> Report {
-        Report {
-            failed: false,
-            message: message.into(),
-        }
-    }
-
-    /// Reports a failed commit.
-    pub fn failed(message: impl Into<Message>) -> Report {
-        Report {
-            failed: true,
-            message: message.into(),
-        }
-    }
-
-    /// Returns the exit status for this report.
-    pub fn exit_status(&self) -> u8 {
-        self.failed.into()
     }
 }

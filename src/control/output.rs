@@ -1,0 +1,27 @@
+//! Finds the mount that commits to a given `--output` file.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::control::client::Client;
+use crate::host::mount::mountinfo::{self, Mount};
+
+/// Time limit for a mount to report its output file.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the mount point of the mount that has this output, if that mount answers this user.
+pub fn mount_with(output: &Path) -> Option<PathBuf> {
+    let table = mountinfo::table().ok()?;
+    let mut ours = table.iter().filter(|mount| mount.is_ours());
+    let mount = ours.find(|mount| has_output(mount, output))?;
+    Some(mount.point.clone())
+}
+
+fn has_output(mount: &Mount, output: &Path) -> bool {
+    let timeout = Some(ANSWER_TIMEOUT);
+    let status = Client::connect(mount, timeout).ok().and_then(|mut client| {
+        client.give_up_after(timeout).ok()?;
+        client.status(0).ok()
+    });
+    status.is_some_and(|status| status["info"]["output"] == output.display().to_string())
+}
