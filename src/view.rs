@@ -5,7 +5,7 @@
 //! - [`name`]: a key as a file name, and back.
 //! - [`json`]: a JSON value as indented text, and back.
 //! - [`text`]: the value to store for saved content, in any [encoding](encoding).
-//! - [`remark`]: remarks on an edit: [leftover files](leftover), [rounded numbers](number),
+//! - [`warning`]: warnings on an edit: [leftover files](leftover), [rounded numbers](number),
 //!   [rewritten escapes](escapes), [broken JSON](broken), [binary numbers](binary_number) and
 //!   [IDs](ids).
 //! - [`dump`]: keys and values as JSON Lines, and back.
@@ -28,11 +28,11 @@ pub mod likeness;
 pub mod name;
 pub mod number;
 pub mod plural;
-pub mod remark;
 pub mod side_file;
 pub mod table;
 pub mod text;
 pub mod visible;
+pub mod warning;
 
 #[cfg(test)]
 pub(crate) mod testing {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::step::Level;
 use crate::bolt::{Bucket, Edits, Element, Result, Snapshot};
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 /// The keys of an application at one revision, as directories and files.
 ///
@@ -108,7 +108,7 @@ pub trait Tree: Send + Sync {
         &self,
         snapshot: &Snapshot,
         values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
-    ) -> HashMap<Vec<u8>, Vec<Remark>>;
+    ) -> HashMap<Vec<u8>, Vec<Warning>>;
 
     /// Finds the records that new keys were copied from. `texts` has the saved content of each new
     /// key, in the form in which it is shown. Reads all records.

@@ -12,46 +12,46 @@ use crate::decoded::{broken, decoded, is_emptied_message};
 use crate::keyspace::objects::{ObjectFormat, Saved};
 use crate::programs;
 use crate::view::number;
-use crate::view::remark::{self, Remark};
 use crate::view::text::{self, Binary, Note, Stored};
+use crate::view::warning::{self, Warning};
 
-/// Like [`remarks`], for a key in a key tree.
-pub(super) fn remarks_on_key(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Remark> {
+/// Like [`warnings`], for a key in a key tree.
+pub(super) fn warnings_on_key(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
     if programs::review(old, &new.bytes) {
         return Vec::new(); // the review of all changes covers this key
     }
-    remarks(old, new)
+    warnings(old, new)
 }
 
 /// Returns the warnings about changing a value from `old` (`None` for a new key) to `new`.
-pub(super) fn remarks(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Remark> {
+pub(super) fn warnings(old: Option<&[u8]>, new: &Stored<'_>) -> Vec<Warning> {
     match &new.binary {
-        None => remarks_on_bytes(old, &new.bytes, new.note),
-        Some(Binary::Refused(why)) => vec![Remark::Refused(why.clone())],
-        Some(Binary::EncodedAlike) => vec![Remark::EncodedAlike],
-        Some(Binary::Encoded) if new.bytes.is_empty() => vec![Remark::EmptiedMessage],
+        None => warnings_on_bytes(old, &new.bytes, new.note),
+        Some(Binary::Refused(why)) => vec![Warning::Refused(why.clone())],
+        Some(Binary::EncodedAlike) => vec![Warning::EncodedAlike],
+        Some(Binary::Encoded) if new.bytes.is_empty() => vec![Warning::EmptiedMessage],
         Some(Binary::Encoded) => Vec::from_iter(old.and_then(|old| rounded(old, &new.bytes))),
     }
 }
 
 /// Returns the warning about a rounded number in the JSON inside a binary value.
-fn rounded(old: &[u8], new: &[u8]) -> Option<Remark> {
+fn rounded(old: &[u8], new: &[u8]) -> Option<Warning> {
     let (old, new) = (editable::shown(old)?, editable::shown(new)?);
-    number::rounded(&old, &new).map(|number| Remark::Rounded(number.to_owned()))
+    number::rounded(&old, &new).map(|number| Warning::Rounded(number.to_owned()))
 }
 
-fn remarks_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
-    let mut remarks = remark::on_value(old, new, note);
+fn warnings_on_bytes(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
+    let mut warnings = warning::on_value(old, new, note);
     let broken = old.and_then(|old| broken(old, new));
-    remarks.extend(broken.map(|broken| Remark::NoLonger {
+    warnings.extend(broken.map(|broken| Warning::NoLonger {
         format: broken.format,
         place: broken.place,
         lengths: broken.lengths,
     }));
     if old.is_some_and(|old| is_emptied_message(old, new)) {
-        remarks.push(Remark::EmptiedMessage);
+        warnings.push(Warning::EmptiedMessage);
     }
-    remarks
+    warnings
 }
 
 /// The form in which a value is shown.

@@ -7,8 +7,8 @@
 use std::cmp::Reverse;
 
 use super::binary_number::ByteOrder;
-use super::remark::{IntendedKey, Remark};
 use super::text::is_text;
+use super::warning::{IntendedKey, Warning};
 
 /// An ID further above the sequence than this is not reached soon. It is more likely a timestamp, a
 /// hash, or chosen to stay out of the application's way.
@@ -148,7 +148,7 @@ pub fn check_new_key(
     sample: &[Vec<u8>],
     sequence: u64,
     locate: impl FnOnce(u64) -> IntendedKey,
-) -> Option<Remark> {
+) -> Option<Warning> {
     unlike_ids(key, sample, locate).or_else(|| above_sequence(key, sample, sequence))
 }
 
@@ -156,7 +156,7 @@ fn unlike_ids(
     key: &[u8],
     sample: &[Vec<u8>],
     locate: impl FnOnce(u64) -> IntendedKey,
-) -> Option<Remark> {
+) -> Option<Warning> {
     /// Fewer keys can have the same length by chance.
     const CONVINCING: usize = 3;
     let width = sample.first()?.len();
@@ -169,13 +169,13 @@ fn unlike_ids(
     let is_usual = |key: &Vec<u8>| {
         width == 8 && ByteOrder::BigEndian.read(key) <= ByteOrder::LittleEndian.read(key)
     };
-    is_unlike.then(|| Remark::UnlikeIds {
+    is_unlike.then(|| Warning::UnlikeIds {
         width,
         intended: number.filter(|_| sample.iter().any(is_usual)).map(locate),
     })
 }
 
-fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
+fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
     if sequence == 0 {
         return None; // the application has never used it
     }
@@ -185,7 +185,7 @@ fn above_sequence(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remar
     };
     let mut encodings = ENCODINGS.into_iter().filter(is_in_use);
     let id = encodings.find_map(|encoding| encoding.ahead_of(sequence, key))?;
-    Some(Remark::AboveSequence { id, sequence })
+    Some(Warning::AboveSequence { id, sequence })
 }
 
 #[cfg(test)]
@@ -197,7 +197,7 @@ mod tests {
         IntendedKey { id, path, exists }
     }
 
-    fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Remark> {
+    fn check_new_key(key: &[u8], sample: &[Vec<u8>], sequence: u64) -> Option<Warning> {
         super::check_new_key(key, sample, sequence, locate)
     }
 
@@ -217,7 +217,7 @@ mod tests {
         for key in encoders {
             let check = |id, sequence| check_new_key(&key(id), &[key(1), key(2)], sequence);
             let (id, sequence) = (3, 2);
-            assert_eq!(check(3, 2), Some(Remark::AboveSequence { id, sequence }));
+            assert_eq!(check(3, 2), Some(Warning::AboveSequence { id, sequence }));
             assert_eq!(check(3, 3), None);
             assert_eq!(check(3, 0), None);
         }
@@ -257,7 +257,7 @@ mod tests {
     fn a_key_of_another_form_is_found() {
         let ids = [big(1), big(2), big(3)];
         let unlike = |id: Option<u64>| {
-            Some(Remark::UnlikeIds {
+            Some(Warning::UnlikeIds {
                 width: 8,
                 intended: id.map(locate),
             })

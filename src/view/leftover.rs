@@ -8,7 +8,7 @@
 //! is never such a file, even if its last byte is `~`.
 
 use super::name::Style;
-use super::remark::Remark;
+use super::warning::Warning;
 
 /// Suffixes of backup and temporary files.
 const BACKUPS: [&[u8]; 7] = [b"~", b".bak", b".old", b".orig", b".rej", b".save", b".tmp"];
@@ -32,12 +32,12 @@ const TOOL_FILES: [&str; 14] = [
     ".Trash",
 ];
 
-/// Returns the remark on a new `key`, named in the style `names`, that looks like a leftover.
-pub fn check(key: &[u8], names: Style) -> Option<Remark> {
+/// Returns the warning on a new `key`, named in the style `names`, that looks like a leftover.
+pub fn check(key: &[u8], names: Style) -> Option<Warning> {
     if is_tool_file(key) {
-        return Some(Remark::ToolFile);
+        return Some(Warning::ToolFile);
     }
-    is_editor_file(key, names).then_some(Remark::Leftover)
+    is_editor_file(key, names).then_some(Warning::Leftover)
 }
 
 /// Returns true if `key`, named in the style `names`, looks like a leftover.

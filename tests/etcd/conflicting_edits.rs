@@ -17,9 +17,12 @@ use crate::common::TempDir;
 fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
     let index = Index::latest(snapshot).unwrap();
     let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
-    let remarks = review(snapshot, &index, &changes);
-    assert!(remarks.iter().all(|remark| remark.key == key.as_bytes()));
-    remarks.into_iter().map(|remark| remark.concern).collect()
+    let warnings = review(snapshot, &index, &changes);
+    assert!(warnings.iter().all(|warning| warning.key == key.as_bytes()));
+    warnings
+        .into_iter()
+        .map(|warning| warning.concern)
+        .collect()
 }
 
 fn value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
@@ -42,7 +45,7 @@ fn edited(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
 }
 
 #[test]
-fn an_object_under_another_name_or_without_a_uid_is_remarked_on() {
+fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
     let dir = TempDir::new("reviewed");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let app = value(&snapshot, "/registry/configmaps/default/cm-1");
@@ -72,7 +75,7 @@ fn an_object_under_another_name_or_without_a_uid_is_remarked_on() {
 
 // Proves K10.
 #[test]
-fn a_changed_object_that_is_none_or_has_lost_its_name_is_remarked_on() {
+fn a_changed_object_that_is_none_or_has_lost_its_name_has_a_warning() {
     let dir = TempDir::new("reviewed-changed");
     let snapshot = open(&unpack("k136.snap.db", &dir));
     let key = "/registry/configmaps/default/cm-1";
@@ -129,7 +132,7 @@ fn changes_of<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChang
 }
 
 #[test]
-fn a_pod_that_is_being_deleted_and_loses_a_finalizer_is_remarked_on() {
+fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
     let dir = TempDir::new("reviewed-pod");
     let file = unpack("k136.snap.db", &dir);
     let key = "/registry/pods/default/pod-1";

@@ -145,11 +145,11 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
     mount.sh(&format!("cp .etcd@{revision}/gone gone"));
     mount.sh(&format!("cp -a .etcd@{revision}/old old"));
     let said = mount.umount();
-    for remark in [
+    for warning in [
         "gone: is stored without its lease",
         "old: had a lease that no longer exists",
     ] {
-        assert!(said.contains(remark), "{remark} in {said}");
+        assert!(said.contains(warning), "{warning} in {said}");
     }
     let etcd = start_restored(&dir, "restored", &file);
     let told = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);

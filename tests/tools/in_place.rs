@@ -2,8 +2,8 @@
 
 use crate::bench::{A, B, Bench, MEMBER_A, MEMBER_B};
 
-/// A pending change and its remark.
-const REMARKS: [(&str, &str); 8] = [
+/// A pending change and its warning.
+const WARNINGS: [(&str, &str); 8] = [
     (
         "changed cluster/clusterVersion 5 5",
         "final newline left off",
@@ -191,9 +191,9 @@ as_everybody! {
              cp members/80020537c70f3495 config/copy",
         );
         bench.sh("echo v3 >config/new; printf v3 >config/newer");
-        let lines: Vec<_> = REMARKS
+        let lines: Vec<_> = WARNINGS
             .iter()
-            .map(|(line, remark)| format!("{line} {remark}").trim_end().to_owned())
+            .map(|(line, warning)| format!("{line} {warning}").trim_end().to_owned())
             .collect();
         assert_eq!(bench.pending(), lines);
         for (path, value) in [

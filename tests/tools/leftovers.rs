@@ -4,7 +4,7 @@
 use crate::bench::{Bench, sample};
 use crate::common::tree::{Edit, Node};
 
-const REMARK: &str = "looks like an editor's leftover";
+const WARNING: &str = "looks like an editor's leftover";
 
 as_everybody! {
     // Proves C8.
@@ -27,7 +27,7 @@ as_everybody! {
         }
         let expected: Vec<_> = names
             .iter()
-            .map(|name| format!("added config/{name} 2 {REMARK}"))
+            .map(|name| format!("added config/{name} 2 {WARNING}"))
             .collect();
         assert_eq!(bench.pending(), expected);
         let report = bench.commit();
@@ -69,7 +69,7 @@ as_everybody! {
             );
         }
         assert!(
-            bench.pending().iter().all(|line| !line.contains(REMARK)),
+            bench.pending().iter().all(|line| !line.contains(WARNING)),
             "{:?}",
             bench.pending()
         );
@@ -94,7 +94,7 @@ as_everybody! {
         let pending = bench.pending();
         assert_eq!(pending.len(), keys.len(), "{pending:?}");
         assert!(
-            pending.iter().all(|line| !line.contains(REMARK)),
+            pending.iter().all(|line| !line.contains(WARNING)),
             "{pending:?}"
         );
         let report = bench.commit();
@@ -108,14 +108,14 @@ as_everybody! {
         let pending = bench.pending();
         let marked: Vec<_> = pending
             .iter()
-            .filter(|line| line.contains(REMARK))
+            .filter(|line| line.contains(WARNING))
             .cloned()
             .collect();
         assert_eq!(
             marked,
             [
-                format!("added config/lines~ 14 {REMARK}"),
-                format!("added config/nested~/ {REMARK}")
+                format!("added config/lines~ 14 {WARNING}"),
+                format!("added config/nested~/ {WARNING}")
             ],
             "{pending:?}"
         );

@@ -358,8 +358,8 @@ fn the_sequence_of_a_bucket_is_an_attribute() {
     assert_eq!(get(&fs, "b").unwrap(), b"41");
     refused!(set(&fs, ".boltfs/base/b", "1"), Error::ReadOnly);
     set(&fs, "b", "18446744073709551615").unwrap();
-    let remark = "sequence 18446744073709551615 (was 41)";
-    assert_eq!(fs.pending(), [format!("changed\tb/\t-\t-\t{remark}")]);
+    let warning = "sequence 18446744073709551615 (was 41)";
+    assert_eq!(fs.pending(), [format!("changed\tb/\t-\t-\t{warning}")]);
     set(&fs, "b", "41").unwrap();
     assert!(fs.pending().is_empty(), "as before");
     set(&fs, "b/sub", "7").unwrap();

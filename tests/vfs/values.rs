@@ -22,24 +22,24 @@ fn sample() -> Tree {
     )])
 }
 
-/// What is stored at `key` after `edit`, and the remark that `pending` makes, if there is a change.
+/// What is stored at `key` after `edit`, and the warning that `pending` makes, if there is a change.
 fn after(key: &str, edit: impl Fn(&Fs)) -> (String, Option<String>) {
     let mut fs = Fs::new(&sample());
     edit(&fs);
     let of_key = |line: &String| line.split('\t').nth(1) == Some(&format!("b/{key}"));
     let line = fs.pending().into_iter().find(of_key);
-    let remark = line.map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
+    let warning = line.map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
     let committed = fs.commit();
     let stored = committed
         .value(&[b"b".to_vec()], key.as_bytes())
         .unwrap_or(b"(none)");
-    (String::from_utf8_lossy(stored).into_owned(), remark)
+    (String::from_utf8_lossy(stored).into_owned(), warning)
 }
 
-/// Saving `content` at `key` stores `stored`, in whichever way it is saved; `remark` is what
+/// Saving `content` at `key` stores `stored`, in whichever way it is saved; `warning` is what
 /// `pending` says of it.
 #[track_caller]
-fn saved(key: &str, content: &str, stored: &str, remark: Option<&str>) {
+fn saved(key: &str, content: &str, stored: &str, warning: Option<&str>) {
     let path = format!("b/{key}");
     let edits: [&dyn Fn(&Fs); 4] = [
         &|fs| _ = fs.save(&path, content).unwrap(),
@@ -65,7 +65,7 @@ fn saved(key: &str, content: &str, stored: &str, remark: Option<&str>) {
         let found = after(key, edit);
         assert_eq!(
             found,
-            (stored.to_owned(), remark.map(str::to_owned)),
+            (stored.to_owned(), warning.map(str::to_owned)),
             "{key}, way {way}: {content:?}"
         );
     }
@@ -101,12 +101,12 @@ fn saving_what_was_read_changes_nothing() {
         "binary", "bytes", "compact", "line", "odd", "python", "text",
     ] {
         let path = format!("b/{key}");
-        let (_, remark) = after(key, |fs| {
+        let (_, warning) = after(key, |fs| {
             let content = fs.read(&path).unwrap();
             fs.save_by_rename(&path, &content).unwrap();
             fs.save(&path, &content).unwrap();
         });
-        assert_eq!(remark, None, "{key}");
+        assert_eq!(warning, None, "{key}");
     }
     saved("compact", STORED, STORED, None);
     saved("compact", &SHOWN.replace("  ", "\t"), STORED, None);
@@ -180,7 +180,7 @@ fn stored_over(before: &str, content: &str) -> String {
 
 // Proves V14.
 #[test]
-fn a_newline_from_echo_has_a_remark() {
+fn a_newline_from_echo_has_a_warning() {
     let index = value(9u64.to_be_bytes());
     let fs = Fs::new(&tree([("meta", bucket([("consistent_index", index)]))]));
     fs.save("meta/consistent_index", "12345678\n").unwrap();
@@ -200,7 +200,7 @@ fn a_newline_from_echo_has_a_remark() {
 
 // Proves V14.
 #[test]
-fn json_with_rewritten_escapes_has_a_remark() {
+fn json_with_rewritten_escapes_has_a_warning() {
     let go = r#"{"url":"a\u003cb","n":1}"#;
     let change = |content: &str| {
         let fs = Fs::new(&tree([("b", bucket([("k", value(go))]))]));
@@ -314,7 +314,7 @@ fn one_newline_at_the_end_of_a_text_without_one_is_left_off() {
 /// Of new texts that end in a newline only those are told that are unlike their neighbours.
 // Proves V14.
 #[test]
-fn a_newline_that_others_have_needs_no_remark() {
+fn a_newline_that_others_have_needs_no_warning() {
     let texts = |a, b| bucket([("a", value(a)), ("z", value(b))]);
     let fs = Fs::new(&tree([
         ("lines", texts("a\n", "b\nc\n")),
@@ -474,12 +474,12 @@ fn raw_shows_and_stores_the_bytes() {
         fs.save(&format!("b/{key}"), content).unwrap();
     }
     // It is not translated, but looked at.
-    let remarks = fs.pending().into_iter();
-    let remarks: Vec<_> = remarks
+    let warnings = fs.pending().into_iter();
+    let warnings: Vec<_> = warnings
         .map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned())
         .collect();
     assert_eq!(
-        remarks,
+        warnings,
         [
             "ends in a newline",
             "",

@@ -389,10 +389,10 @@ mod tests {
             "mode": "read-write", "txid": 7, "pid": 42, "pending": 12, "raw": true, "committed": 9,
             "journal": "/db.boltfs-journal",
         });
-        let change = |kind, path: &str, old: Value, new: Value, remarks: Value| {
+        let change = |kind, path: &str, old: Value, new: Value, warnings: Value| {
             json!({
                 "kind": kind, "path": path, "bucket": path.ends_with('/'), "old_len": old,
-                "new_len": new, "remarks": remarks,
+                "new_len": new, "remarks": warnings,
             })
         };
         let mut moved = change("moved", "new/", json!(null), json!(null), json!([]));

@@ -20,7 +20,7 @@ use crate::keyspace::names::{self, Beside};
 use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::keyspace::tree::{Earlier, Entries, Finished, NewValues, Original, Record, Tree};
 use crate::view::name::Style;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 /// The keys at one revision, as directories and files. Takes 8 bytes of memory per key.
 pub struct EtcdTree {
@@ -265,23 +265,23 @@ impl Tree for EtcdTree {
         &self,
         snapshot: &Snapshot,
         values: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
-    ) -> HashMap<Vec<u8>, Vec<Remark>> {
+    ) -> HashMap<Vec<u8>, Vec<Warning>> {
         let changes = values.map(|(key, value)| {
             let change = value.map_or(append::KeyChange::Delete, append::KeyChange::Put);
             (key.to_vec(), change)
         });
-        let mut remarks: HashMap<_, Vec<_>> = HashMap::new();
+        let mut warnings: HashMap<_, Vec<_>> = HashMap::new();
         for found in validation::review(snapshot, &self.index, &changes.collect()) {
             let why = found.concern.to_string();
-            let remark = match found.concern {
-                concern if concern.is_fatal() => Remark::Refused(why),
+            let warning = match found.concern {
+                concern if concern.is_fatal() => Warning::Refused(why),
                 // The cluster would serve the object, but confuse it with another one.
-                Concern::Lost(_) | Concern::Allocated { .. } => Remark::Misread(why),
-                _ => Remark::Doubtful(why),
+                Concern::Lost(_) | Concern::Allocated { .. } => Warning::Misread(why),
+                _ => Warning::Doubtful(why),
             };
-            remarks.entry(found.key).or_default().push(remark);
+            warnings.entry(found.key).or_default().push(warning);
         }
-        remarks
+        warnings
     }
 
     fn originals(

@@ -209,6 +209,6 @@ fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&PathEntry>; 2]) -> vfs::Result
         old_len: None,
         new_len: None,
         sequence: (b.is_some() && numbers[0] != numbers[1]).then_some(numbers),
-        remarks: Vec::new(),
+        warnings: Vec::new(),
     })
 }

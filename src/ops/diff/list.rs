@@ -30,7 +30,7 @@ fn list(changes: &[ShownChange]) -> String {
         let text = format!(
             "  {kind:<7}  {path:<path_width$}  {:<20}  {}",
             sizes(change),
-            remarks(change).join(", ")
+            warnings(change).join(", ")
         );
         lines.push_str(text.trim_end());
         lines.push('\n');
@@ -46,14 +46,14 @@ fn sizes(change: &ShownChange) -> String {
     }
 }
 
-fn remarks(change: &ShownChange) -> Vec<String> {
-    let mut remarks = Vec::new();
+fn warnings(change: &ShownChange) -> Vec<String> {
+    let mut warnings = Vec::new();
     if let Some(from) = &change.from {
-        remarks.push(format!("from {from}"));
+        warnings.push(format!("from {from}"));
     }
     if let Some([old, new]) = change.sequence {
-        remarks.push(format!("sequence {old} → {new}"));
+        warnings.push(format!("sequence {old} → {new}"));
     }
-    remarks.extend(change.remarks.iter().cloned());
-    remarks
+    warnings.extend(change.warnings.iter().cloned());
+    warnings
 }

@@ -101,7 +101,7 @@ mod tests {
             old_len: None,
             new_len: None,
             sequence: None,
-            remarks: Vec::new(),
+            warnings: Vec::new(),
         };
         let mut stat = Stat::default();
         assert_eq!(stat.to_string(), "");

@@ -47,10 +47,10 @@ impl<W: Write> Diff<W> {
         change: &ShownChange,
         sides: [Option<ChangeValue<'_>>; 2],
     ) -> io::Result<()> {
-        for remark in &change.remarks {
+        for warning in &change.warnings {
             self.line(
                 Part::Header,
-                &format!("Note on b/{}: {remark}", change.path),
+                &format!("Note on b/{}: {warning}", change.path),
             )?;
         }
         if change.bucket {
@@ -251,7 +251,7 @@ mod tests {
             old_len: None,
             new_len: None,
             sequence: None,
-            remarks: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::bolt::Element;
 use crate::bolt::page::BUCKET_FLAG;
 use crate::keyspace::Program;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 /// Returns the reason why `program` would not start with the entry at `path`. `value` is `None` for
 /// a bucket.
@@ -11,7 +11,7 @@ pub(in crate::overlay) fn refusal(
     program: &dyn Program,
     path: &[Vec<u8>],
     value: Option<&[u8]>,
-) -> Option<Remark> {
+) -> Option<Warning> {
     let [bucket, key] = path else {
         return None;
     };
@@ -24,7 +24,7 @@ pub(in crate::overlay) fn refusal(
     };
     let why = program.refusal(bucket, &element)?;
     let title = program.title();
-    Some(Remark::Refused(format!(
+    Some(Warning::Refused(format!(
         "{title} does not start with it: {why}"
     )))
 }
@@ -33,10 +33,10 @@ pub(in crate::overlay) fn refusal(
 pub(in crate::overlay) fn refusal_of_none(
     program: &dyn Program,
     path: &[Vec<u8>],
-) -> Option<Remark> {
+) -> Option<Warning> {
     let is_needed = matches!(path, [bucket] if program.needs(bucket));
     is_needed.then(|| {
         let title = program.title();
-        Remark::Refused(format!("{title} does not start without this bucket"))
+        Warning::Refused(format!("{title} does not start without this bucket"))
     })
 }

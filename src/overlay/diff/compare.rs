@@ -13,7 +13,7 @@ use crate::overlay::key_tree::key_changes::compare_keys;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::Entry;
 use crate::programs;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 /// Passes the differences between `old` and `new`, which share a base, to `each` in tree order,
 /// until it returns `ControlFlow::Break`.
@@ -52,7 +52,7 @@ pub fn compare(
         }
         let mut with_refusals = |mut change: Change<'_>| {
             let refusal = program.and_then(|program| refused(program, &change, new));
-            change.pending.remarks.extend(refusal);
+            change.pending.warnings.extend(refusal);
             each(change)
         };
         let (below, flow) = pair.compare(&entries, &path, &sources, &mut with_refusals)?;
@@ -79,7 +79,7 @@ pub fn compare(
 }
 
 /// Returns the reason why `program` would not start after this change to the tree `new`.
-fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Remark> {
+fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Option<Warning> {
     let pending = &change.pending;
     let gone = match &pending.from {
         Some(from) => Some(&from[..]),
@@ -92,11 +92,11 @@ fn refused(program: &dyn Program, change: &Change<'_>, new: Merged<'_>) -> Optio
             .and_then(|key| new.staged.entry(Ino::ROOT, key));
         entry == Some(Entry::Whiteout)
     };
-    if let Some(remark) = gone
+    if let Some(warning) = gone
         .filter(is_gone)
         .and_then(|path| refusal_of_none(program, path))
     {
-        return Some(remark);
+        return Some(warning);
     }
     // Of a bucket that stays, only the sequence number changes.
     let comes = match pending.kind {

@@ -1,4 +1,4 @@
-//! Compares the entries of one directory in two states of the tree, and adds the remarks on each
+//! Compares the entries of one directory in two states of the tree, and adds the warnings on each
 //! change.
 
 use super::original::{BucketIndex, Original, OriginalDir};
@@ -8,13 +8,13 @@ use super::source::{NewKey, Pool, Source, Sources};
 use crate::bolt::Result;
 use crate::overlay::base::key_sample::KeySample;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
-use crate::overlay::form::remarks;
+use crate::overlay::form::warnings;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::{Entry, Staged};
 use crate::view::ids::{self, check_new_key};
-use crate::view::remark::{IntendedKey, Remark};
 use crate::view::text::{Note, Stored};
+use crate::view::warning::{IntendedKey, Warning};
 use crate::view::{leftover, name};
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -59,7 +59,7 @@ pub(super) struct Below {
     pub ino: Ino,
     /// The bucket that a new one was copied from, or that it replaces.
     original: Option<Original>,
-    /// The bucket is a leftover, or inside one. Its content then needs no remarks.
+    /// The bucket is a leftover, or inside one. Its content then needs no warnings.
     is_leftover: bool,
 }
 
@@ -123,7 +123,7 @@ impl<'a> DirPair<'a> {
     }
 
     /// Returns the warning about a new key, or a new `bucket`, that conflicts with the IDs here.
-    fn check_new_key(&self, path: &[Vec<u8>], bucket: bool) -> Option<Remark> {
+    fn check_new_key(&self, path: &[Vec<u8>], bucket: bool) -> Option<Warning> {
         let (key, parents) = path.split_last()?;
         let (old, new) = (self.old.tree, self.new.tree);
         let known = self.ids.get_or_init(|| KnownIds {
@@ -135,7 +135,7 @@ impl<'a> DirPair<'a> {
             && ids::is_key_of(id, key)
         {
             let sequence = known.sequence;
-            return Some(Remark::AboveSequence { id, sequence });
+            return Some(Warning::AboveSequence { id, sequence });
         }
         check_new_key(key, known.sample.keys(bucket), known.sequence, |id| {
             let key = id.to_be_bytes();
@@ -231,7 +231,7 @@ impl<'b> KeyPair<'_, 'b> {
             (StoredEntry::Nothing, StoredEntry::Nothing)
         );
         let key = self.path.last().map_or(&[][..], |key| key);
-        let remark = if is_new && is_free && !self.dirs.is_leftover {
+        let warning = if is_new && is_free && !self.dirs.is_leftover {
             leftover::check(key, view.names).or_else(|| self.dirs.check_new_key(self.path, bucket))
         } else {
             None
@@ -242,7 +242,7 @@ impl<'b> KeyPair<'_, 'b> {
             bucket,
             old_len: self.old_value().map(|value| value.len() as u64),
             new_len: None,
-            remarks: Vec::from_iter(remark),
+            warnings: Vec::from_iter(warning),
             from: None,
             sequence: None,
             view,
@@ -250,7 +250,7 @@ impl<'b> KeyPair<'_, 'b> {
     }
 
     fn is_leftover(&self, pending: &Pending<'_>) -> bool {
-        self.dirs.is_leftover || pending.remarks.iter().any(Remark::is_leftover)
+        self.dirs.is_leftover || pending.warnings.iter().any(Warning::is_leftover)
     }
 
     /// Returns the value that the file of this new key came from.
@@ -280,15 +280,15 @@ impl<'b> KeyPair<'_, 'b> {
         })
     }
 
-    /// Returns the remarks on the value of a new key.
-    fn remarks_on_added(&self, new: &Stored<'_>) -> Vec<Remark> {
-        let mut found = remarks(None, new);
+    /// Returns the warnings on the value of a new key.
+    fn warnings_on_added(&self, new: &Stored<'_>) -> Vec<Warning> {
+        let mut found = warnings(None, new);
         if matches!(self.in_original, StoredEntry::Value(_)) {
             // The original may have the same oddity.
-            found.retain(|remark| !remark.is_damage() || remark.is_refusal());
+            found.retain(|warning| !warning.is_damage() || warning.is_refusal());
         }
         let mut damage = self.source(new).map_or(Vec::new(), |it| it.damage(new));
-        damage.retain(|remark| !found.contains(remark));
+        damage.retain(|warning| !found.contains(warning));
         found.extend(damage);
         found
     }
@@ -342,16 +342,16 @@ impl<'b> KeyPair<'_, 'b> {
         };
         // A leftover file should be deleted, so its content needs no warning.
         if !self.is_leftover(&pending) {
-            pending.remarks.extend(match old {
-                Some(_) => remarks(old, new),
-                None => self.remarks_on_added(new),
+            pending.warnings.extend(match old {
+                Some(_) => warnings(old, new),
+                None => self.warnings_on_added(new),
             });
             let key = self.path.last().map_or(&[][..], |key| key);
-            if old.is_none() && pending.remarks.contains(&Remark::EndsInNewline) {
+            if old.is_none() && pending.warnings.contains(&Warning::EndsInNewline) {
                 let is_odd = self.dirs.new.is_newline_odd(key, &new.bytes);
                 pending
-                    .remarks
-                    .retain(|r| is_odd || *r != Remark::EndsInNewline);
+                    .warnings
+                    .retain(|r| is_odd || *r != Warning::EndsInNewline);
             }
         }
         each(Change {
@@ -370,7 +370,7 @@ impl<'b> KeyPair<'_, 'b> {
         }
         Ok(each(Change::of(Pending {
             sequence: Some([was, now]),
-            remarks: Vec::from_iter(sequence::check_change(new, ino, was, now)),
+            warnings: Vec::from_iter(sequence::check_change(new, ino, was, now)),
             ..self.pending(Kind::Changed, true)
         })))
     }
@@ -397,8 +397,8 @@ impl<'b> KeyPair<'_, 'b> {
         pending.old_len = None;
         let is_leftover = self.is_leftover(&pending);
         if pending.kind == Kind::Added && !is_leftover {
-            let remark = sequence::check_new_bucket(old, new, ino, original);
-            pending.remarks.extend(remark);
+            let warning = sequence::check_new_bucket(old, new, ino, original);
+            pending.warnings.extend(warning);
         }
         let below = Below {
             ino,

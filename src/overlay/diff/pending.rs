@@ -5,7 +5,7 @@ use crate::overlay::form::Form;
 use crate::overlay::ino::Ino;
 use crate::overlay::naming;
 use crate::overlay::options::ViewOptions;
-use crate::view::remark::{Class, Remark};
+use crate::view::warning::{Class, Warning};
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::ControlFlow;
@@ -48,8 +48,8 @@ pub struct Pending<'a> {
     pub old_len: Option<u64>,
     /// Length of the value to be stored, in bytes.
     pub new_len: Option<u64>,
-    /// Remarks on damage, and on content that is not stored as written.
-    pub remarks: Vec<Remark>,
+    /// Warnings on damage, and on content that is not stored as written.
+    pub warnings: Vec<Warning>,
     /// The old path of a moved bucket.
     pub from: Option<Vec<Vec<u8>>>,
     /// The sequence number that a bucket has in the database and the one to be stored, where they
@@ -74,7 +74,7 @@ impl Pending<'_> {
 
     /// Returns the warnings, the old path of a moved bucket, and any new sequence number.
     pub fn details(&self) -> Vec<String> {
-        let mut details = self.short_remarks();
+        let mut details = self.short_warnings();
         details.extend(self.shown_from().map(|from| format!("from {from}")));
         if let Some([old, new]) = self.sequence {
             details.push(format!("sequence {new} (was {old})"));
@@ -83,21 +83,21 @@ impl Pending<'_> {
     }
 
     /// Returns the short form of each warning.
-    pub fn short_remarks(&self) -> Vec<String> {
-        self.remarks.iter().map(|r| r.short().into()).collect()
+    pub fn short_warnings(&self) -> Vec<String> {
+        self.warnings.iter().map(|r| r.short().into()).collect()
     }
 
-    /// Returns the gravest class among the remarks, if there are any.
+    /// Returns the gravest class among the warnings, if there are any.
     pub fn class(&self) -> Option<Class> {
-        self.remarks.iter().map(Remark::class).min()
+        self.warnings.iter().map(Warning::class).min()
     }
 
-    /// Returns the line for the commit report. Notes are left out next to a graver remark.
+    /// Returns the line for the commit report. Notes are left out next to a graver warning.
     pub fn advice(&self) -> String {
         let has_only_notes = self.class() == Some(Class::Note);
-        let is_shown = |remark: &&Remark| has_only_notes || remark.class() != Class::Note;
-        let shown = self.remarks.iter().filter(is_shown);
-        let advice: Vec<_> = shown.map(Remark::advice).collect();
+        let is_shown = |warning: &&Warning| has_only_notes || warning.class() != Class::Note;
+        let shown = self.warnings.iter().filter(is_shown);
+        let advice: Vec<_> = shown.map(Warning::advice).collect();
         format!("{}: {}", self.shown_path(), advice.join("; "))
     }
 }

@@ -12,7 +12,7 @@ use crate::overlay::ino::Ino;
 use crate::overlay::merged::{Merged, Position};
 use crate::overlay::staged::Entry;
 use crate::view::ids;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 /// Returns the sequence of a bucket.
 pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
@@ -20,13 +20,13 @@ pub(super) fn sequence(tree: Merged<'_>, ino: Ino) -> Result<u64> {
     new_sequence(tree, ino)?.map_or_else(base, Ok)
 }
 
-/// Returns the remark on the bucket `ino`, which only the tree `new` has, if it lacks a sequence.
+/// Returns the warning on the bucket `ino`, which only the tree `new` has, if it lacks a sequence.
 pub(super) fn check_new_bucket(
     old: Merged<'_>,
     new: Merged<'_>,
     ino: Ino,
     original: Option<Original>,
-) -> Option<Remark> {
+) -> Option<Warning> {
     if is_set(new, ino) {
         return None;
     }
@@ -39,9 +39,9 @@ pub(super) fn check_new_bucket(
     let highest = highest_staged_id(new, ino, 0);
     match was {
         Some(was) if was > 0 && highest.is_none_or(|id| id <= was) => {
-            Some(Remark::SequenceLost(was))
+            Some(Warning::SequenceLost(was))
         }
-        _ => highest.map(Remark::SequenceMissing),
+        _ => highest.map(Warning::SequenceMissing),
     }
 }
 
@@ -59,16 +59,16 @@ pub(super) fn highest_id_in_unused(old: Merged<'_>, new: Merged<'_>, ino: Ino) -
     has_only_new_keys.then(|| highest_staged_id(new, ino, now))?
 }
 
-/// Returns the remark on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
+/// Returns the warning on the bucket `ino`, whose sequence changes from `was` to `now`, if that puts
 /// the sequence below one of its IDs. `cp -a` onto an existing bucket can do that.
-pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Option<Remark> {
+pub(super) fn check_change(new: Merged<'_>, ino: Ino, was: u64, now: u64) -> Option<Warning> {
     if now >= was {
         return None;
     }
     let mut entries = new.list(ino, Position::Start).ok()?.flatten();
     let is_reused = |key: &[u8]| ids::ahead_of(now, key).is_some_and(|id| id <= was);
     let has_reused = entries.any(|entry| is_reused(entry.key));
-    has_reused.then_some(Remark::SequenceLost(was))
+    has_reused.then_some(Warning::SequenceLost(was))
 }
 
 fn is_set(tree: Merged<'_>, ino: Ino) -> bool {

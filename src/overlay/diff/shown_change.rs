@@ -23,7 +23,7 @@ pub struct ShownChange {
     /// Old and new sequence number of a bucket, where they differ.
     pub sequence: Option<[u64; 2]>,
     /// Warnings about the content.
-    pub remarks: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Serializes a change.
@@ -36,7 +36,7 @@ pub fn to_json(pending: &Pending) -> Value {
         "old_len": pending.old_len,
         "new_len": pending.new_len,
         "sequence": pending.sequence,
-        "remarks": pending.short_remarks(),
+        "remarks": pending.short_warnings(),
     })
 }
 
@@ -56,7 +56,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
         old_len: value["old_len"].as_u64(),
         new_len: value["new_len"].as_u64(),
         sequence,
-        remarks: value["remarks"]
+        warnings: value["remarks"]
             .as_array()?
             .iter()
             .filter_map(text)
@@ -68,7 +68,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
 mod tests {
     use super::*;
     use crate::overlay::{PendingKind as Kind, ViewOptions};
-    use crate::view::remark::Remark;
+    use crate::view::warning::Warning;
 
     #[test]
     fn a_change_is_told_and_understood() {
@@ -78,7 +78,7 @@ mod tests {
             bucket: true,
             old_len: None,
             new_len: Some(7),
-            remarks: vec![Remark::NoLongerJson],
+            warnings: vec![Warning::NoLongerJson],
             from: Some(vec![b"o/d".to_vec()]),
             sequence: Some([3, u64::MAX]),
             view: &ViewOptions::default(),
@@ -92,7 +92,7 @@ mod tests {
             old_len: None,
             new_len: Some(7),
             sequence: Some([3, u64::MAX]),
-            remarks: vec!["no longer JSON".to_owned()],
+            warnings: vec!["no longer JSON".to_owned()],
         };
         assert_eq!(told, wanted);
     }
@@ -105,7 +105,7 @@ mod tests {
         let told = from_json(&value).unwrap();
         assert_eq!(told.path, "a b^[[2J");
         assert_eq!(told.kind, "added^[]0;");
-        assert_eq!(told.remarks, ["^M"]);
+        assert_eq!(told.warnings, ["^M"]);
         for no_change in [
             json!(null),
             json!({}),

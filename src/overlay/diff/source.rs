@@ -15,13 +15,13 @@ use std::ops::Bound;
 use super::original::BucketIndex;
 use crate::decoded::is_structure;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
-use crate::overlay::form::remarks;
+use crate::overlay::form::warnings;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::{Merged, Position};
 use crate::overlay::staged::Entry;
 use crate::view::likeness::{self, Sketch};
-use crate::view::remark::{self, Remark};
 use crate::view::text::{Stored, is_text};
+use crate::view::warning::{self, Warning};
 
 /// The values that are read of one bucket, and of all deleted keys.
 const VALUES_OF_BUCKET: usize = 256;
@@ -56,17 +56,17 @@ impl<'a> Source<'a> {
     }
 
     /// Returns the damage that the edit from this source to `new` has done.
-    pub fn damage(&self, new: &Stored<'_>) -> Vec<Remark> {
+    pub fn damage(&self, new: &Stored<'_>) -> Vec<Warning> {
         if *self.value == *new.bytes {
             return Vec::new();
         }
-        let mut found = remarks(Some(&self.value), new);
+        let mut found = warnings(Some(&self.value), new);
         // Without certainty, a value of another kind is no damage: only a malformed one is.
-        found.retain(|remark| match (self.link, remark) {
-            (Link::Certain, _) => remark.is_damage() && !remark.is_refusal(),
-            (Link::Neighbor, Remark::NoLonger { .. }) => !is_structure(&new.bytes),
-            (Link::Neighbor, Remark::Rounded(id)) => !has_next_id(&new.bytes, id),
-            (_, Remark::BrokenJson(_) | Remark::NoLonger { .. } | Remark::Rounded(_)) => true,
+        found.retain(|warning| match (self.link, warning) {
+            (Link::Certain, _) => warning.is_damage() && !warning.is_refusal(),
+            (Link::Neighbor, Warning::NoLonger { .. }) => !is_structure(&new.bytes),
+            (Link::Neighbor, Warning::Rounded(id)) => !has_next_id(&new.bytes, id),
+            (_, Warning::BrokenJson(_) | Warning::NoLonger { .. } | Warning::Rounded(_)) => true,
             _ => false,
         });
         found
@@ -170,14 +170,14 @@ impl<'a> Sources<'a> {
     pub fn by_content<'k>(&'k self, new: &NewKey<'k, 'a>) -> Option<Source<'k>> {
         let could_be_damaged = !is_text(new.value)
             || new.value.starts_with(b"\n") // protobuf can consist of text
-            || remark::could_be_damaged_text(new.value);
+            || warning::could_be_damaged_text(new.value);
         if new.in_original == Some(new.value) || !could_be_damaged {
             return None;
         }
         let sketch = Sketch::of(new.value);
         let rate = |value: &'k [u8], link| {
             let likeness = sketch.likeness(&Sketch::of(value));
-            let is_related = likeness >= SIMILAR || remark::on_numbers(value, new.value).is_some();
+            let is_related = likeness >= SIMILAR || warning::on_numbers(value, new.value).is_some();
             let rating = if value == new.value { 2.0 } else { likeness };
             let value = Cow::Borrowed(value);
             is_related.then_some((rating, Source { value, link }))

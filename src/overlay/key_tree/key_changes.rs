@@ -11,14 +11,14 @@ use crate::keyspace::tree::{Appended, Tree};
 use crate::overlay::base::Base;
 use crate::overlay::commit::stored_value::{BaseElement, StagedDir, StoreRules, StoredEntry};
 use crate::overlay::diff::pending::{Change, Each, Kind, Pending, Selection};
-use crate::overlay::form::remarks_on_key;
+use crate::overlay::form::warnings_on_key;
 use crate::overlay::ino::Ino;
 use crate::overlay::merged::Merged;
 use crate::overlay::naming::Naming;
 use crate::overlay::options::ViewOptions;
 use crate::overlay::staged::{Entry, Staged};
 use crate::view::leftover;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{Bound, ControlFlow};
@@ -57,7 +57,7 @@ pub fn key_changes<'a>(tree: Merged<'a>, rules: StoreRules<'a>) -> Result<KeyCha
                     StoredEntry::Value(stored) => Some(NewValue {
                         stored,
                         lease: ino.map_or(0, |ino| tree.lease(ino)),
-                        remark: None,
+                        warning: None,
                         is_gone: false,
                     }),
                     StoredEntry::Nothing | StoredEntry::Bucket(_) => None,
@@ -128,13 +128,13 @@ pub(in crate::overlay) fn compare_keys(
         };
         let change = KeyChange { key, old, new };
         let found = reviewed.get(key).map_or(&[][..], Vec::as_slice);
-        let remarks = change.remarks(is.get(key).and_then(Option::as_ref), view, found);
+        let warnings = change.warnings(is.get(key).and_then(Option::as_ref), view, found);
         let pending = Pending {
             kind,
             bucket: false,
             old_len: old.map(|value| value.len() as u64),
             new_len: new.map(|value| value.len() as u64),
-            remarks,
+            warnings,
             from: None,
             sequence: None,
             view,
@@ -154,24 +154,28 @@ pub(in crate::overlay) fn compare_keys(
 }
 
 /// Validates the new values, and returns the warnings for each key.
-fn review(base: &Base, tree: &dyn Tree, changes: &KeyChanges<'_>) -> HashMap<Vec<u8>, Vec<Remark>> {
+fn review(
+    base: &Base,
+    tree: &dyn Tree,
+    changes: &KeyChanges<'_>,
+) -> HashMap<Vec<u8>, Vec<Warning>> {
     let values = changes.iter();
     let values = values.map(|(key, value)| (&key[..], value.as_ref().and_then(NewValue::bytes)));
-    let mut remarks = tree.review(base.snapshot(), &mut values.clone());
+    let mut warnings = tree.review(base.snapshot(), &mut values.clone());
     if let Some(history) = base.past() {
         // The snapshot alone cannot show that a ciphertext of a compacted revision is the key's
         // own.
         let is_refused = |key: &[u8]| {
-            let remarks = remarks.get(key);
-            remarks.is_some_and(|remarks| remarks.iter().any(Remark::is_refusal))
+            let warnings = warnings.get(key);
+            warnings.is_some_and(|warnings| warnings.iter().any(Warning::is_refusal))
         };
         let values = values.filter_map(|(key, value)| Some((key, value?)));
         let refused = values.filter(|(key, _)| is_refused(key)).collect();
         for key in history.own_ciphertexts(&refused) {
-            remarks.remove(key);
+            warnings.remove(key);
         }
     }
-    remarks
+    warnings
 }
 
 /// Returns the path of the file of `key` from the root of the database.
@@ -191,18 +195,18 @@ struct KeyChange<'a> {
 impl KeyChange<'_> {
     /// Returns the warnings about the change. `reviewed` has those from validating the new object;
     /// if one is a refusal, only they are returned.
-    fn remarks(
+    fn warnings(
         &self,
         value: Option<&NewValue<'_>>,
         view: &ViewOptions,
-        reviewed: &[Remark],
-    ) -> Vec<Remark> {
+        reviewed: &[Warning],
+    ) -> Vec<Warning> {
         let value = match (self.new, value) {
             (Some(_), Some(value)) => value,
-            (None, Some(_)) => return vec![Remark::Doubtful(RELEASED.to_owned())],
+            (None, Some(_)) => return vec![Warning::Doubtful(RELEASED.to_owned())],
             _ => return Vec::new(),
         };
-        if reviewed.iter().any(Remark::is_refusal) {
+        if reviewed.iter().any(Warning::is_refusal) {
             return reviewed.to_vec();
         }
         if self.old.is_none() {
@@ -211,15 +215,15 @@ impl KeyChange<'_> {
             let above = || {
                 names
                     .any(leftover::is_tool_file)
-                    .then_some(Remark::ToolFile)
+                    .then_some(Warning::ToolFile)
             };
-            if let Some(remark) = own.or_else(above) {
-                return [&[remark], reviewed].concat();
+            if let Some(warning) = own.or_else(above) {
+                return [&[warning], reviewed].concat();
             }
         }
-        let mut remarks = remarks_on_key(self.old, &value.stored);
-        remarks.extend(value.remark.iter().chain(reviewed).cloned());
-        remarks
+        let mut warnings = warnings_on_key(self.old, &value.stored);
+        warnings.extend(value.warning.iter().chain(reviewed).cloned());
+        warnings
     }
 }
 

@@ -6,8 +6,8 @@ use crate::keyspace::tree::{Record, Tree};
 use crate::overlay::commit::stored_value::StoreRules;
 use crate::overlay::merged::Merged;
 use crate::overlay::staged::Staged;
-use crate::view::remark::Remark;
 use crate::view::text::{self, Note, Stored};
+use crate::view::warning::Warning;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub struct NewValue<'a> {
     /// The file's lease ID; 0 for none. An existing key keeps its own lease.
     pub lease: i64,
     /// A warning about the lease.
-    pub remark: Option<Remark>,
+    pub warning: Option<Warning>,
     /// True if the server would delete the object on this update.
     pub is_gone: bool,
 }
@@ -71,9 +71,9 @@ pub(in crate::overlay) fn complete<'a>(
         let had_lease = record.is_some_and(|record| record.lease != 0);
         if value.lease != 0 && !tree.has_lease(value.lease) {
             value.lease = 0;
-            value.remark = Some(Remark::LeaseEnded);
+            value.warning = Some(Warning::LeaseEnded);
         } else if value.lease == 0 && had_lease && original.is_some_and(|found| found.is_own) {
-            value.remark = Some(Remark::LeaseLeftOff);
+            value.warning = Some(Warning::LeaseLeftOff);
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::keyspace::objects::Saved;
 use crate::keyspace::tree::Original;
 use crate::programs;
 use crate::sync::Mutex;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const ENTRY_OVERHEAD: usize = 128;
 #[derive(Default)]
 pub struct ObjectCache {
     entries: Mutex<Entries>,
-    reviewed: Memo<Remarks>,
+    reviewed: Memo<Warnings>,
     originals: Memo<Originals>,
 }
 
@@ -51,7 +51,7 @@ impl<T> Memo<T> {
 }
 
 /// The warnings from validating all changes together, by key.
-pub type Remarks = HashMap<Vec<u8>, Vec<Remark>>;
+pub type Warnings = HashMap<Vec<u8>, Vec<Warning>>;
 
 /// The original that each new key is a copy of.
 pub type Originals = HashMap<Vec<u8>, Original>;
@@ -90,8 +90,8 @@ impl ObjectCache {
     pub(in crate::overlay) fn review(
         &self,
         versions: [u64; 2],
-        review: impl FnOnce() -> Remarks,
-    ) -> Arc<Remarks> {
+        review: impl FnOnce() -> Warnings,
+    ) -> Arc<Warnings> {
         self.reviewed.get(versions, review)
     }
 

@@ -12,13 +12,13 @@ use crate::keyspace::StartupError;
 use crate::overlay::Pending;
 use crate::programs;
 use crate::view::info::MountInfo;
-use crate::view::remark::{Class, Remark};
+use crate::view::warning::{Class, Warning};
 use crate::view::{dump, name, plural};
 
 /// Number of lines that one list of a report has at most.
 const MAX_SHOWN: usize = 10;
 
-/// Collects the remarks on staged changes.
+/// Collects the warnings on staged changes.
 #[derive(Default)]
 pub struct NoteCollector {
     damage: Listed,
@@ -80,7 +80,7 @@ impl NoteCollector {
     pub fn add(&mut self, pending: &Pending<'_>) {
         match pending.class() {
             None => {}
-            Some(Class::Damage) if pending.remarks.iter().any(Remark::is_leftover) => {
+            Some(Class::Damage) if pending.warnings.iter().any(Warning::is_leftover) => {
                 self.leftovers.add(pending);
             }
             Some(Class::Damage) => {
@@ -90,7 +90,7 @@ impl NoteCollector {
             Some(Class::Caution) => self.cautions.add(pending),
             Some(Class::Note) => {
                 self.notes.add(pending);
-                for short in pending.short_remarks() {
+                for short in pending.short_warnings() {
                     let kind = self.kinds.entry(short).or_insert_with(|| NoteKind {
                         first_path: pending.shown_path(),
                         count: 0,
@@ -102,10 +102,10 @@ impl NoteCollector {
     }
 
     fn add_sequences(&mut self, pending: &Pending<'_>) {
-        for remark in &pending.remarks {
-            let (bucket, needed) = match (remark, &*pending.path) {
-                (Remark::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
-                (Remark::SequenceLost(id) | Remark::SequenceMissing(id), bucket) => (bucket, *id),
+        for warning in &pending.warnings {
+            let (bucket, needed) = match (warning, &*pending.path) {
+                (Warning::AboveSequence { id, .. }, [bucket @ .., _]) => (bucket, *id),
+                (Warning::SequenceLost(id) | Warning::SequenceMissing(id), bucket) => (bucket, *id),
                 _ => continue,
             };
             let highest = self.sequences.entry(bucket.to_vec()).or_default();
@@ -195,12 +195,12 @@ impl NoteCollector {
     }
 }
 
-/// Appends a line that counts the changes which `lines` leaves out. Each of them has `remark`.
-fn with_rest(mut lines: Vec<String>, count: u64, remark: &str) -> Vec<String> {
+/// Appends a line that counts the changes which `lines` leaves out. Each of them has `warning`.
+fn with_rest(mut lines: Vec<String>, count: u64, warning: &str) -> Vec<String> {
     let more = count.saturating_sub(lines.len() as u64);
     if more > 0 {
         let more = plural::count(more, "more change");
-        lines.push(format!("and {more} with {remark}"));
+        lines.push(format!("and {more} with {warning}"));
     }
     lines
 }

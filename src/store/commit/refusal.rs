@@ -21,7 +21,7 @@ use crate::store::commit::policy::CommitPolicy;
 use crate::store::open_store::Store;
 use crate::vfs::StagedSnapshot;
 use crate::view::plural;
-use crate::view::remark::Remark;
+use crate::view::warning::Warning;
 
 impl Store {
     /// Adds `warnings` about damage that only the origin of the staged edits reveals.
@@ -96,7 +96,7 @@ impl Store {
         }
         // After an error, the commit reports the corruption and its location.
         let found = self
-            .collect(moment, Remark::is_refusal, NoteCollector::default())
+            .collect(moment, Warning::is_refusal, NoteCollector::default())
             .ok()?;
         (found.damaged() > 0).then(|| {
             let list = self.damage_list(&found, self.live_mount_point());
@@ -136,19 +136,19 @@ impl Store {
 
     fn collect_damage(&self, moment: &StagedSnapshot) -> Result<NoteCollector, bolt::Error> {
         let known = NoteCollector::with_damage(&self.known_damage.lock());
-        self.collect(moment, Remark::is_damage, known)
+        self.collect(moment, Warning::is_damage, known)
     }
 
-    /// Adds to `found` the changes at `moment` that have a remark for which `is_wanted` is true.
+    /// Adds to `found` the changes at `moment` that have a warning for which `is_wanted` is true.
     fn collect(
         &self,
         moment: &StagedSnapshot,
-        is_wanted: fn(&Remark) -> bool,
+        is_wanted: fn(&Warning) -> bool,
         mut found: NoteCollector,
     ) -> Result<NoteCollector, bolt::Error> {
         let selection = Selection::WithoutDeletions;
         self.vfs.pending_at(moment, selection, &mut |change| {
-            if change.pending.remarks.iter().any(is_wanted) {
+            if change.pending.warnings.iter().any(is_wanted) {
                 found.add(&change.pending);
             }
         })?;

@@ -85,11 +85,11 @@ fn what_was_deleted_is_shown_as_it_was_before_anybody_began() {
 
     // Whoever takes it from a later revision is told.
     let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
-    let remarks = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
+    let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
     assert!(
-        remarks
+        warnings
             .iter()
-            .any(|remark| remark.concern == Concern::Terminating),
-        "{remarks:?}"
+            .any(|warning| warning.concern == Concern::Terminating),
+        "{warnings:?}"
     );
 }

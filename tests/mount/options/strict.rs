@@ -5,7 +5,7 @@ use std::fs;
 use crate::common::case::Case;
 
 /// A strict mount with a leftover and an edit that is fine.
-fn remarked() -> Case {
+fn case_with_warning() -> Case {
     let case = Case::new();
     case.sh("boltfs --strict db mnt; echo x > mnt/b/4913; printf fine > mnt/b/k")
         .expect_success();
@@ -15,7 +15,7 @@ fn remarked() -> Case {
 // Proves T34.
 #[test]
 fn umount_is_refused_and_the_mount_stays() {
-    let case = remarked();
+    let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
     case.refuses(&["umount", "mnt"]);
     assert!(case.line().is_some());
@@ -34,7 +34,7 @@ fn umount_is_refused_and_the_mount_stays() {
 // Proves T34.
 #[test]
 fn a_discard_is_not_refused() {
-    let case = remarked();
+    let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
@@ -45,7 +45,7 @@ fn a_discard_is_not_refused() {
 // Proves T34.
 #[test]
 fn a_plain_unmount_keeps_the_edits_in_the_journal() {
-    let case = remarked();
+    let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
     case.sh("fusermount3 -u mnt").expect_success();
     case.await_end();

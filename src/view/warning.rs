@@ -1,4 +1,4 @@
-//! Remarks on an edit: damage that it does, or a note on how its value is stored.
+//! Warnings on an edit: damage that it does, or a note on how its value is stored.
 //!
 //! Each has a [`Class`] and two forms: a few words for `.boltfs/pending`, and a sentence for the
 //! report of a commit that also says what to do.
@@ -11,9 +11,9 @@ use super::binary_number::{self, Layout};
 use super::text::{Note, is_text};
 use super::{broken, encoding, escapes, json, number};
 
-/// A remark on one edit.
+/// A warning on one edit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Remark {
+pub enum Warning {
     /// A new key or bucket has a name that editors give to files they leave behind.
     Leftover,
     /// A new key or bucket has the name of a tool's own file or directory, such as `.git`.
@@ -105,21 +105,21 @@ pub struct IntendedKey {
     pub exists: bool,
 }
 
-/// The consequence of a remark for a commit. The gravest sorts first.
+/// The consequence of a warning for a commit. The gravest sorts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// The application would misread the edit. `--strict` refuses it, and a user is asked.
     Damage,
     /// The edit is valid, but has an effect that the user may not expect. The report lists it.
     Caution,
-    /// The remark says how a value is stored. All such remarks share one line of the report.
+    /// The warning says how a value is stored. All such warnings share one line of the report.
     Note,
 }
 
-impl Remark {
+impl Warning {
     /// Returns true if the edit is refused without `--force`.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Remark::Refused(_))
+        matches!(self, Warning::Refused(_))
     }
 
     /// Returns true if the application would misread the edit.
@@ -129,140 +129,148 @@ impl Remark {
 
     /// Returns true if the key or bucket should not be in the database at all.
     pub fn is_leftover(&self) -> bool {
-        matches!(self, Remark::Leftover | Remark::ToolFile)
+        matches!(self, Warning::Leftover | Warning::ToolFile)
     }
 
     /// Returns the class. This is the only definition of damage.
     pub fn class(&self) -> Class {
         match self {
-            Remark::Leftover
-            | Remark::ToolFile
-            | Remark::NoLongerJson
-            | Remark::BrokenJson(_)
-            | Remark::NoLonger { .. }
-            | Remark::EmptiedMessage
-            | Remark::OtherEncoding
-            | Remark::BinaryLineEnds
-            | Remark::Rounded(_)
-            | Remark::SequenceLost(_)
-            | Remark::SequenceMissing(_)
-            | Remark::AboveSequence { .. }
-            | Remark::UnlikeIds { .. }
-            | Remark::NoLongerNumber { .. }
-            | Remark::Refused(_)
-            | Remark::Misread(_) => Class::Damage,
-            Remark::LeaseLeftOff | Remark::LeaseEnded | Remark::Doubtful(_) => Class::Caution,
-            Remark::NewlineLeftOff
-            | Remark::EncodingKept
-            | Remark::LineEndsKept
-            | Remark::EndsInNewline
-            | Remark::StoredCompact
-            | Remark::EncodedAlike
-            | Remark::EmptyJsonTrimmed
-            | Remark::OnlyLineEnds
-            | Remark::OnlyEscapes => Class::Note,
+            Warning::Leftover
+            | Warning::ToolFile
+            | Warning::NoLongerJson
+            | Warning::BrokenJson(_)
+            | Warning::NoLonger { .. }
+            | Warning::EmptiedMessage
+            | Warning::OtherEncoding
+            | Warning::BinaryLineEnds
+            | Warning::Rounded(_)
+            | Warning::SequenceLost(_)
+            | Warning::SequenceMissing(_)
+            | Warning::AboveSequence { .. }
+            | Warning::UnlikeIds { .. }
+            | Warning::NoLongerNumber { .. }
+            | Warning::Refused(_)
+            | Warning::Misread(_) => Class::Damage,
+            Warning::LeaseLeftOff | Warning::LeaseEnded | Warning::Doubtful(_) => Class::Caution,
+            Warning::NewlineLeftOff
+            | Warning::EncodingKept
+            | Warning::LineEndsKept
+            | Warning::EndsInNewline
+            | Warning::StoredCompact
+            | Warning::EncodedAlike
+            | Warning::EmptyJsonTrimmed
+            | Warning::OnlyLineEnds
+            | Warning::OnlyEscapes => Class::Note,
         }
     }
 
     /// Returns the short form, for `.boltfs/pending`.
     pub fn short(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
-            Remark::Leftover => "looks like an editor's leftover",
-            Remark::ToolFile => "looks like a tool's leftover",
-            Remark::NoLongerJson => "no longer JSON",
-            Remark::BrokenJson(why) => return format!("no longer JSON: {why}").into(),
-            Remark::NoLonger { format, place, .. } => {
+            Warning::Leftover => "looks like an editor's leftover",
+            Warning::ToolFile => "looks like a tool's leftover",
+            Warning::NoLongerJson => "no longer JSON",
+            Warning::BrokenJson(why) => return format!("no longer JSON: {why}").into(),
+            Warning::NoLonger { format, place, .. } => {
                 return format!("no longer {format}: {place}").into();
             }
-            Remark::EmptiedMessage => "emptied protobuf",
-            Remark::EncodingKept => "stored as plain UTF-8",
-            Remark::LineEndsKept => "line ends as before",
-            Remark::OtherEncoding => "not plain UTF-8",
-            Remark::NewlineLeftOff | Remark::EmptyJsonTrimmed => "final newline left off",
-            Remark::EndsInNewline => "ends in a newline",
-            Remark::StoredCompact => "stored as compact JSON",
-            Remark::EncodedAlike => "encoded like similar values",
-            Remark::LeaseLeftOff => "without its lease",
-            Remark::LeaseEnded => "its lease has ended",
-            Remark::OnlyLineEnds | Remark::BinaryLineEnds => "only line ends differ",
-            Remark::OnlyEscapes => "only escapes differ",
-            Remark::Rounded(number) => return format!("number {number} was rounded").into(),
-            Remark::SequenceLost(was) => return format!("sequence number was {was}").into(),
-            Remark::SequenceMissing(id) => return format!("IDs up to {id} but no sequence").into(),
-            Remark::AboveSequence { id, sequence } => {
+            Warning::EmptiedMessage => "emptied protobuf",
+            Warning::EncodingKept => "stored as plain UTF-8",
+            Warning::LineEndsKept => "line ends as before",
+            Warning::OtherEncoding => "not plain UTF-8",
+            Warning::NewlineLeftOff | Warning::EmptyJsonTrimmed => "final newline left off",
+            Warning::EndsInNewline => "ends in a newline",
+            Warning::StoredCompact => "stored as compact JSON",
+            Warning::EncodedAlike => "encoded like similar values",
+            Warning::LeaseLeftOff => "without its lease",
+            Warning::LeaseEnded => "its lease has ended",
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => "only line ends differ",
+            Warning::OnlyEscapes => "only escapes differ",
+            Warning::Rounded(number) => return format!("number {number} was rounded").into(),
+            Warning::SequenceLost(was) => return format!("sequence number was {was}").into(),
+            Warning::SequenceMissing(id) => {
+                return format!("IDs up to {id} but no sequence").into();
+            }
+            Warning::AboveSequence { id, sequence } => {
                 return format!("ID {id} is above the sequence {sequence}").into();
             }
-            Remark::UnlikeIds { width, .. } => {
+            Warning::UnlikeIds { width, .. } => {
                 return format!("other keys are {width}-byte numbers").into();
             }
-            Remark::NoLongerNumber { layout, .. } => {
+            Warning::NoLongerNumber { layout, .. } => {
                 return format!("no longer a binary number of {}", bytes(layout.width)).into();
             }
-            Remark::Refused(why) => return format!("cannot be read: {why}").into(),
-            Remark::Misread(why) | Remark::Doubtful(why) => return why.clone().into(),
+            Warning::Refused(why) => return format!("cannot be read: {why}").into(),
+            Warning::Misread(why) | Warning::Doubtful(why) => return why.clone().into(),
         })
     }
 
     /// Returns the long form, for the report of a commit: what happened and what to do.
     pub fn advice(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
-            Remark::Leftover => "looks like an editor's leftover; delete it if you did not mean it",
-            Remark::ToolFile => "looks like a tool's leftover; delete it if you did not mean it",
-            Remark::NoLongerJson => "was JSON and is not any more",
-            Remark::BrokenJson(why) => {
+            Warning::Leftover => {
+                "looks like an editor's leftover; delete it if you did not mean it"
+            }
+            Warning::ToolFile => "looks like a tool's leftover; delete it if you did not mean it",
+            Warning::NoLongerJson => "was JSON and is not any more",
+            Warning::BrokenJson(why) => {
                 return format!("was JSON and is not any more: {why}; correct that").into();
             }
-            Remark::NoLonger {
+            Warning::NoLonger {
                 format,
                 place,
                 lengths,
             } => return no_longer(format, place, *lengths).into(),
-            Remark::EmptiedMessage => "was a protobuf message, and is empty now",
-            Remark::EncodingKept => {
+            Warning::EmptiedMessage => "was a protobuf message, and is empty now",
+            Warning::EncodingKept => {
                 "was saved as UTF-16 or with a byte order mark; it is stored as plain UTF-8, as \
                  before"
             }
-            Remark::LineEndsKept => {
+            Warning::LineEndsKept => {
                 "was saved with CRLF line endings; it is stored with LF, as before"
             }
-            Remark::OtherEncoding => {
+            Warning::OtherEncoding => {
                 "is not plain UTF-8, which programs expect: save it as UTF-8 without a byte order \
                  mark"
             }
-            Remark::NewlineLeftOff => {
+            Warning::NewlineLeftOff => {
                 "its final newline is not stored, since the previous value had none"
             }
-            Remark::EndsInNewline => {
+            Warning::EndsInNewline => {
                 "ends in a newline; if you did not mean it, write the value with printf"
             }
-            Remark::StoredCompact => "indented JSON under a new key is stored compact",
-            Remark::EncodedAlike => "is stored in the binary format of values with the same fields",
-            Remark::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
-            Remark::LeaseLeftOff => {
+            Warning::StoredCompact => "indented JSON under a new key is stored compact",
+            Warning::EncodedAlike => {
+                "is stored in the binary format of values with the same fields"
+            }
+            Warning::EmptyJsonTrimmed => "empty JSON is stored without its final newline",
+            Warning::LeaseLeftOff => {
                 "is stored without its lease, so it does not expire; `cp -a` keeps the lease"
             }
-            Remark::LeaseEnded => {
+            Warning::LeaseEnded => {
                 "had a lease that no longer exists: it is stored without one, and does not expire"
             }
-            Remark::OnlyLineEnds | Remark::BinaryLineEnds => {
+            Warning::OnlyLineEnds | Warning::BinaryLineEnds => {
                 "only its line endings differ, which nano normalizes in any file; restore the old \
                  value if you changed nothing else"
             }
-            Remark::OnlyEscapes => {
+            Warning::OnlyEscapes => {
                 "only escapes in its JSON strings differ, as jq rewrites \\u003c; restore the old \
                  value if you changed nothing else"
             }
-            Remark::Rounded(number) => return rounded(number).into(),
-            Remark::SequenceLost(was) => return sequence_lost(*was).into(),
-            Remark::SequenceMissing(id) => return sequence_missing(*id).into(),
-            Remark::AboveSequence { id, sequence } => return above_sequence(*id, *sequence).into(),
-            Remark::UnlikeIds { width, intended } => {
+            Warning::Rounded(number) => return rounded(number).into(),
+            Warning::SequenceLost(was) => return sequence_lost(*was).into(),
+            Warning::SequenceMissing(id) => return sequence_missing(*id).into(),
+            Warning::AboveSequence { id, sequence } => {
+                return above_sequence(*id, *sequence).into();
+            }
+            Warning::UnlikeIds { width, intended } => {
                 return unlike_ids(*width, intended.as_ref()).into();
             }
-            Remark::NoLongerNumber { layout, typed } => {
+            Warning::NoLongerNumber { layout, typed } => {
                 return no_longer_number(*layout, typed.as_deref()).into();
             }
-            Remark::Refused(why) | Remark::Misread(why) | Remark::Doubtful(why) => {
+            Warning::Refused(why) | Warning::Misread(why) | Warning::Doubtful(why) => {
                 return why.clone().into();
             }
         })
@@ -338,68 +346,68 @@ fn no_longer_number(layout: Layout, typed: Option<&str>) -> String {
 
 /// Returns the warnings about a key whose value changes from `old` (`None` for a new key) to `new`.
 /// `note` is how `new` was derived from the saved content.
-pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Remark> {
+pub fn on_value(old: Option<&[u8]>, new: &[u8], note: Note) -> Vec<Warning> {
     if let Some(layout) = old.and_then(|old| binary_number::replaced(old, new)) {
         let typed = binary_number::typed_number(new).map(str::to_owned);
-        return vec![Remark::NoLongerNumber { layout, typed }];
+        return vec![Warning::NoLongerNumber { layout, typed }];
     }
     // One number replaces another: its bytes may look like a byte order mark or a newline.
     if old.is_some_and(|old| old.len() == new.len() && Layout::guess(old).is_some()) {
         return Vec::new();
     }
-    let mut remarks = Vec::new();
+    let mut warnings = Vec::new();
     match note {
-        Note::NoLongerJson => remarks.push(no_json(new)),
-        Note::NewlineLeftOff => remarks.push(Remark::NewlineLeftOff),
+        Note::NoLongerJson => warnings.push(no_json(new)),
+        Note::NewlineLeftOff => warnings.push(Warning::NewlineLeftOff),
         Note::JsonCompacted if matches!(new, b"{}" | b"[]") => {
-            remarks.push(Remark::EmptyJsonTrimmed)
+            warnings.push(Warning::EmptyJsonTrimmed)
         }
-        Note::JsonCompacted => remarks.push(Remark::StoredCompact),
-        Note::EncodingKept => remarks.push(Remark::EncodingKept),
-        Note::LineEndsKept => remarks.push(Remark::LineEndsKept),
-        Note::AsWritten if has_odd_newline(old, new) => remarks.push(Remark::EndsInNewline),
+        Note::JsonCompacted => warnings.push(Warning::StoredCompact),
+        Note::EncodingKept => warnings.push(Warning::EncodingKept),
+        Note::LineEndsKept => warnings.push(Warning::LineEndsKept),
+        Note::AsWritten if has_odd_newline(old, new) => warnings.push(Warning::EndsInNewline),
         Note::AsWritten | Note::Unchanged | Note::JsonStyleKept => {}
     }
     let was_text = old.is_some_and(|old| !old.is_empty() && is_text(old));
     let is_marked = encoding::is_marked(new) && !old.is_some_and(encoding::is_marked);
     if is_marked || (was_text && encoding::is_of_code_page(new)) {
-        remarks.push(Remark::OtherEncoding);
+        warnings.push(Warning::OtherEncoding);
     }
     let Some(old) = old else {
-        return remarks;
+        return warnings;
     };
     // With these notes, the conversion has parsed the content already.
     let is_parsed = matches!(note, Note::NoLongerJson | Note::JsonStyleKept);
     if !is_parsed && looks_like_json(old) && json::is_json(old) && !json::is_json(new) {
-        remarks.push(no_json(new));
+        warnings.push(no_json(new));
     }
     if only_line_ends_differ(old, new) {
-        remarks.push(if was_text {
-            Remark::OnlyLineEnds
+        warnings.push(if was_text {
+            Warning::OnlyLineEnds
         } else {
-            Remark::BinaryLineEnds
+            Warning::BinaryLineEnds
         });
     }
-    remarks.extend(on_numbers(old, new));
+    warnings.extend(on_numbers(old, new));
     if looks_like_json(old)
         && looks_like_json(new)
         && escapes::alone_differ(old, new)
         && json::is_json(old)
         && json::is_json(new)
     {
-        remarks.push(Remark::OnlyEscapes);
+        warnings.push(Warning::OnlyEscapes);
     }
-    remarks
+    warnings
 }
 
-/// Returns the remark on a number that `new` has only rounded. `old` is JSON, or a number alone.
-pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Remark> {
+/// Returns the warning on a number that `new` has only rounded. `old` is JSON, or a number alone.
+pub fn on_numbers(old: &[u8], new: &[u8]) -> Option<Warning> {
     let is_digit = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
     let is_number = || old.trim_ascii().iter().all(is_digit);
     if !(looks_like_json(old) && looks_like_json(new) || is_number()) {
         return None;
     }
-    number::rounded(old, new).map(|number| Remark::Rounded(number.to_owned()))
+    number::rounded(old, new).map(|number| Warning::Rounded(number.to_owned()))
 }
 
 /// Returns true if the text `new` would be damage as an edit of some similar value.
@@ -408,9 +416,9 @@ pub fn could_be_damaged_text(new: &[u8]) -> bool {
 }
 
 /// Returns the warning about `new`, which replaces JSON and is not JSON.
-fn no_json(new: &[u8]) -> Remark {
+fn no_json(new: &[u8]) -> Warning {
     let why = looks_like_json(new).then(|| broken::why(new)).flatten();
-    why.map_or(Remark::NoLongerJson, Remark::BrokenJson)
+    why.map_or(Warning::NoLongerJson, Warning::BrokenJson)
 }
 
 /// Returns true if `new` ends in a newline that `echo` or an editor may have added.

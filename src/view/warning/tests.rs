@@ -1,15 +1,15 @@
-//! The remarks on changed values.
+//! The warnings on changed values.
 
 use super::*;
 
-fn remarks(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
+fn warnings(old: Option<&[u8]>, new: &[u8]) -> Vec<String> {
     let found = on_value(old, new, Note::AsWritten);
-    found.iter().map(|remark| remark.short().into()).collect()
+    found.iter().map(|warning| warning.short().into()).collect()
 }
 
 #[test]
 fn a_newline_that_may_not_be_meant() {
-    let said = |old: Option<&[u8]>, new: &[u8]| !remarks(old, new).is_empty();
+    let said = |old: Option<&[u8]>, new: &[u8]| !warnings(old, new).is_empty();
     // A new key.
     assert!(said(None, b"v3\n"));
     assert!(!said(None, b"v3"));
@@ -30,62 +30,62 @@ fn a_newline_that_may_not_be_meant() {
 fn line_ends_that_an_editor_has_made_alike() {
     let old = b"\xff\r\x01\n\x02";
     assert_eq!(
-        remarks(Some(old), b"\xff\r\x01\r\x02\r"),
+        warnings(Some(old), b"\xff\r\x01\r\x02\r"),
         ["only line ends differ"]
     );
     assert_eq!(
-        remarks(Some(b"a\r\nb\r\n"), b"a\nb\n"),
+        warnings(Some(b"a\r\nb\r\n"), b"a\nb\n"),
         ["only line ends differ"]
     );
     // A number.
-    assert_eq!(remarks(Some(b"\0\0\0\r"), b"\0\0\0\n"), [""; 0]);
-    assert_eq!(remarks(Some(b"a\nb\n"), b"a\nc\n"), [""; 0]);
+    assert_eq!(warnings(Some(b"\0\0\0\r"), b"\0\0\0\n"), [""; 0]);
+    assert_eq!(warnings(Some(b"a\nb\n"), b"a\nc\n"), [""; 0]);
 }
 
 #[test]
 fn what_happened_to_the_content() {
     let one = |note| on_value(Some(b"y"), b"x", note);
-    assert_eq!(one(Note::NoLongerJson), [Remark::NoLongerJson]);
-    assert_eq!(one(Note::NewlineLeftOff), [Remark::NewlineLeftOff]);
-    assert_eq!(one(Note::JsonCompacted), [Remark::StoredCompact]);
+    assert_eq!(one(Note::NoLongerJson), [Warning::NoLongerJson]);
+    assert_eq!(one(Note::NewlineLeftOff), [Warning::NewlineLeftOff]);
+    assert_eq!(one(Note::JsonCompacted), [Warning::StoredCompact]);
     assert_eq!(one(Note::JsonStyleKept), []);
     let both = on_value(Some(b"{ \"a\":1 }"), b"x", Note::NewlineLeftOff);
-    assert_eq!(both, [Remark::NewlineLeftOff, Remark::NoLongerJson]);
+    assert_eq!(both, [Warning::NewlineLeftOff, Warning::NoLongerJson]);
 }
 
 // Proves V6.
 #[test]
 fn what_has_broken_json() {
     let broken = ["no longer JSON: line 2: there is a comma before }"];
-    assert_eq!(remarks(Some(b"{ \"a\":1 }"), b"{\"a\":1,\n}"), broken);
-    assert_eq!(remarks(Some(b"[1 ]"), b"7"), ["no longer JSON"]);
-    assert_eq!(remarks(Some(b"[1,"), b"[2,"), [""; 0]);
+    assert_eq!(warnings(Some(b"{ \"a\":1 }"), b"{\"a\":1,\n}"), broken);
+    assert_eq!(warnings(Some(b"[1 ]"), b"7"), ["no longer JSON"]);
+    assert_eq!(warnings(Some(b"[1,"), b"[2,"), [""; 0]);
 }
 
 #[test]
 fn text_that_is_not_plain() {
     let marked = b"\xef\xbb\xbfa";
     for old in [None, Some(&b"b"[..]), Some(b"\0")] {
-        assert_eq!(remarks(old, marked), ["not plain UTF-8"], "{old:?}");
+        assert_eq!(warnings(old, marked), ["not plain UTF-8"], "{old:?}");
     }
-    assert_eq!(remarks(Some(b"\xff\xfeb\0"), marked), [""; 0]);
-    assert_eq!(remarks(Some("ü".as_bytes()), b"\xfc"), ["not plain UTF-8"]);
-    assert_eq!(remarks(Some(b"\xfe\xdf"), b"\xfc\xdf"), [""; 0]);
-    assert_eq!(remarks(None, b"\xfc\xdf"), [""; 0]);
+    assert_eq!(warnings(Some(b"\xff\xfeb\0"), marked), [""; 0]);
+    assert_eq!(warnings(Some("ü".as_bytes()), b"\xfc"), ["not plain UTF-8"]);
+    assert_eq!(warnings(Some(b"\xfe\xdf"), b"\xfc\xdf"), [""; 0]);
+    assert_eq!(warnings(None, b"\xfc\xdf"), [""; 0]);
 }
 
 #[test]
 fn what_a_tool_did_to_json() {
     let go = br#"{"id":7,"url":"a\u003cb\u0026c"}"#;
     assert_eq!(
-        remarks(Some(go), br#"{"id":7,"url":"a<b&c"}"#),
+        warnings(Some(go), br#"{"id":7,"url":"a<b&c"}"#),
         ["only escapes differ"]
     );
-    assert_eq!(remarks(Some(go), br#"{"id":8,"url":"a<b&c"}"#), [""; 0]);
+    assert_eq!(warnings(Some(go), br#"{"id":8,"url":"a<b&c"}"#), [""; 0]);
     // Invalid JSON has no escapes.
-    assert_eq!(remarks(Some(br#"["\u003c",]"#), br#"["<",]"#), [""; 0]);
+    assert_eq!(warnings(Some(br#"["\u003c",]"#), br#"["<",]"#), [""; 0]);
     assert_eq!(
-        remarks(
+        warnings(
             Some(br#"["\u003c",9223940723929199765]"#),
             br#"["<",9223940723929200000]"#
         ),
