@@ -41,6 +41,8 @@ use without_mounts as mounted;
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
     survive_lost_bytes();
+    #[cfg(mounts)]
+    crate::store::commit::output_lock::set_holder_lookup(crate::control::output::mount_with);
     let mut args = std::env::args_os();
     let name = args.next().unwrap_or_default();
     let args: Vec<OsString> = args.collect();
@@ -76,8 +78,6 @@ fn run_with(args: &[OsString], process: Process) -> u8 {
         Err(e) => return usage(e),
     };
     logging::start(cli.verbose);
-    #[cfg(mounts)]
-    crate::store::commit::output_lock::set_holder_lookup(crate::control::output::mount_with);
     dispatch(cli, args, process).unwrap_or_else(|failure| {
         say(&failure);
         FAILURE
