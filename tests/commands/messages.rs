@@ -5,7 +5,7 @@
 //! said on either output, and the exit status in brackets if that is not 0.
 //!
 //! To write what is said now, after a wording was changed or a line was added:
-//! `UPDATE=1 cargo test --test direct messages`
+//! `UPDATE=1 cargo test --test commands messages`
 
 use std::fs;
 use std::path::Path;
@@ -51,7 +51,7 @@ fn compare(command: &str) {
     let differs = wanted.lines().zip(found.lines()).find(|(a, b)| a != b);
     assert!(
         wanted == found,
-        "{}: other words. If they are better: UPDATE=1 cargo test --test direct messages\n\
+        "{}: other words. If they are better: UPDATE=1 cargo test --test commands messages\n\
          it has:  {}\nis said: {}\nall of it:\n{found}",
         path.display(),
         differs.map_or("less or more", |(wanted, _)| wanted),
