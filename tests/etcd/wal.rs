@@ -7,7 +7,7 @@ mod cluster_state;
 mod continued;
 mod differential;
 mod edited;
-#[path = "../fuzz/src/log.rs"]
+#[path = "../fuzz/src/wal.rs"]
 mod fuzzed;
 pub mod gateway;
 pub mod history;

@@ -82,8 +82,8 @@ fn dump() {
 }
 
 #[test]
-fn log() {
-    replay("log", targets::log::run);
+fn wal() {
+    replay("wal", targets::wal::run);
 }
 
 #[test]
@@ -108,8 +108,8 @@ fn etcd() {
 }
 
 #[test]
-fn sealed() {
-    replay("sealed", targets::sealed::run);
+fn encryption() {
+    replay("encryption", targets::encryption::run);
 }
 
 #[test]
