@@ -1,10 +1,10 @@
 //! `bolt::check` on real files: the fixtures, and whatever the real bbolt finds wrong.
 
-mod bombs;
 mod changed;
 mod command;
 mod findings;
-mod mutated;
+mod mutations;
+mod pathological_files;
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
 //! Every database of tests/fixtures against MANIFEST.json.
 
-mod damaged;
+mod corruption;
 
 use std::fs;
 use std::path::Path;

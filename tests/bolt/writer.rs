@@ -1,6 +1,10 @@
 //! The writer on a disk in memory: after each of many random commits the content is what a plain
 //! map has, every rule of the format holds, and no page of an older state was touched. The same
-//! with the real bbolt is in writer_and_bbolt.rs.
+//! with the real bbolt is in `interop`.
+
+mod interop;
+mod limits;
+mod tree_shapes;
 
 use crate::common::commits::{Db, judge};
 use crate::common::disk::MemDisk;

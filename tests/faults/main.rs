@@ -3,18 +3,18 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod changed_by_others;
-mod cut_while_mounted;
-mod damaged;
-mod failing_calls;
+mod corruption;
+mod external_writes;
 mod journal;
 mod kill;
 mod lost_commit;
-mod misreported;
-mod no_room;
+mod outcome_reports;
 mod panic;
 mod power_cut;
-mod writer_damage;
+mod resource_limits;
+mod syscall_errors;
+mod truncation;
+mod writer_corruption;
 
 use crate::common::{Node, Options, Oracle, Tree};
 use std::path::Path;

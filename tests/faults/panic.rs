@@ -6,7 +6,7 @@ use std::fs;
 
 use crate::common::case::{Case, assert_failed};
 use crate::database;
-use crate::failing_calls::inject;
+use crate::syscall_errors::inject;
 
 /// A set needs one, the first on each thread.
 const FAULT: &str = "error=EIO";

@@ -2,8 +2,8 @@
 //! exactly the new, passes the check, opens in the real bbolt too, and takes the next commit.
 //! Writes and syncs that fail leave the old content.
 
-mod compacted;
-mod failing;
+mod compaction;
+mod io_errors;
 mod states;
 
 use std::collections::HashSet;

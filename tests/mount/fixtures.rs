@@ -240,7 +240,7 @@ fn what_cannot_be_opened_is_refused_in_words_and_nothing_is_mounted() {
         let (_dir, file) = fixture.copy();
         let before = state(&file);
         // What is left of a file that was cut off can be looked at:
-        // tests/faults/damaged/unfinished_copy.rs.
+        // tests/faults/corruption/truncated_file.rs.
         let is_cut = fixture.name().starts_with("truncated");
         let tried: &[&[&str]] = if is_cut { &[&[]] } else { &[&[], &["-r"]] };
         for options in tried {

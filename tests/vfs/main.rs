@@ -5,12 +5,12 @@ mod common;
 
 mod attributes;
 mod buckets;
-mod committing;
-mod content_in_journal;
-mod control;
+mod commit;
+mod control_dir;
 mod damage;
 mod files;
-mod journal_cut;
+mod journal_content;
+mod journal_truncation;
 mod names;
 mod partial_recovery;
 mod races;

@@ -1,7 +1,7 @@
 //! Random operations on the file system and the model, side by side.
 
-mod judge;
-mod others;
+mod compound;
+mod verify;
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -352,7 +352,7 @@ fn edits_beside_damage_in_a_mount() {
         let base = crate::common::read::open(&file).unwrap();
         let (report, _) = findings(&base);
         let mount = Mount::new(&file, &["--raw"]);
-        let (mut expected, failed) = crate::damaged::read(mount.path());
+        let (mut expected, failed) = crate::corruption::read(mount.path());
         mount.sh(
             "echo new > good/zz; echo changed > good/g-000; rm good/g-010; mkdir bucket; \
              echo x > bucket/k",
@@ -383,7 +383,7 @@ fn edits_beside_damage_in_a_mount() {
             kinds(&now)
         );
         let mount = Mount::new(&file, &["--raw", "-r"]);
-        let (found, still_failed) = crate::damaged::read(mount.path());
+        let (found, still_failed) = crate::corruption::read(mount.path());
         // A bucket that shared a page has the old one to itself.
         if name == "shared-bucket-root.db" {
             expected.retain(|path, _| !path.starts_with("bad/"));

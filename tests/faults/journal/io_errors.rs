@@ -12,7 +12,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::journal::Beside;
 use crate::common::process::{Output, needs_root};
 use crate::database;
-use crate::failing_calls::inject;
+use crate::syscall_errors::inject;
 
 /// The calls that write, or make a file.
 const WRITES: &str = "?open,openat,pwrite64,fdatasync,fsync";

@@ -1,11 +1,11 @@
 //! Lost writes: stale pages, the rollback to a true state, and the mixture that `salvage` makes.
 
-mod hostile;
+mod detection;
 mod mixtures;
+mod multiple_files;
 mod power_cuts;
+mod random_corruption;
 mod rollbacks;
-mod several_files;
-mod signs;
 mod workloads;
 
 use std::fs;

@@ -8,8 +8,8 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::process::PATIENCE;
 use crate::common::process::wait_until;
 use crate::common::{Bulk, Fixture, Mount, Options, Oracle};
-use crate::damaged::failing_disk::Failing;
-use crate::damaged::{mount, read, said, values};
+use crate::corruption::failing_disk::Failing;
+use crate::corruption::{mount, read, said, values};
 
 /// Bucket `bad` has a page of zeros; the rest is sound.
 fn zeroed() -> Case {

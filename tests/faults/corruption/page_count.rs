@@ -12,7 +12,7 @@ use crate::common::case::{Case, assert_failed};
 use crate::common::commits::findings;
 use crate::common::fs::options;
 use crate::common::{Fixture, Fs};
-use crate::damaged::{mount, said};
+use crate::corruption::{mount, said};
 
 const PAGE_SIZE: usize = 1024;
 /// The second leaf of bucket `bad`, with its 11 keys from key-010 on.

@@ -7,7 +7,7 @@ mod free_pages;
 mod messages;
 mod misplaced_key;
 mod page_count;
-mod unfinished_copy;
+mod truncated_file;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use boltfs::bolt::check;
 use boltfs::bolt::{CommitOptions, commit, empty_database};
 
-use super::cut_while_mounted::open;
+use super::truncation::open;
 use crate::common::commits::findings;
 use crate::common::mount::boltfs;
 use crate::common::process::PATIENCE;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 
 use crate::common::case::{Case, assert_failed};
 use crate::common::{Edit, Fixture, Options, Oracle};
-use crate::damaged::{mount, read, said, values};
+use crate::corruption::{mount, read, said, values};
 
 /// Four buckets of 300 values, with the pages that lead to them at the start of the file.
 fn large() -> Case {
