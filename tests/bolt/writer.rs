@@ -6,7 +6,7 @@ mod interop;
 mod limits;
 mod tree_shapes;
 
-use crate::common::commits::{Db, judge};
+use crate::common::commits::{Db, Leaks, assert_content};
 use crate::common::disk::MemDisk;
 use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
@@ -52,7 +52,7 @@ fn deep(rng: &mut Rng, keys: usize) -> Db {
     let changes = staged.changes(&base, &db.tree);
     commit(&db.disk, &base, None, changes, &CommitOptions::default()).unwrap();
     db.tree = staged.tree();
-    judge(&db.disk.snapshot(), &db.tree, true);
+    assert_content(&db.disk.snapshot(), &db.tree, Leaks::Forbidden);
     db
 }
 
@@ -94,7 +94,7 @@ fn a_deep_tree_shrinks() {
             }
             let changes = staged.changes(&base, &db.tree);
             commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
-            judge(&disk.snapshot(), &staged.tree(), true);
+            assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
         }
     });
 }

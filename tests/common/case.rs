@@ -139,12 +139,12 @@ impl Case {
     }
 
     /// The line of `mnt` in the table of mounts, if something is mounted there.
-    pub fn line(&self) -> Option<String> {
-        self.line_of("mnt")
+    pub fn mount_entry(&self) -> Option<String> {
+        self.mount_entry_of("mnt")
     }
 
     /// The line of a directory in the table of mounts.
-    pub fn line_of(&self, name: &str) -> Option<String> {
+    pub fn mount_entry_of(&self, name: &str) -> Option<String> {
         let table = crate::common::mount::mount_table();
         let point = self.join(name);
         let line = table
@@ -156,8 +156,8 @@ impl Case {
     /// Kills the process that serves `mnt`, and removes the dead mount.
     #[track_caller]
     pub fn kill(&self) {
-        signal("KILL", &self.server().to_string());
-        self.await_unserved();
+        signal("KILL", &self.daemon().to_string());
+        self.await_unlocked();
         let _ = self.boltfs(&["umount", "mnt"]);
     }
 
@@ -169,7 +169,7 @@ impl Case {
     }
 
     /// The processes that serve a mount here.
-    pub fn servers(&self) -> Vec<i32> {
+    pub fn daemons(&self) -> Vec<i32> {
         processes_with(&[OsStr::new("--serving")])
             .into_iter()
             .filter(|pid| {
@@ -190,10 +190,10 @@ impl Case {
     /// The one process that serves the mount. The one of the mount before releases the database
     /// first, and may still be ending.
     #[track_caller]
-    pub fn server(&self) -> i32 {
+    pub fn daemon(&self) -> i32 {
         let mut servers = Vec::new();
         wait_until("one process serves the mount", PATIENCE, || {
-            servers = self.servers();
+            servers = self.daemons();
             servers.len() == 1
         });
         servers[0]
@@ -202,7 +202,7 @@ impl Case {
     /// Waits until `mnt` is mounted.
     #[track_caller]
     pub fn await_mounted(&self) {
-        wait_until("mnt is mounted", PATIENCE, || self.line().is_some());
+        wait_until("mnt is mounted", PATIENCE, || self.mount_entry().is_some());
     }
 
     /// Waits until bbolt would have to wait for the database.
@@ -213,7 +213,7 @@ impl Case {
 
     /// Waits until the process that served the mount is gone, after it was killed.
     #[track_caller]
-    pub fn await_unserved(&self) {
+    pub fn await_unlocked(&self) {
         wait_until("the lock is free", PATIENCE, || !self.is_locked());
     }
 
@@ -221,7 +221,7 @@ impl Case {
     #[track_caller]
     pub fn await_end(&self) {
         wait_until("the mount has ended", PATIENCE, || {
-            self.line().is_none() && !self.is_locked()
+            self.mount_entry().is_none() && !self.is_locked()
         });
     }
 
@@ -246,7 +246,7 @@ impl Case {
 impl Drop for Case {
     fn drop(&mut self) {
         // Never commits on the way out of a failed test: kill first, then take the mounts away.
-        for pid in self.servers() {
+        for pid in self.daemons() {
             let _ = run(Command::new("kill").args(["-9", &pid.to_string()]));
         }
         let table = crate::common::mount::mount_table();
@@ -313,7 +313,7 @@ impl Running {
     }
 
     /// Whether it still runs.
-    pub fn runs(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         self.0.try_wait().is_ok_and(|status| status.is_none())
     }
 
@@ -334,7 +334,7 @@ impl Running {
     pub fn end(mut self) -> (i32, String) {
         use std::io::Read;
         use std::os::unix::process::ExitStatusExt;
-        wait_until("a process has ended", PATIENCE, || !self.runs());
+        wait_until("a process has ended", PATIENCE, || !self.is_running());
         let status = self.0.wait().expect("it has ended");
         let mut said = String::new();
         if let Some(mut stderr) = self.0.stderr.take() {
@@ -350,7 +350,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        if self.runs() {
+        if self.is_running() {
             let _ = self.0.kill();
             let _ = self.0.wait();
         }

@@ -30,19 +30,37 @@ pub fn pages(snapshot: &Snapshot, report: &Report) -> PageSet {
     pages
 }
 
-/// Fails the test unless `snapshot` is sound and holds `expected`. `exact`: no page is leaked.
+/// The policy for pages that are neither reachable nor free.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leaks {
+    Allowed,
+    Forbidden,
+}
+
+impl Leaks {
+    /// Returns the policy for a commit with `options`: without a verified freelist, the writer
+    /// may leak pages.
+    pub fn expected_with(options: &CommitOptions<'_>) -> Leaks {
+        if options.free.is_some() {
+            Leaks::Forbidden
+        } else {
+            Leaks::Allowed
+        }
+    }
+}
+
+/// Asserts that `snapshot` passes the check and holds `expected`.
 #[track_caller]
-pub fn judge(snapshot: &Snapshot, expected: &Tree, exact: bool) {
+pub fn assert_content(snapshot: &Snapshot, expected: &Tree, leaks: Leaks) {
     let (_, texts) = findings(snapshot);
-    // What the format allows, and what cannot be known without a proof of what is free.
-    let told = |text: &&String| {
-        ["RootKey", "NoFreelist"]
-            .iter()
-            .any(|kind| text.starts_with(kind))
-            || (!exact && text.starts_with("Leak"))
+    // The format allows keys in the root bucket, and a file without a stored freelist.
+    let is_allowed = |text: &str| {
+        text.starts_with("RootKey")
+            || text.starts_with("NoFreelist")
+            || (leaks == Leaks::Allowed && text.starts_with("Leak"))
     };
-    let wrong: Vec<_> = texts.iter().filter(|text| !told(text)).collect();
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    let unexpected: Vec<_> = texts.iter().filter(|text| !is_allowed(text)).collect();
+    assert!(unexpected.is_empty(), "{unexpected:#?}");
     let reading = super::read::read(snapshot);
     assert!(reading.errors.is_empty() && reading.lost.is_empty() && reading.doubled.is_empty());
     expected.assert_same(&reading.tree, "content");
@@ -152,7 +170,7 @@ impl Db {
             );
             assert_eq!(done.freelist_abandoned, stored && !stores);
             let expected = staged.tree();
-            judge(&after, &expected, free.is_some());
+            assert_content(&after, &expected, Leaks::expected_with(&options));
             let new = done.pages().len();
             let used = check::check_changed(&after, &base, &report.reachable, new);
             assert!(used == check::check_changed_since(&after, &base, &report, new));

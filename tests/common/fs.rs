@@ -12,14 +12,16 @@ use boltfs::vfs::{Attr, Error, JournalStorage, RenameMode, Result, SetAttr, Vfs,
 use super::commits;
 use super::disk::MemDisk;
 use super::fixture::Fixture;
-use super::journal::Beside;
+use super::journal::MemJournal;
 use super::oracle::Oracle;
 use super::staged::{Item, Staged};
 use super::temp::TempDir;
 use super::tree::{Node, Tree};
 
-/// User and group that tests create as.
-pub const USER: (u32, u32) = (1000, 1001);
+/// The owner of the files that tests create.
+pub const UID: u32 = 1000;
+/// The group of the files that tests create.
+pub const GID: u32 = 1001;
 
 /// A file system over a database in memory.
 pub struct Fs {
@@ -28,7 +30,7 @@ pub struct Fs {
     /// What a commit writes to.
     pub disk: MemDisk,
     prior: Option<Committed>,
-    journal: Beside,
+    journal: MemJournal,
 }
 
 /// A bucket with these entries.
@@ -101,7 +103,7 @@ impl Fs {
             vfs: Vfs::new(disk.snapshot(), options),
             disk,
             prior: None,
-            journal: Beside::default(),
+            journal: MemJournal::default(),
         }
     }
 
@@ -231,15 +233,13 @@ impl Fs {
     /// Makes an empty file.
     pub fn create(&self, path: &str) -> Result<Ino> {
         let (dir, name) = self.split(path)?;
-        let (uid, gid) = USER;
-        Ok(self.vfs.create(dir, name, 0o644, uid, gid)?.ino)
+        Ok(self.vfs.create(dir, name, 0o644, UID, GID)?.ino)
     }
 
     /// Makes a directory.
     pub fn mkdir(&self, path: &str) -> Result<Ino> {
         let (dir, name) = self.split(path)?;
-        let (uid, gid) = USER;
-        Ok(self.vfs.mkdir(dir, name, 0o755, uid, gid)?.ino)
+        Ok(self.vfs.mkdir(dir, name, 0o755, UID, GID)?.ino)
     }
 
     /// Removes a file.
@@ -333,7 +333,7 @@ impl Fs {
 
     /// Commits to a database that is damaged, and returns the file.
     #[track_caller]
-    pub fn commit_unjudged(&mut self) -> Vec<u8> {
+    pub fn commit_unchecked(&mut self) -> Vec<u8> {
         self.try_commit().unwrap_or_else(|e| panic!("commit: {e}"));
         self.disk.bytes()
     }
@@ -406,7 +406,7 @@ impl Fs {
 fn judged(disk: &MemDisk) -> Tree {
     let snapshot = disk.snapshot();
     let ours = super::read::read(&snapshot).tree;
-    commits::judge(&snapshot, &ours, true);
+    commits::assert_content(&snapshot, &ours, commits::Leaks::Forbidden);
     let directory = TempDir::new("commit");
     let file = directory.join("db");
     std::fs::write(&file, disk.bytes()).expect("a temporary file can be written");

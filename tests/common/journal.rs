@@ -12,7 +12,7 @@ use super::disk::MemDisk;
 
 /// Where the journal is kept: a file that may exist or not. Clones share it.
 #[derive(Clone, Default)]
-pub struct Beside(Arc<State>);
+pub struct MemJournal(Arc<State>);
 
 #[derive(Default)]
 struct State {
@@ -23,7 +23,7 @@ struct State {
     failing_syncs: Arc<AtomicU32>,
 }
 
-impl JournalStorage for Beside {
+impl JournalStorage for MemJournal {
     fn create(&mut self) -> io::Result<Box<dyn Disk>> {
         if let Some(errno) = self.0.refusals.lock().unwrap().pop() {
             return Err(io::Error::from_raw_os_error(errno));
@@ -54,7 +54,7 @@ impl JournalStorage for Beside {
     }
 }
 
-impl Beside {
+impl MemJournal {
     fn put(&self, disk: Arc<MemDisk>) -> Box<dyn Disk> {
         *self.0.file.lock().unwrap() = Some(disk.clone());
         Box::new(Shared {

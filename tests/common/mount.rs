@@ -17,7 +17,7 @@ pub const BOLTFS: &str = env!("CARGO_BIN_EXE_boltfs");
 pub struct Mount {
     point: PathBuf,
     /// What `boltfs` said while mounting, warnings for instance.
-    pub said: String,
+    pub stderr: String,
     _directory: TempDir,
 }
 
@@ -42,7 +42,7 @@ impl Mount {
         fs::create_dir(&point).expect("an empty directory can be made");
         let mut mount = Mount {
             point,
-            said: String::new(),
+            stderr: String::new(),
             _directory: directory,
         };
         let output = boltfs().args(options).arg(database).arg(&mount.point).run();
@@ -57,7 +57,7 @@ impl Mount {
             is_mounted(&mount.point),
             "{output}\nreturned, and nothing is mounted"
         );
-        mount.said = output.stderr;
+        mount.stderr = output.stderr;
         Ok(mount)
     }
 

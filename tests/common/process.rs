@@ -90,7 +90,7 @@ pub fn run_within(patience: Duration, command: &mut Command) -> Output {
         .map(OsStr::to_string_lossy)
         .collect::<Vec<_>>()
         .join(" ");
-    let (mut stdout, mut stderr) = (nameless_file(), nameless_file());
+    let (mut stdout, mut stderr) = (output_file(), output_file());
     let mut child = command
         .stdin(Stdio::null())
         .stdout(stdout.try_clone().expect("a descriptor can be doubled"))
@@ -169,7 +169,7 @@ pub(crate) use needs_root;
 
 /// Whether the tests are run by root.
 pub fn is_root() -> bool {
-    nix::unistd::geteuid().is_root()
+    rustix::process::geteuid().is_root()
 }
 
 /// A program that root runs, through `sudo -n` if the tests are run by somebody else.
@@ -259,20 +259,14 @@ pub fn free_port() -> u16 {
     port
 }
 
-/// An open file that is gone when it is closed.
-fn nameless_file() -> File {
-    use std::sync::atomic::{AtomicU32, Ordering};
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    let path = std::env::temp_dir().join(format!("boltfs-output-{}-{number}", std::process::id()));
-    let file = File::options()
-        .read(true)
+/// Creates an unnamed file for a child's output.
+fn output_file() -> File {
+    // With O_APPEND, a background process that still writes is not affected by our seeks.
+    tempfile::Builder::new()
         .append(true)
-        .create_new(true)
-        .open(&path);
-    let file = file.unwrap_or_else(|e| panic!("cannot create {}: {e}", path.display()));
-    let _ = fs::remove_file(&path);
-    file
+        .tempfile()
+        .expect("failed to create a temporary file")
+        .into_file()
 }
 
 /// What runs a line as an ordinary user; empty where the tests are not run by root, and everything

@@ -73,7 +73,7 @@ pub fn stopped_at(case: &Case, call: &str, number: u32, args: &str) -> (Running,
     ));
     let mut stopped = None;
     wait_until("boltfs has stopped or ended", PATIENCE, || {
-        let has_ended = !running.runs();
+        let has_ended = !running.is_running();
         let trace = std::fs::read_to_string(case.join("trace")).unwrap_or_default();
         let mut lines = trace.lines();
         let line = lines.find(|line| line.contains("stopped by SIGSTOP"));

@@ -1,39 +1,38 @@
-//! Temporary directories that are kept when the test fails, so that the bad file can be looked at.
+//! Temporary directories that are kept for inspection if the test fails.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::process::{as_root, is_root, run};
 
-/// A directory of its own, removed on drop unless the thread is panicking.
+/// A temporary directory. Dropping it removes the directory, unless the thread is panicking.
 pub struct TempDir {
     path: PathBuf,
 }
 
 impl TempDir {
-    /// Makes `boltfs-NAME-PID-N` in the system's temporary directory.
+    /// Creates `boltfs-NAME-RANDOM` in the system's temporary directory.
     pub fn new(name: &str) -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path =
-            std::env::temp_dir().join(format!("boltfs-{name}-{}-{number}", std::process::id()));
-        fs::create_dir_all(&path)
-            .unwrap_or_else(|e| panic!("cannot create {}: {e}", path.display()));
-        // Tests compare paths that programs print; a symbolic link in /tmp's own path would make
-        // them differ.
-        let path = path
+        let directory = tempfile::Builder::new()
+            .prefix(&format!("boltfs-{name}-"))
+            // Some tests run programs as other users.
+            .permissions(Permissions::from_mode(0o755))
+            .tempdir()
+            .expect("failed to create a temporary directory")
+            // `tempfile` cannot remove root's files, so `drop` does the cleanup.
+            .keep();
+        // Tests compare paths that programs print, which have their symbolic links resolved.
+        let path = directory
             .canonicalize()
-            .expect("a directory that was just made has a path");
+            .expect("failed to resolve the temporary directory");
         TempDir { path }
     }
 
-    /// The directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// A path in it.
     pub fn join(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
@@ -43,14 +42,14 @@ impl Drop for TempDir {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("kept for inspection: {}", self.path.display());
-        } else {
-            let removed = fs::remove_dir_all(&self.path);
-            // Some of it may be root's.
-            if removed.is_err() && self.path.exists() && !is_root() {
-                let _ = run(as_root("rm")
-                    .args(["-rf", "--one-file-system"])
-                    .arg(&self.path));
-            }
+            return;
+        }
+        let removed = fs::remove_dir_all(&self.path);
+        // The test may have created files as root.
+        if removed.is_err() && self.path.exists() && !is_root() {
+            let _ = run(as_root("rm")
+                .args(["-rf", "--one-file-system"])
+                .arg(&self.path));
         }
     }
 }

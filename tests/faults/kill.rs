@@ -247,7 +247,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
 
     // Looking without changing is always possible, and says what it does not show.
     let mount = Mount::new(&killed.database, &["--raw", "-r"]);
-    assert!(mount.said.contains("never committed"), "{}", mount.said);
+    assert!(mount.stderr.contains("never committed"), "{}", mount.stderr);
     mount.umount();
     assert_eq!(
         fs::read(&killed.journal).expect("there is a journal"),
@@ -255,7 +255,7 @@ fn the_edits_of_a_killed_mount_wait_for_a_decision() {
     );
 
     let mount = Mount::new(&killed.database, &["--raw", "--discard"]);
-    assert!(mount.said.contains("dropped"), "{}", mount.said);
+    assert!(mount.stderr.contains("dropped"), "{}", mount.stderr);
     mount.umount();
     assert!(!killed.journal.exists());
     assert_eq!(

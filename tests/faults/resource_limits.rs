@@ -109,7 +109,7 @@ fn a_full_disk_takes_removals_as_root() {
         "value",
     ];
     assert_eq!(text, expected.join("\n"), "{output}");
-    let server = case.server();
+    let server = case.daemon();
     let output = case.sh(&format!(
         "kill -9 {server}; $as_root umount -l mnt; boltfs --recover full/db mnt; boltfs umount mnt
          cp full/db db; ls -A full | grep -v filler; $as_root umount -l full"
@@ -284,7 +284,7 @@ fn the_limit_of_open_files_is_raised() {
     let case = Case::with(database);
     case.sh("(ulimit -Sn 64; ulimit -Hn 300; boltfs db mnt)")
         .expect_success();
-    let limits = fs::read_to_string(format!("/proc/{}/limits", case.server())).unwrap();
+    let limits = fs::read_to_string(format!("/proc/{}/limits", case.daemon())).unwrap();
     let line = limits
         .lines()
         .find(|line| line.starts_with("Max open files"));

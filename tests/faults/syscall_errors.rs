@@ -36,7 +36,7 @@ fn content(file: &Path) -> Tree {
 /// A set-user-id program that a traced process starts does not become root. So `fusermount3` cannot
 /// unmount a traced mount of an ordinary user, and a test that unmounts one needs root.
 pub fn inject(case: &Case, call: &str, how: &str) -> Running {
-    let server = case.server();
+    let server = case.daemon();
     let strace = case.start(&format!(
         "strace -f -p {server} -o trace -e trace={call} -e inject={call}:{how}"
     ));
@@ -78,7 +78,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                     case.await_end();
                     break;
                 }
-                case.await_unserved();
+                case.await_unlocked();
                 drop(strace);
                 let what = format!("{commit}, {call} {number}");
                 let is = content(&case.db());
@@ -90,7 +90,7 @@ fn a_kill_at_any_step_leaves_one_of_two_states_as_root() {
                     );
                     assert_failed(&case.boltfs(&["umount", "mnt"]), 1, " has died; ");
                 }
-                assert!(case.line().is_none(), "{what}");
+                assert!(case.mount_entry().is_none(), "{what}");
                 let journal = case.join("db.boltfs-journal").exists();
                 if is.difference(&old).is_none() {
                     olds += 1;
@@ -130,7 +130,7 @@ fn a_restored_database_with_the_same_meta_has_not_the_edits_as_root() {
     .expect_success();
     let strace = inject(&case, "unlink", "signal=KILL:when=1");
     assert_failed(&case.sh("boltfs commit mnt"), 1, "");
-    case.await_unserved();
+    case.await_unlocked();
     drop(strace);
     let _ = case.boltfs(&["umount", "mnt"]);
     let metas = "for f in db other; do head -c 8192 $f | sha256sum; done | uniq | wc -l";
@@ -395,7 +395,7 @@ fn who_needs_no_disk_does_not_wait_for_those_who_do() {
     )
     .expect_success();
     let disk = processes_with(&[OsStr::new("--serving"), OsStr::new("outer")]);
-    let disk = disk.iter().find(|pid| case.servers().contains(pid));
+    let disk = disk.iter().find(|pid| case.daemons().contains(pid));
     let disk = disk.expect("it is served").to_string();
     signal("STOP", &disk);
     let reading =

@@ -55,7 +55,7 @@ fn finds(fault: Fault, scenario: fn()) {
 fn forget_beside_discard() {
     let mut fs = mounted();
     let ino = fs.save("b/k", "committed").unwrap();
-    fs.commit_unjudged();
+    fs.commit_unchecked();
     let b = fs.at("b").unwrap();
     let fs = Arc::new(fs);
     let unlinks = {

@@ -143,7 +143,11 @@ impl Player {
         let words = [options, &["db", "mnt"]].concat();
         let output = self.case.boltfs(&words);
         assert!(output.is_success(), "{output}\n{}", self.tale());
-        assert!(self.case.line().is_some(), "{output}\n{}", self.tale());
+        assert!(
+            self.case.mount_entry().is_some(),
+            "{output}\n{}",
+            self.tale()
+        );
         assert_eq!(self.shown(), self.staged, "{}", self.tale());
     }
 
@@ -223,7 +227,7 @@ impl Player {
 
     /// Stops the process that serves and has it go on, a few times, on a thread of its own.
     fn stop_and_continue(&mut self) -> thread::JoinHandle<()> {
-        let server = Pid::from_raw(self.case.server());
+        let server = Pid::from_raw(self.case.daemon());
         let times = self.rng.range(1, 4);
         let pauses: Vec<u64> = (0..2 * times).map(|_| self.rng.below(40) as u64).collect();
         self.note(format!("stopped {times} times"));
@@ -259,12 +263,12 @@ impl Player {
                 self.stored = self.staged.clone();
             }
             End::Terminate => {
-                signal("TERM", &self.case.server().to_string());
+                signal("TERM", &self.case.daemon().to_string());
                 self.stored = self.staged.clone();
             }
             End::TerminateBusy => {
                 let (key, mut open) = self.open();
-                signal("TERM", &self.case.server().to_string());
+                signal("TERM", &self.case.daemon().to_string());
                 self.write_late(&key, &mut open);
                 drop(open);
             }
@@ -321,9 +325,9 @@ impl Player {
     }
 
     fn kill_and_recover(&mut self) {
-        let server = self.case.server().to_string();
+        let server = self.case.daemon().to_string();
         signal("KILL", &server);
-        self.case.await_unserved();
+        self.case.await_unlocked();
         // Takes the dead mount away, and says that something is left.
         let output = self.case.boltfs(&["umount", "mnt"]);
         assert_eq!(output.code(), Some(1), "{output}\n{}", self.tale());
@@ -337,7 +341,7 @@ impl Player {
     /// Unmounts while the process that serves is stopped. Another mount comes and goes before it
     /// goes on.
     fn be_overtaken(&mut self) {
-        let server = Pid::from_raw(self.case.server());
+        let server = Pid::from_raw(self.case.daemon());
         let _ = kill(server, Signal::SIGSTOP);
         self.succeed("fusermount3", &["-u", "mnt"]);
         self.stored = self.staged.clone();

@@ -26,7 +26,7 @@ fn the_exit_status_decides_about_the_edits() {
 
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; exit 7'");
     assert_eq!(output.code(), Some(7), "{output}");
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
     let output = case.sh("boltfs db mnt -- sh -c 'echo two > mnt/b/k; kill -TERM $$'");
     assert_eq!(output.code(), Some(128 + 15), "{output}");
     assert_eq!(case.value("b", "k").as_deref(), Some("one"));
@@ -73,7 +73,7 @@ fn signals_reach_the_command_and_not_the_mount() {
     run.signal("TERM");
     let (status, said) = run.end();
     assert_eq!(status, 128 + 15, "{said}");
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
 }
 
@@ -116,7 +116,7 @@ fn the_mount_of_a_command_ends_only_with_it() {
         .expect_success();
     let discard = case.boltfs(&["umount", "--discard", "mnt"]);
     assert_failed(&discard, 1, named);
-    assert!(case.line().is_some());
+    assert!(case.mount_entry().is_some());
     case.sh("touch go").expect_success();
     let (status, said) = run.end();
     assert_eq!(status, 0, "{said}");

@@ -202,7 +202,7 @@ fn a_kill_leaves_one_of_two_right_snapshots() {
             fs::write(case.db(), &original).unwrap();
             case.sh("boltfs db mnt; echo hello > mnt/meta/note")
                 .expect_success();
-            let server = case.server();
+            let server = case.daemon();
             let strace = case.start(&format!(
                 "strace -f -p {server} -o /dev/null -e trace={call} \
                  -e inject={call}:signal=KILL:when={number}"
@@ -217,7 +217,7 @@ fn a_kill_leaves_one_of_two_right_snapshots() {
                 case.boltfs(&["umount", "mnt"]).expect_success();
                 break;
             }
-            case.await_unserved();
+            case.await_unlocked();
             drop(strace);
             assert_right(&case.db());
             let is = content(&case.db());

@@ -273,11 +273,11 @@ fn damage_is_told_in_words_when_mounting() {
         "boltfs salvage",
         "/.boltfs/damage",
     ] {
-        assert!(mount.said.contains(words), "{}", mount.said);
+        assert!(mount.stderr.contains(words), "{}", mount.stderr);
     }
     mount.umount();
     let (_dir, file) = Fixture::named("ps-4096.db").copy();
     let mount = Mount::new(&file, &[]);
-    assert_eq!(mount.said, "");
+    assert_eq!(mount.stderr, "");
     mount.umount();
 }

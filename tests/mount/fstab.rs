@@ -189,7 +189,7 @@ fn options_that_mean_nothing_are_refused_as_root() {
     let case = Case::new();
     let refused = |options: &str, said: &str| {
         assert_failed(&case.boltfs(&["-o", options, "db", "mnt"]), 2, said);
-        assert!(case.line().is_none());
+        assert!(case.mount_entry().is_none());
     };
     refused("ro,alow_other", "unknown mount option 'alow_other'");
     refused(

@@ -25,9 +25,11 @@ fn reused(mount: &str, ending: &str) -> Reused {
         let case = Case::new();
         case.sh("cp db a; mv db b; mkdir ma mb").expect_success();
         let a = case.start(mount);
-        wait_until("a is mounted", PATIENCE, || case.line_of("ma").is_some());
+        wait_until("a is mounted", PATIENCE, || {
+            case.mount_entry_of("ma").is_some()
+        });
         let device = |name: &str| {
-            let line = case.line_of(name).expect("it is mounted");
+            let line = case.mount_entry_of(name).expect("it is mounted");
             line.split(' ').nth(2).expect("a device").to_owned()
         };
         let wanted = device("ma");
@@ -87,7 +89,7 @@ fn a_stopped_process_whose_mount_has_ended_answers_for_no_other_as_root() {
         words.push("mb");
         let output = case.boltfs(&words).expect_success();
         assert!(output.stderr.contains("/b"), "{output}");
-        assert!(case.line_of("mb").is_none());
+        assert!(case.mount_entry_of("mb").is_none());
         reused.a.signal("CONT");
         case.sh("mkdir look; for n in f*; do if mountpoint -q $n; then umount $n; fi; done")
             .expect_success();
@@ -111,7 +113,10 @@ fn a_signal_ends_only_the_mount_of_the_process_that_gets_it_as_root() {
     reused.a.signal("TERM");
     reused.a.signal("CONT");
     case.sh("flock a true").expect_success();
-    assert!(case.line_of("mb").is_some(), "another mount was taken away");
+    assert!(
+        case.mount_entry_of("mb").is_some(),
+        "another mount was taken away"
+    );
     case.sh("echo later > mb/b/later").expect_success();
     drop(user);
     case.boltfs(&["umount", "mb"]).expect_success();
@@ -157,7 +162,7 @@ fn a_stopped_process_is_named_and_giving_up_changes_nothing() {
     let case = Case::new();
     case.sh("boltfs db mnt; echo precious > mnt/b/k")
         .expect_success();
-    let server = case.server();
+    let server = case.daemon();
     signal("STOP", &server.to_string());
     for args in [
         &["status", "mnt"][..],
@@ -326,8 +331,8 @@ fn a_discard_of_a_dead_mount_is_obeyed() {
             "boltfs {options} db mnt; echo x > mnt/b/k; [ -e {journal} ]"
         ))
         .expect_success();
-        signal("KILL", &case.server().to_string());
-        case.await_unserved();
+        signal("KILL", &case.daemon().to_string());
+        case.await_unlocked();
         let output = case
             .boltfs(&["umount", "--discard", "mnt"])
             .expect_success();
@@ -336,7 +341,7 @@ fn a_discard_of_a_dead_mount_is_obeyed() {
             case.join(journal).display()
         );
         assert!(output.stderr.ends_with(&dropped), "{output}");
-        assert!(case.line().is_none() && !case.join(journal).exists());
+        assert!(case.mount_entry().is_none() && !case.join(journal).exists());
         assert!(fs::read(case.db()).unwrap() == before);
         case.sh("boltfs db mnt; boltfs umount mnt").expect_success();
     }

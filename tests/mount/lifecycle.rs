@@ -15,7 +15,7 @@ fn mount_and_umount_return_when_they_are_done() {
     let content = fs::read(case.db()).unwrap();
     let output = case.boltfs(&["db", "mnt"]).expect_success();
     assert_eq!((output.text().as_str(), output.stderr.as_str()), ("", ""));
-    let line = case.line().expect("live when the command returns");
+    let line = case.mount_entry().expect("live when the command returns");
     let source = format!(" - fuse.boltfs {} rw,", case.db().display());
     assert!(line.contains(&source), "{line}");
     assert!(line.contains(" rw,nosuid,nodev,"), "{line}");
@@ -25,7 +25,7 @@ fn mount_and_umount_return_when_they_are_done() {
     assert!(case.is_locked());
     assert_eq!(case.sh("cat mnt/b/k").text(), "value");
     // It keeps neither the directory it was started in nor the terminal's session.
-    let server = case.server();
+    let server = case.daemon();
     let directory = fs::read_link(format!("/proc/{server}/cwd")).unwrap();
     assert_eq!(directory, Path::new("/"));
     let stat = fs::read_to_string(format!("/proc/{server}/stat")).unwrap();
@@ -36,7 +36,7 @@ fn mount_and_umount_return_when_they_are_done() {
     case.boltfs(&["umount", "mnt"]).expect_success();
     // The lock is free at once, not a moment later.
     assert!(!case.is_locked());
-    assert!(case.line().is_none());
+    assert!(case.mount_entry().is_none());
     let after = fs::metadata(case.db()).unwrap();
     assert_eq!(fs::read(case.db()).unwrap(), content);
     assert_eq!(before.modified().unwrap(), after.modified().unwrap());
@@ -65,7 +65,7 @@ fn umount_discard_drops_everything() {
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
     assert_eq!(fs::read(case.db()).unwrap(), before);
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
 #[test]
@@ -87,9 +87,9 @@ fn paths_are_taken_from_the_directory_of_the_caller() {
     let case = Case::new();
     case.sh("mkdir sub; ln -s ../mnt sub/link; cd sub; boltfs ../db link/")
         .expect_success();
-    assert!(case.line().is_some());
+    assert!(case.mount_entry().is_some());
     case.sh("cd sub; boltfs umount link").expect_success();
-    assert!(case.line().is_none());
+    assert!(case.mount_entry().is_none());
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_database_with_the_name_of_a_command_is_given_with_a_path() {
 fn readers_share_the_lock() {
     let case = Case::new();
     case.boltfs(&["-r", "db", "mnt"]).expect_success();
-    let line = case.line().unwrap();
+    let line = case.mount_entry().unwrap();
     assert!(line.contains(" ro,nosuid,nodev,"), "{line}");
     case.sh("mkdir two three").expect_success();
     case.boltfs(&["-o", "ro", "db", "two"]).expect_success();
@@ -150,13 +150,13 @@ fn signals_commit() {
         let (status, said) = front.end();
         assert_eq!(status, 0, "{said}");
         assert!(said.contains("committed transaction"), "{said}");
-        assert!(case.line().is_none());
+        assert!(case.mount_entry().is_none());
         assert_eq!(case.value("b", "k").as_deref(), Some(name));
     }
     // In the background as well.
     case.sh("boltfs db mnt; echo background > mnt/b/k")
         .expect_success();
-    signal("TERM", &case.server().to_string());
+    signal("TERM", &case.daemon().to_string());
     case.await_end();
     assert_eq!(case.value("b", "k").as_deref(), Some("background"));
 }
@@ -181,7 +181,7 @@ fn a_signal_ends_a_busy_mount_too() {
     let who = format!("is in use: sleep (pid {})", user.id());
     assert!(said.contains(&who), "{said}");
     assert!(said.contains("committed transaction"), "{said}");
-    assert!(case.line().is_none());
+    assert!(case.mount_entry().is_none());
     assert_eq!(case.value("b", "more").as_deref(), Some("more\n"));
 }
 
@@ -239,7 +239,7 @@ fn an_interrupted_start_leaves_nothing() {
     assert_eq!(waiting.end().0, 128 + 2);
     drop(holder);
     std::thread::sleep(Duration::from_millis(300));
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
 #[test]
@@ -258,14 +258,14 @@ fn a_dead_mount_gives_way() {
     let case = Case::new();
     case.sh("boltfs db mnt; printf edited > mnt/b/k")
         .expect_success();
-    signal("KILL", &case.server().to_string());
+    signal("KILL", &case.daemon().to_string());
     crate::common::process::wait_until("the lock is free", Duration::from_secs(30), || {
         !case.is_locked()
     });
     let output = case.boltfs(&["--recover", "db", "mnt"]).expect_success();
     assert!(output.stderr.contains("removed a stale mount"), "{output}");
     case.boltfs(&["umount", "mnt"]).expect_success();
-    assert!(case.line().is_none());
+    assert!(case.mount_entry().is_none());
     assert_eq!(case.value("b", "k").as_deref(), Some("edited"));
 }
 
@@ -278,7 +278,7 @@ fn umount_fails_without_a_report_as_root() {
         unshare -m --propagation private sleep 600 > /dev/null 2>&1 & echo $! > ns
         until grep -q sleep /proc/$(cat ns)/comm || pgrep -P $(cat ns) sleep; do sleep 0.05; done")
         .expect_success();
-    let server = case.server().to_string();
+    let server = case.daemon().to_string();
     let client = case.start("boltfs umount mnt 2> said");
     // It waits for the report, and says so.
     let said = || fs::read_to_string(case.join("said")).unwrap_or_default();
@@ -336,7 +336,7 @@ fn a_copy_in_another_namespace_does_not_delay_the_commit_as_root() {
         boltfs umount mnt; kill $ns";
     let output = case.sh(lines).expect_success();
     assert!(output.stderr.contains("committed transaction"), "{output}");
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("new"));
 }
 
@@ -367,7 +367,7 @@ fn small_files_are_prefetched_unless_noprefetch() {
         let case = Case::new();
         case.boltfs(&[options, &["db", "mnt"]].concat())
             .expect_success();
-        let threads = fs::read_dir(format!("/proc/{}/task", case.server())).unwrap();
+        let threads = fs::read_dir(format!("/proc/{}/task", case.daemon())).unwrap();
         let mut names =
             threads.map(|thread| fs::read_to_string(thread.unwrap().path().join("comm")).unwrap());
         assert_eq!(names.any(|name| name == "prefetch\n"), prefetches);

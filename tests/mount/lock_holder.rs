@@ -31,7 +31,7 @@ fn the_holder_of_the_lock_is_named() {
 
     let mut waiting = case.start("boltfs --wait 60 db mnt");
     std::thread::sleep(Duration::from_millis(300));
-    assert!(waiting.runs() && case.line().is_none());
+    assert!(waiting.is_running() && case.mount_entry().is_none());
     drop(holder);
     assert_eq!(waiting.end(), (0, String::new()));
     case.boltfs(&["umount", "mnt"]).expect_success();
@@ -64,7 +64,7 @@ fn a_mount_is_found_by_every_name_of_its_database() {
         case.join("mnt").display()
     );
     assert_failed(&case.boltfs(&["hard", "other"]), 1, &named);
-    let server = case.server();
+    let server = case.daemon();
     let user = case.start("sleep 600 < mnt/b/k");
     case.sh(&format!(
         "until readlink /proc/{}/fd/0 | grep mnt/b/k; do sleep 0.05; done; fusermount3 -uz mnt",
@@ -101,8 +101,8 @@ fn a_mount_in_another_namespace_is_named_as_root() {
     let case = Case::new();
     case.sh_in_namespace("boltfs db mnt; mkdir other; echo edit > mnt/b/k")
         .expect_success();
-    assert!(case.line().is_none());
-    let server = case.server();
+    assert!(case.mount_entry().is_none());
+    let server = case.daemon();
     let there = format!(
         "/db is mounted on {0} already, by boltfs (pid {server}), in another mount namespace. To \
          commit its edits and end it: kill {server}\n",
@@ -141,7 +141,7 @@ fn the_holder_is_named_while_another_file_system_hangs() {
     wait_until("the file is open", Duration::from_secs(30), || {
         fs::read_link(&open).is_ok_and(|file| file == pending)
     });
-    let server = hung.server().to_string();
+    let server = hung.daemon().to_string();
     signal("STOP", &server);
     let output = run_within(
         Duration::from_secs(20),

@@ -222,7 +222,7 @@ fn mount_8_mounts_through_its_helper_as_root() {
     );
     assert!(output.text().contains(&wanted), "{output}");
     assert!(output.text().contains("none does not exist."), "{output}");
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
 }
 
 // Proves A1.

@@ -12,10 +12,13 @@ fn is_honest(case: &Case, line: &str) -> bool {
     let output = run(case.command("bash").args(["-c", line]));
     let Some(0) = output.code() else {
         assert!(!output.stderr.is_empty(), "not a word: {output}");
-        assert!(case.line().is_none(), "it failed, and is mounted: {output}");
+        assert!(
+            case.mount_entry().is_none(),
+            "it failed, and is mounted: {output}"
+        );
         return false;
     };
-    assert!(case.line().is_some(), "it is not mounted: {output}");
+    assert!(case.mount_entry().is_some(), "it is not mounted: {output}");
     let listed = run_within(Duration::from_secs(20), case.command("ls").arg("mnt"));
     assert_eq!(listed.text(), "b\n", "{output}{listed}");
     true
@@ -94,7 +97,7 @@ fn with_few_threads_a_mount_is_there_or_fails_as_root() {
         }
         let line = format!("exec {user} prlimit --nproc={threads} ./boltfs own/db own/mnt");
         let output = run(case.command("bash").args(["-c", &line]));
-        let is_mounted = case.line_of("own/mnt").is_some();
+        let is_mounted = case.mount_entry_of("own/mnt").is_some();
         assert_eq!(output.is_success(), is_mounted, "{threads}: {output}");
         if !is_mounted {
             failed += 1;

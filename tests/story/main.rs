@@ -137,7 +137,7 @@ fn a_dead_member_is_removed_and_the_cluster_lives() {
 
     let mount = Mount::new(&broken.copy, &[]);
     // It is a copy, so there is nothing to warn of.
-    assert_eq!(mount.said, "");
+    assert_eq!(mount.stderr, "");
     let found = mount.sh(&format!("grep -l {} members/*", broken.dead_peer));
     let dead = found.trim_end();
     assert_eq!(dead.lines().count(), 1, "{found}");
@@ -213,7 +213,7 @@ fn a_database_that_etcd_uses_is_refused_and_one_in_its_directory_is_warned_of() 
 
     // Looking is harmless there.
     let mount = Mount::new(&database, &["-r"]);
-    assert_eq!(mount.said, "");
+    assert_eq!(mount.stderr, "");
     mount.umount();
 
     let etcd = Etcd::start_existing(&data, NAME, &peer);

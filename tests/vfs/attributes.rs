@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use boltfs::overlay::{Attrs, Ino};
 use boltfs::vfs::{Error, SetAttr, SetTime, SetXattr, VfsOptions};
 
-use crate::common::fs::{Fs, USER, bucket, options, tree, value};
+use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
 use crate::common::tree::{Node, Tree};
 use crate::refused;
 
@@ -51,8 +51,8 @@ fn new_nodes_belong_to_their_creator() {
         fs.stat("b/file").unwrap().attrs,
         fs.stat("dir").unwrap().attrs,
     );
-    assert_eq!((file.uid, file.gid, file.mode), (USER.0, USER.1, 0o644));
-    assert_eq!((dir.uid, dir.gid, dir.mode), (USER.0, USER.1, 0o755));
+    assert_eq!((file.uid, file.gid, file.mode), (UID, GID, 0o644));
+    assert_eq!((dir.uid, dir.gid, dir.mode), (UID, GID, 0o755));
 }
 
 // Proves A3.

@@ -8,7 +8,7 @@ use boltfs::vfs::Error;
 
 use crate::common::disk::Fail;
 use crate::common::fs::{Fs, bucket, tree, value};
-use crate::common::journal::Beside;
+use crate::common::journal::MemJournal;
 use crate::common::tree::Tree;
 use crate::refused;
 
@@ -263,7 +263,7 @@ fn without_open_files_for_a_journal_edits_are_refused() {
     // EMFILE, ENFILE, ENOMEM, ENOSPC: it may be otherwise the next time.
     let errors = [24, 23, 12, 28];
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = Beside::default();
+    let beside = MemJournal::default();
     beside.refuse(&errors);
     fs.vfs.keep_journal(Box::new(beside.clone()), None);
     for errno in errors.iter().rev() {
@@ -278,7 +278,7 @@ fn without_open_files_for_a_journal_edits_are_refused() {
 }
 
 /// The journal of this mount, once it is on a disk, made again by a fresh mount.
-fn recovered(fs: &Fs, beside: &Beside) -> Fs {
+fn recovered(fs: &Fs, beside: &MemJournal) -> Fs {
     let again = Fs::over(fs.disk.bytes(), fs.vfs.options().clone());
     let bytes = beside.disk().expect("there is a journal").bytes();
     let mut reader = Reader::new(&bytes).expect("a whole journal");
@@ -290,7 +290,7 @@ fn recovered(fs: &Fs, beside: &Beside) -> Fs {
 #[test]
 fn a_late_journal_has_all_edits() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = Beside::default();
+    let beside = MemJournal::default();
     beside.refuse(&[libc::EIO; 100]);
     fs.vfs.keep_journal(Box::new(beside.clone()), None);
     fs.save("b/first", "one\n").unwrap();
@@ -312,7 +312,7 @@ fn a_late_journal_has_all_edits() {
 #[test]
 fn after_a_failed_sync_there_is_a_new_journal() {
     let fs = Fs::new(&tree([("b", bucket([]))]));
-    let beside = Beside::default();
+    let beside = MemJournal::default();
     fs.vfs.keep_journal(Box::new(beside.clone()), None);
     let long = "long ".repeat(2000);
     fs.save("b/first", &long).unwrap();

@@ -64,7 +64,7 @@ fn the_rest_of_a_damaged_bucket_can_be_edited() {
     refused!(fs.create("bad/mm"), Error::Damaged(_));
     refused!(fs.mv("good/k", "bad/mm"), Error::Damaged(_));
     refused!(fs.mv("bad/a", "bad/nn"), Error::Damaged(_));
-    let after = fs.commit_unjudged();
+    let after = fs.commit_unchecked();
     let after = Fs::over(after, options());
     assert_eq!(after.text("bad/a"), "edited");
     assert_eq!(
@@ -85,7 +85,7 @@ fn a_damaged_bucket_can_be_removed() {
     refused!(fs.list(fs.at("bad").unwrap(), 9).1, Error::Incomplete);
     fs.rmdir("bad").unwrap();
     assert_eq!(fs.ls(""), ["good"]);
-    let after = fs.commit_unjudged();
+    let after = fs.commit_unchecked();
     assert_eq!(Fs::over(after, options()).ls(""), ["good"]);
 }
 
@@ -95,7 +95,7 @@ fn a_damaged_bucket_can_be_moved_and_replaced() {
     let mut fs = hole();
     fs.mv("bad", "good/bad").unwrap();
     assert_eq!(fs.text("good/bad/a"), "v");
-    let after = Fs::over(fs.commit_unjudged(), options());
+    let after = Fs::over(fs.commit_unchecked(), options());
     assert_eq!(after.text("good/bad/z"), "v");
     assert_eq!(after.ls(""), ["good"]);
 }

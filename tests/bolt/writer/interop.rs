@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use crate::common::commits::{Db, judge};
+use crate::common::commits::{Db, Leaks, assert_content};
 use crate::common::disk::MemDisk;
 use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
@@ -62,7 +62,7 @@ fn in_turn_with_bbolt() {
                     .unwrap_or_else(|e| panic!("{}: {e}", file.display()));
                 db.tree = target;
                 db.disk = MemDisk::new(fs::read(&file).unwrap());
-                judge(&db.disk.snapshot(), &db.tree, true);
+                assert_content(&db.disk.snapshot(), &db.tree, Leaks::Forbidden);
             }
             let found = oracle
                 .dump(&file)

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fs;
 
-use crate::common::commits::{findings, judge, pages};
+use crate::common::commits::{Leaks, assert_content, findings, pages};
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
 use crate::common::staged::Staged;
@@ -96,7 +96,7 @@ fn commit_all(disk: &MemDisk, list: Vec<Named>) -> Committed {
 fn sound(disk: &MemDisk) -> Tree {
     let now = disk.snapshot();
     let tree = read(&now).tree;
-    judge(&now, &tree, true);
+    assert_content(&now, &tree, Leaks::Forbidden);
     tree
 }
 

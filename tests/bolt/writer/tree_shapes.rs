@@ -3,7 +3,7 @@
 //! so no test that starts from its files meets them.
 
 use crate::common::build::{Build, Item as Element, paged, plain};
-use crate::common::commits::{findings, judge};
+use crate::common::commits::{Leaks, assert_content, findings};
 use crate::common::disk::MemDisk;
 use crate::common::rng::{Rng, seeded};
 use crate::common::staged::{Item, Staged};
@@ -75,7 +75,7 @@ fn any_sound_tree_can_be_edited() {
     seeded(200, |_, rng| {
         let (file, tree) = database(rng);
         let base = MemDisk::new(file.clone()).snapshot();
-        judge(&base, &tree, true);
+        assert_content(&base, &tree, Leaks::Forbidden);
         let free = findings(&base).0.free;
         let Node::Bucket(bucket) = &tree.nodes[&b"b"[..]] else {
             unreachable!()
@@ -115,10 +115,10 @@ fn any_sound_tree_can_be_edited() {
                 free: free.as_ref().filter(|_| !rng.one_in(4)),
                 ..CommitOptions::default()
             };
-            let exact = options.free.is_some();
+            let leaks = Leaks::expected_with(&options);
             commit(&disk, &base, None, staged.changes(&base, &tree), &options)
                 .unwrap_or_else(|e| panic!("commit: {e}"));
-            judge(&disk.snapshot(), &staged.tree(), exact);
+            assert_content(&disk.snapshot(), &staged.tree(), leaks);
         }
     });
 }

@@ -276,7 +276,7 @@ fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
 fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
     let dead = Dead::killed(&[]);
     dead.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
-    signal("KILL", &dead.case.server().to_string());
+    signal("KILL", &dead.case.daemon().to_string());
     dead.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
     let said = dead.refused("boltfs d mnt --recover");
     assert_says(
@@ -296,7 +296,7 @@ fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
     let dead = Dead::killed(&[]);
     dead.sh("boltfs d mnt; rm mnt/.etcd/old/1; printf mine > mnt/.etcd/old/2");
-    signal("KILL", &dead.case.server().to_string());
+    signal("KILL", &dead.case.daemon().to_string());
     dead.sh(
         "boltfs ls d --wait 60; boltfs umount mnt || true; mv d/member/snap/db.boltfs-journal away
          printf theirs | boltfs put d /old/2; mv away d/member/snap/db.boltfs-journal",

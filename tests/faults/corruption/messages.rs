@@ -186,11 +186,11 @@ fn a_disk_that_fails_to_read() {
     let disk = Failing::new(bytes, bad * 4096..(bad + 1) * 4096);
     let mount = Mount::new(disk.path(), &["--raw"]);
     let words = format!(": page {bad} cannot be read from the disk (input/output error)");
-    assert!(mount.said.contains(&words), "{}", mount.said);
+    assert!(mount.stderr.contains(&words), "{}", mount.stderr);
     assert!(
-        mount.said.contains(" is damaged: bucket bucket-00000"),
+        mount.stderr.contains(" is damaged: bucket bucket-00000"),
         "{}",
-        mount.said
+        mount.stderr
     );
     let (found, failed) = read(mount.path());
     assert!(failed > 0 && disk.failed() > 0);

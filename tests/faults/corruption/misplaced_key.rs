@@ -72,7 +72,7 @@ fn its_removal_is_recovered() {
          echo x > mnt/bad/x",
     )
     .expect_success();
-    let pid = case.server();
+    let pid = case.daemon();
     crate::common::case::signal("KILL", &pid.to_string());
     let found = case.sh(
         "fusermount3 -u mnt 2> /dev/null || true; boltfs --recover db mnt; boltfs umount mnt

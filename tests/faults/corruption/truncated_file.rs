@@ -65,7 +65,7 @@ fn what_is_left_can_be_read() {
             assert_failed(&output, 1, "truncated: the meta page says");
             let look = format!("To browse it: boltfs -r {} MOUNTPOINT", case.db().display());
             assert_failed(&output, 1, &look);
-            assert!(case.line().is_none() && !case.join("out").exists());
+            assert!(case.mount_entry().is_none() && !case.join("out").exists());
         }
         mount(&case, "-r");
         let (found, failed) = read(&case.join("mnt"));

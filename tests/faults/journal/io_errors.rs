@@ -9,7 +9,7 @@ use boltfs::vfs::{SetAttr, Vfs, VfsOptions};
 use crate::common::TempDir;
 use crate::common::build::{Build, paged, plain};
 use crate::common::case::{Case, assert_failed};
-use crate::common::journal::Beside;
+use crate::common::journal::MemJournal;
 use crate::common::process::{Output, needs_root};
 use crate::database;
 use crate::syscall_errors::inject;
@@ -122,7 +122,7 @@ fn a_cut_that_fails_is_not_in_the_journal() {
     // The length of a value that is shown as it is stored is known without a look at it.
     std::sync::Arc::make_mut(&mut options.view).raw = true;
     let vfs = Vfs::new(base, options);
-    let beside = Beside::default();
+    let beside = MemJournal::default();
     vfs.keep_journal(Box::new(beside.clone()), None);
     let bucket_ino = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
     let ino = |name| vfs.lookup(bucket_ino, name).unwrap().ino;

@@ -12,7 +12,7 @@ use boltfs::overlay::Selection;
 use boltfs::vfs::{Vfs, VfsOptions};
 
 use super::common::disk::MemDisk;
-use super::common::journal::{Beside, Shared};
+use super::common::journal::{MemJournal, Shared};
 use super::common::read::read_at_most;
 use super::edits::Mounted;
 use super::input::Input;
@@ -245,7 +245,7 @@ fn killed(input: &mut Input<'_>) {
     };
     let how = input.byte();
     let mut mounted = Mounted::new(base.clone(), &before, how & 1 == 0);
-    let beside = Beside::default();
+    let beside = MemJournal::default();
     mounted.vfs.keep_journal(Box::new(beside.clone()), None);
     for _ in 0..how >> 4 {
         mounted.edit(input);

@@ -172,9 +172,9 @@ fn pending_changes_do_not_control_the_terminal() {
         assert_harmless(&case.sh(line).expect_success(), CLEAR.split_at(4).0);
     }
     // A journal that is asked about is summed up.
-    let server = case.server().to_string();
+    let server = case.daemon().to_string();
     crate::common::case::signal("KILL", &server);
-    case.await_unserved();
+    case.await_unlocked();
     let asked = case
         .sh("boltfs umount mnt || true; boltfs db mnt")
         .expect_failure();

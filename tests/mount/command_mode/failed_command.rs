@@ -65,7 +65,7 @@ fn a_closed_terminal_keeps_the_edits() {
     let journal = case.join("db.boltfs-journal");
     let kept = format!("safe in {}: mount again with --recover", journal.display());
     assert!(said.contains(&kept), "{said}");
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
     assert_eq!(case.value("b", "k").as_deref(), Some("value"));
     case.sh("boltfs --recover db mnt; boltfs umount mnt")
         .expect_success();

@@ -18,7 +18,7 @@ fn a_discard_leaves_the_database_byte_for_byte_and_no_journal() {
     .expect_success();
     case.boltfs(&["umount", "--discard", "mnt"])
         .expect_success();
-    assert!(case.line().is_none() && !case.is_locked());
+    assert!(case.mount_entry().is_none() && !case.is_locked());
     assert!(fs::read(case.db()).unwrap() == before);
     assert_eq!(fs::metadata(case.db()).unwrap().modified().unwrap(), time);
     assert!(!case.join("db.boltfs-journal").exists());
@@ -113,7 +113,7 @@ fn a_busy_mount_is_refused_by_name_and_stays_as_it_was() {
             let output = case.boltfs(options);
             assert_failed(&output, 1, &who);
             assert_failed(&output, 1, does);
-            assert!(case.line().is_some() && case.is_locked());
+            assert!(case.mount_entry().is_some() && case.is_locked());
             assert_eq!(pending(), before);
             case.sh("echo staged > mnt/b/text; [ \"$(cat mnt/b/text)\" = staged ]")
                 .expect_success();

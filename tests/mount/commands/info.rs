@@ -24,7 +24,7 @@ fn info_is_complete() {
     let wanted = json!({
         "database": case.db(), "mountpoint": case.join("mnt"), "mode": "read-write",
         "output": null, "backup": null, "started": null,
-        "pid": case.server(), "user": nix::unistd::geteuid().as_raw(),
+        "pid": case.daemon(), "user": nix::unistd::geteuid().as_raw(),
         "version": env!("CARGO_PKG_VERSION"),
         "read_only": false, "raw": false, "values": "binary",
         "journal": null, "pending": 0, "committed": null,

@@ -85,8 +85,8 @@ fn root_is_told_about_the_mount_of_a_user_as_root() {
 fn a_dead_mount_is_told_among_the_others() {
     let case = Case::new();
     case.sh("boltfs db mnt").expect_success();
-    signal("KILL", &case.server().to_string());
-    case.await_unserved();
+    signal("KILL", &case.daemon().to_string());
+    case.await_unlocked();
     let output = case.boltfs(&["status"]);
     assert_eq!(output.code(), Some(1), "{output}");
     let said = format!(
@@ -129,7 +129,7 @@ fn a_script_gets_what_info_says() {
          { boltfs status --json || [ $? = 1 ]; } > all
          jq -e --arg mnt $PWD/mnt 'any(.mountpoint == $mnt)' all")
         .expect_success();
-    let server = case.server().to_string();
+    let server = case.daemon().to_string();
     signal("STOP", &server);
     let output = case.boltfs(&["status", "--json", "mnt"]);
     signal("CONT", &server);

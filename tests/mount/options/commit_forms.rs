@@ -81,7 +81,7 @@ impl Bench {
     }
 
     fn unmount(&self) {
-        if self.case.line().is_some() {
+        if self.case.mount_entry().is_some() {
             let args = ["umount", "--discard", "mnt"];
             self.case.boltfs(&args).expect_success();
         }

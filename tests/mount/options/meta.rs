@@ -123,7 +123,7 @@ fn the_older_state_is_shown_and_nothing_is_touched() {
             Some(2)
         );
     }
-    assert!(case.line().is_none() && !case.join("none").exists());
+    assert!(case.mount_entry().is_none() && !case.join("none").exists());
 }
 
 // Proves T19.
@@ -239,7 +239,7 @@ fn a_killed_mount_is_recovered_with_the_same_meta_page() {
             said.iter()
                 .for_each(|said| assert!(output.stderr.contains(said), "{output}"));
         }
-        assert!(case.line().is_none() && case.join("db.boltfs-journal").exists());
+        assert!(case.mount_entry().is_none() && case.join("db.boltfs-journal").exists());
     };
     kill("--meta 0", EDITS);
     refuse(

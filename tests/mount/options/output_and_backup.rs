@@ -88,7 +88,7 @@ fn an_existing_file_is_never_replaced() {
             "db.boltfs-journal",
         ] {
             assert_failed(&case.boltfs(&[option, file, "db", "mnt"]), 1, "exists");
-            assert!(case.line().is_none() && !case.is_locked());
+            assert!(case.mount_entry().is_none() && !case.is_locked());
         }
         for other in ["--read-only", "--create"] {
             let output = case.boltfs(&[option, "new", other, "db", "mnt"]);

@@ -9,8 +9,8 @@ fn a_killed_mount_with_output_is_recovered() {
     let case = Case::rich();
     case.sh("boltfs --output out db mnt; echo 1 > mnt/b/new")
         .expect_success();
-    signal("KILL", &case.server().to_string());
-    case.await_unserved();
+    signal("KILL", &case.daemon().to_string());
+    case.await_unlocked();
     // By another name they are not there.
     case.sh("not boltfs umount mnt
          boltfs --output other --recover db mnt; not ls mnt/b/new; boltfs umount mnt
@@ -33,7 +33,7 @@ fn an_output_file_has_one_mount() {
     for db in ["db", "other"] {
         let second = case.boltfs(&["--output", "linked/out", db, "two"]);
         assert_failed(&second, 1, refused);
-        assert!(case.line_of("two").is_none());
+        assert!(case.mount_entry_of("two").is_none());
     }
     // Another name, in the same place.
     case.sh("boltfs --output out2 db two; echo 2 > two/b/new; boltfs umount two")
@@ -52,7 +52,7 @@ fn an_output_file_has_one_mount() {
          boltfs --output free db mnt",
     )
     .expect_success();
-    signal("KILL", &case.server().to_string());
+    signal("KILL", &case.daemon().to_string());
     case.sh(
         "until (boltfs status mnt 2>&1 || true) | grep 'has died'; do sleep 0.05; done; \
          boltfs umount mnt || true; boltfs --output free db mnt; boltfs umount mnt",
@@ -88,10 +88,10 @@ fn journals_of_other_databases_are_left_alone() {
          boltfs --output lives db two; echo 1 > two/b/new",
     )
     .expect_success();
-    let lives = case.server();
+    let lives = case.daemon();
     let kill = |mount: &str| {
         case.sh(mount).expect_success();
-        let server = case.servers().into_iter().find(|&pid| pid != lives);
+        let server = case.daemons().into_iter().find(|&pid| pid != lives);
         signal("KILL", &server.expect("a mount").to_string());
         case.sh("until (boltfs status mnt 2>&1 || true) | grep 'has died'; do sleep 0.05; done")
             .expect_success();
@@ -123,7 +123,7 @@ fn an_existing_output_with_a_journal_is_refused() {
          echo 2 > mnt/b/new",
     )
     .expect_success();
-    signal("KILL", &case.server().to_string());
+    signal("KILL", &case.daemon().to_string());
     case.sh(
         "until (boltfs status mnt 2>&1 || true) | grep 'has died'; do sleep 0.05; done; \
          boltfs umount mnt || true",

@@ -18,7 +18,7 @@ fn umount_is_refused_and_the_mount_stays() {
     let case = case_with_warning();
     let before = fs::read(case.db()).unwrap();
     case.refuses(&["umount", "mnt"]);
-    assert!(case.line().is_some());
+    assert!(case.mount_entry().is_some());
     // Nor by the control file.
     let output = case
         .sh("not sh -c 'echo commit > mnt/.boltfs/control' 2> /dev/null; cat mnt/.boltfs/control")

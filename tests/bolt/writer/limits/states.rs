@@ -156,7 +156,7 @@ fn a_commit_on_the_older_meta() {
     };
     let first = commit(&disk, &base, None, staged.changes(&base, &tree), &options).unwrap();
     assert!(first.meta.txid > newer.meta().txid && first.slot != base.slot());
-    judge(&disk.snapshot(), &staged.tree(), true);
+    assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
 
     // A second commit of the same mount may use what only the newer state had.
     disk.reset();
@@ -168,7 +168,7 @@ fn a_commit_on_the_older_meta() {
     let changes = staged.changes(&base, &tree);
     let second = commit(&disk, &base, Some(&first), changes, &options).unwrap();
     assert_eq!(second.meta.txid, first.meta.txid + 1);
-    judge(&disk.snapshot(), &staged.tree(), true);
+    assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
 }
 
 /// The state that a commit made stays whole while others follow, for as long as somebody holds its
@@ -200,7 +200,7 @@ fn pages_that_are_held_are_not_written_to() {
         disk.guard(&live, 1024);
         let changes = staged.changes(&base, &tree);
         let done = commit(&disk, &base, prior.as_ref(), changes, &options).unwrap();
-        judge(&disk.snapshot(), &staged.tree(), true);
+        assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
         match n {
             // From the fourth commit to the eighth its pages are read.
             3 => held = Some(std::sync::Arc::clone(done.pages())),
