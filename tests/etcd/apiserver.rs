@@ -6,7 +6,7 @@
 mod manifests;
 mod output;
 mod recipes;
-mod repaired;
+mod repaired_directory;
 mod server;
 mod shell;
 mod undelete;
@@ -19,9 +19,9 @@ use boltfs::k8s::format::cbor;
 use serde_json::{Value, json};
 
 use self::server::{ApiServer, await_widgets, start_again, start_new};
-use super::store::open;
 use crate::common::{Mount, TempDir};
-use crate::edited_in_mount::values;
+use crate::support::keys::open;
+use crate::tree::edit::values;
 
 const OBJECTS: &str = include_str!("apiserver/objects.yaml");
 /// One of each other kind.

@@ -6,8 +6,8 @@ use boltfs::bolt::{BucketEdit, Edit, Edits, Source};
 use boltfs::etcd::check::{Finding, Severity, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
-use super::store::{change, commit_to, open, save, served, unpack, writable};
 use crate::common::{Etcd, Rng, TempDir};
+use crate::support::keys::{change, commit_to, open, save, served, unpack, writable};
 
 /// The edit that puts one key into a bucket.
 pub fn put<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {

@@ -2,20 +2,20 @@
 
 pub mod cluster;
 mod commands;
-mod full;
+mod concurrent_restart;
 mod generations;
 mod layout;
+mod nospace;
 mod refusals;
 mod releases;
-mod restarted;
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::common::Etcd;
 use crate::common::case::Case;
-use crate::store::served;
-use crate::wal::replayed::RARELY;
+use crate::support::keys::served;
+use crate::wal::replay::RARELY;
 
 /// A stopped one-member etcd in the directory `d` of a [`Case`].
 struct Dead {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::store::served;
+use crate::support::keys::served;
 
 /// Shell functions for the scripts. `object KEY API KIND METADATA [MEMBERS]` stores an object below
 /// `/registry/`, and encrypts a Secret with the key in `enc.yaml`.

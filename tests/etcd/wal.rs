@@ -2,26 +2,23 @@
 
 use crate::common;
 
-mod authenticated;
-mod cluster_state;
-mod continued;
+mod auth;
+mod continuity;
 mod differential;
-mod edited;
+mod edit;
+mod failed_requests;
 #[path = "../fuzz/src/wal.rs"]
 mod fuzzed;
-pub mod gateway;
 pub mod history;
 #[allow(dead_code)]
 #[path = "../fuzz/src/input.rs"]
 mod input;
-mod layered;
+mod layer;
 mod log_command;
-mod malformed;
+mod malformed_entries;
 mod recovery;
-mod refused;
-pub mod replayed;
-mod restored;
-pub mod traffic;
+pub mod replay;
+mod restore;
 mod undelete;
 
 #[test]

@@ -14,7 +14,7 @@ use super::{KINDS, known_to, resources};
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, PATIENCE, run, wait_until};
-use crate::store::start_restored;
+use crate::support::keys::start_restored;
 
 const MANIFESTS: &str = include_str!("manifests.yaml");
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, PATIENCE, free_port, run, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::store::start_restored;
+use crate::support::keys::start_restored;
 
 const TOKEN: &str = "a-token-for-tests";
 

@@ -11,7 +11,7 @@ use super::server::ApiServer;
 use crate::common::mount::boltfs;
 use crate::common::process::{PATIENCE, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::store::served;
+use crate::support::keys::served;
 
 const OBJECTS: &str = include_str!("undelete.yaml");
 const INCIDENTS: &str = include_str!("incidents.yaml");

@@ -1,6 +1,6 @@
 //! Clusters of three members, from the crash to the cluster that runs again.
 
-mod compared;
+mod compare;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::full::{QUOTA, fill, large};
 use super::generations::ids;
+use super::nospace::{QUOTA, fill, large};
 use super::{assert_says, keys, put};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::{free_port, wait_until};
-use crate::store::served;
-use crate::wal::gateway::{Gateway, text};
+use crate::support::gateway::{Gateway, text};
+use crate::support::keys::served;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 

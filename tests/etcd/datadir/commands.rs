@@ -1,8 +1,8 @@
 //! Every command, on the directory of a killed etcd: each includes the writes that only the WAL
 //! has, or says how many it leaves out. A new command fails this test until it has a row.
 
-mod damaged;
-mod untested;
+mod newer_version;
+mod stale_page;
 
 use std::collections::BTreeSet;
 
@@ -246,7 +246,7 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     assert_says(&said, "without the 2 writes that only the WAL");
     let etcd = dead.start("d");
     assert_eq!(keys(&etcd), ["/old/2"]);
-    assert!(crate::store::served(&etcd, None).1 > 1_000_000_000);
+    assert!(crate::support::keys::served(&etcd, None).1 > 1_000_000_000);
 }
 
 // Proves K33.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{Dead, assert_says, put};
 use crate::common::Etcd;
 use crate::common::process::free_port;
-use crate::store::served;
+use crate::support::keys::served;
 
 /// The cluster ID and the member ID that etcd answers with.
 pub fn ids(etcd: &Etcd) -> [u64; 2] {

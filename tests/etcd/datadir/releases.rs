@@ -15,8 +15,8 @@ use serde_json::Value;
 use super::{Dead, advised, assert_says, keys, put};
 use crate::common::case::Case;
 use crate::common::process::free_port;
-use crate::store::{Keys, Seen, open, served, shown};
-use crate::wal::replayed::RARELY;
+use crate::support::keys::{Keys, Seen, open, served, shown};
+use crate::wal::replay::RARELY;
 
 const RELEASES: [&str; 3] = ["3.6", "3.7", "3.8"];
 const BEHIND: &str = "failed to find database snapshot file";

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::{Cluster, assert_has};
-use crate::store::from_base64;
+use crate::support::keys::from_base64;
 use crate::wal::history::begin_later;
 
 // Proves K29.

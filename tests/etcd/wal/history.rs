@@ -3,7 +3,7 @@
 mod attribution;
 pub mod clients;
 pub mod model;
-mod proved;
+mod proof;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -16,9 +16,9 @@ use boltfs::etcd::wal::frame::{RecordType, WalWriter};
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
-use super::super::store::from_base64;
-use super::gateway::number;
 use crate::common::{Etcd, TempDir};
+use crate::support::gateway::number;
+use crate::support::keys::from_base64;
 
 /// A client that watches all keys from the first revision on.
 pub struct Watch {

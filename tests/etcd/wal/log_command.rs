@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::gateway::Gateway;
 use super::history::{History, Watch, begin_later};
-use super::replayed::copy_directory;
-use super::traffic::{Confirmed, kubernetes};
+use super::replay::copy_directory;
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
-use crate::store::served;
+use crate::support::gateway::Gateway;
+use crate::support::keys::served;
+use crate::support::traffic::{Confirmed, kubernetes};
 
 /// Deletes a key, and compacts at that revision: etcd 3.4 drops the deletion then.
 fn compact_at_a_deletion(etcd: &Etcd) -> Confirmed {

@@ -8,11 +8,11 @@ use std::time::Duration;
 use boltfs::etcd::meta::Cluster;
 use serde_json::Value;
 
-use super::gateway::Gateway;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::store::open;
+use crate::support::gateway::Gateway;
+use crate::support::keys::open;
 
 /// The keys and values of a bucket.
 pub type Content = BTreeMap<Vec<u8>, Vec<u8>>;

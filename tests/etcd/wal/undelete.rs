@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::store::served;
+use crate::support::keys::served;
 
 /// Whoever brings it back gets the stored bytes, and not the text that was shown of them.
 const VALUES: [(&str, &str); 3] = [("a", "{\"a\":1,\"b\":[2]}"), ("b", "text"), ("c", "")];

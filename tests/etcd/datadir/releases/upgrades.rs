@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json as value};
 
-use super::super::{Dead, assert_says, put};
 use super::{json, read, unpack};
 use crate::common::Etcd;
 use crate::common::process::{free_port, run};
-use crate::store::served;
+use crate::datadir::{Dead, assert_says, put};
+use crate::support::keys::served;
 
 fn blockers(dead: &Dead, directory: &str) -> Vec<Value> {
     let check = json(dead, &format!("check {directory}"));

@@ -1,0 +1,53 @@
+//! A real kube-apiserver on a data directory that `boltfs repair` has rebuilt.
+
+use super::server::{ApiServer, await_widgets, start_new};
+use super::{OBJECTS, everything, known_to, resources};
+use crate::common::mount::boltfs;
+use crate::common::{Etcd, TempDir};
+use crate::repair::damage::Victim;
+
+/// The WAL has a gap and both meta pages are lost, so the keys must come from the pages.
+#[test]
+#[ignore = "needs a kube-apiserver: scripts/test-kubernetes"]
+fn every_object_of_a_repaired_directory_is_served() {
+    let dir = TempDir::new("apiserver-repaired");
+    let server = start_new(&dir, "before");
+    let objects = known_to(&resources(&server), OBJECTS);
+    server.with_stream(&["create"], &objects).expect_success();
+    await_widgets(&server);
+    let patch = |server: &ApiServer, value: &str| {
+        let patch = format!("{{\"data\":{{\"a\":\"{value}\"}}}}");
+        server.ask(&["-n", "shop", "patch", "configmap", "app", "-p", &patch]);
+    };
+    patch(&server, "before");
+    server.ask(&["-n", "shop", "delete", "secret", "leaked"]);
+    let expected = everything(&server);
+    let (data, peer) = (server.etcd.data.clone(), server.etcd.peer().to_owned());
+    server.save_and_end(&dir.join("unused.snapshot"));
+
+    let victim = Victim(data.clone());
+    victim.garble_record("/registry/namespaces/shop");
+    victim.zero_meta_pages();
+    let log = Etcd::launch(&data, "one", &peer, &[]).wait_for_exit();
+    assert!(log.contains("invalid database"), "{log}");
+    let path = data.to_str().expect("a plain path");
+    let run = |arguments: &[&str]| boltfs().args(arguments).run();
+    let check = run(&["check", path]).expect_failure();
+    assert!(check.text().contains("invalid database"), "{check}");
+    let repair = run(&["repair", path]);
+    assert!(run(&["check", path]).is_success(), "{repair}");
+
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let server = ApiServer::start(etcd, &dir.join("after"));
+    await_widgets(&server);
+    let served = everything(&server);
+    for (path, object) in &expected {
+        assert_eq!(served.get(path), Some(object), "{path}\n{repair}");
+    }
+    assert_eq!(served.len(), expected.len(), "{repair}");
+    patch(&server, "after");
+    let app = server.object("/api/v1/namespaces/shop/configmaps/app");
+    assert_eq!(app["data"]["a"], "after");
+    server.ask(&["-n", "shop", "create", "configmap", "new"]);
+    server.ask(&["-n", "shop", "delete", "secret", "db-password"]);
+}

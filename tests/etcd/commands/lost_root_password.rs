@@ -1,0 +1,47 @@
+//! The recipe for a cluster whose root password is lost.
+
+use std::process::Command;
+
+use super::status_and_get::boltfs;
+use crate::common::mount::BOLTFS;
+use crate::common::process::run;
+use crate::common::{Etcd, TempDir};
+use crate::support::keys::start_restored;
+
+#[test]
+fn a_cluster_whose_root_password_is_lost_is_opened() {
+    let dir = TempDir::new("etcd-locked-out");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/app", "1"]);
+    etcd.ask(&["user", "add", "root:forgotten"]);
+    etcd.ask(&["auth", "enable"]);
+    etcd.ctl(&["get", "/app"]).expect_failure();
+    let file = dir.join("db");
+    let database = etcd.database();
+    etcd.kill();
+    std::fs::copy(database, &file).unwrap();
+    let told = boltfs(&["status"], &file).expect_success().text();
+    assert!(
+        told.contains("auth              on: clients must authenticate"),
+        "{told}"
+    );
+
+    run(Command::new(BOLTFS).arg(&file).args([
+        "--",
+        "sh",
+        "-c",
+        "rm \"$BOLTFS_MOUNT\"/auth/authEnabled",
+    ]))
+    .expect_success();
+
+    let etcd = start_restored(&dir, "restored", &file);
+    assert_eq!(etcd.ask(&["get", "/app", "--print-value-only"]), "1\n");
+    // The users are still there, and get new passwords.
+    etcd.ask(&["user", "delete", "root"]);
+    etcd.ask(&["user", "add", "root:new"]);
+    etcd.ask(&["user", "grant-role", "root", "root"]);
+    etcd.ask(&["auth", "enable"]);
+    etcd.ctl(&["get", "/app"]).expect_failure();
+    let again = ["--user", "root:new", "get", "/app", "--print-value-only"];
+    assert_eq!(etcd.ask(&again), "1\n");
+}

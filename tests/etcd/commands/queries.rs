@@ -1,0 +1,286 @@
+//! `etcd get` as one asks kubectl, `etcd du`, `decode` and `encode`, and the names in `stats`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use boltfs::k8s::display::{Form, Shown};
+use serde_json::Value;
+
+use crate::common::TempDir;
+use crate::common::mount::boltfs;
+use crate::common::process::Output;
+use crate::support::keys::unpack;
+use crate::tree::edit::values;
+
+fn database(dir: &TempDir) -> PathBuf {
+    unpack("k136.snap.db", dir)
+}
+
+#[track_caller]
+fn run(words: &[&str], file: &Path, more: &[&str]) -> Output {
+    boltfs().args(words).arg(file).args(more).run()
+}
+
+/// Runs it with `input` on standard input.
+fn piped(words: &[&str], input: &[u8]) -> std::process::Output {
+    use std::io::Write;
+    let mut command = boltfs().args(words).command();
+    let pipes = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = pipes.spawn().expect("it runs");
+    let mut stdin = child.stdin.take().expect("a pipe");
+    let input = input.to_vec();
+    let writing = std::thread::spawn(move || stdin.write_all(&input));
+    let output = child.wait_with_output().expect("it ends");
+    // It need not read what it refuses.
+    let _ = writing.join().expect("no panic");
+    output
+}
+
+// Proves K24.
+#[test]
+fn objects_are_asked_for_as_with_kubectl() {
+    let dir = TempDir::new("asked");
+    let file = database(&dir);
+    let keys = |asked: &[&str]| {
+        let output = run(&["etcd", "get", "-o", "keys"], &file, asked).expect_success();
+        output.text().lines().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let pod = ["/registry/pods/default/pod-1"];
+    for asked in [
+        &["pod/pod-1"][..],
+        &["po", "pod-1"],
+        &["Pod/pod-1", "-n", "default"],
+        &["pods/pod-1"],
+        &["/registry/pods/default/pod-1"],
+    ] {
+        assert_eq!(keys(asked), pod, "{asked:?}");
+    }
+    assert!(
+        keys(&["nodes"])
+            .iter()
+            .all(|key| key.starts_with("/registry/minions/"))
+    );
+    assert!(
+        keys(&["svc"])
+            .iter()
+            .all(|key| key.starts_with("/registry/services/specs/"))
+    );
+    assert_eq!(
+        keys(&["widgets.example.com"]),
+        ["/registry/example.com/widgets/default/w1"]
+    );
+    assert_eq!(
+        keys(&["widget/w1"]),
+        ["/registry/example.com/widgets/default/w1"]
+    );
+    let both = keys(&["cm,secrets", "-n", "kube-system"]);
+    assert!(
+        both.iter()
+            .any(|key| key.starts_with("/registry/configmaps/kube-system/"))
+    );
+    assert!(
+        both.iter().all(|key| key.contains("/kube-system/")),
+        "{both:?}"
+    );
+    // What is no kind is a key, as before.
+    let missing = run(&["etcd", "get"], &file, &["nothing"]).expect_failure();
+    assert!(
+        missing.stderr.contains("there is no key nothing"),
+        "{missing}"
+    );
+    let yaml = run(&["etcd", "get"], &file, &["pod/pod-1"])
+        .expect_success()
+        .text();
+    assert!(yaml.starts_with("apiVersion: v1\nkind: Pod\n"), "{yaml}");
+}
+
+/// They are what one looks for first.
+// Proves K24.
+#[test]
+fn deleted_objects_are_asked_for_likewise() {
+    let dir = TempDir::new("asked-deleted");
+    let file = database(&dir);
+    let key = "/registry/pods/default/pod-1";
+    let before = run(&["etcd", "get"], &file, &[key]).expect_success().text();
+    run(&["rm"], &file, &[key]).expect_success();
+    let missing = |asked: &[&str]| run(&["etcd", "get"], &file, asked).expect_failure().stderr;
+    let told = missing(&["pod/pod-1", "-n", "default"]);
+    let (what, rest) = told.split_once(" was deleted").expect("it says so");
+    assert_eq!(what, "boltfs: pod/pod-1 in namespace default");
+    let revision = rest.split_once("--revision ").expect("one from before").1;
+    let revision = revision.split(' ').next().expect("a number");
+    let asked = ["pod/pod-1", "--revision", revision];
+    let found = run(&["etcd", "get"], &file, &asked).expect_success();
+    assert_eq!(found.text(), before);
+    let never = missing(&["pod/pod-none"]);
+    assert!(never.contains("there is no pod/pod-none at"), "{never}");
+}
+
+// Proves K24.
+#[test]
+fn a_table_has_a_row_for_each_object() {
+    let dir = TempDir::new("asked-table");
+    let file = database(&dir);
+    let table = |asked: &[&str]| {
+        let output = run(&["etcd", "get", "-o", "table"], &file, asked).expect_success();
+        output.text()
+    };
+    let pods = table(&["pods", "-n", "default"]);
+    let heads: Vec<&str> = pods
+        .lines()
+        .next()
+        .expect("a line")
+        .split_whitespace()
+        .collect();
+    assert_eq!(
+        heads,
+        ["NAME", "READY", "STATUS", "RESTARTS", "NODE", "AGE"]
+    );
+    assert!(
+        pods.lines().any(|line| line.starts_with("pod-1 ")),
+        "{pods}"
+    );
+    let all = table(&["cm,secrets"]);
+    assert_eq!(all.matches("NAMESPACE").count(), 2, "{all}");
+}
+
+// Proves K25.
+#[test]
+fn what_fills_etcd_is_told_by_resource_and_by_key() {
+    let dir = TempDir::new("asked-du");
+    let file = database(&dir);
+    let told = run(&["etcd", "du"], &file, &[]).expect_success().text();
+    assert!(told.contains("/registry/configmaps\n"), "{told}");
+    assert!(told.contains("/registry/configmaps/default\n"), "{told}");
+    assert!(told.contains("Largest keys\n"), "{told}");
+    let json = run(&["etcd", "du", "--json"], &file, &[])
+        .expect_success()
+        .text();
+    let json: Value = serde_json::from_str(&json).expect("it is JSON");
+    let live = values(&file).len();
+    assert_eq!(json["total"]["live"], live);
+    let groups = json["groups"].as_array().expect("a list").iter();
+    let sum: u64 = groups
+        .map(|group| group["live"].as_u64().expect("a number"))
+        .sum();
+    assert_eq!(sum, live as u64);
+    let one = run(
+        &["etcd", "du", "--json"],
+        &file,
+        &["/registry/configmaps/default/"],
+    );
+    let one: Value = serde_json::from_str(&one.expect_success().text()).expect("it is JSON");
+    assert_eq!(one["groups"].as_array().map(Vec::len), Some(1));
+    assert_eq!(one["groups"][0]["namespace"], "default");
+    run(&["etcd", "du"], &file, &["/nothing"]).expect_failure();
+
+    let stats = run(&["stats"], &file, &[]).expect_success().text();
+    let largest = json["largest"][0]["key"].as_str().expect("a key");
+    assert!(
+        stats.contains(&format!("  {largest} at revision ")),
+        "{stats}"
+    );
+}
+
+// Proves K26.
+#[test]
+fn what_etcdctl_prints_is_decoded_and_encoded_again() {
+    let dir = TempDir::new("asked-decode");
+    let all = values(&database(&dir));
+    let key = "/registry/configmaps/default/cm-1";
+    let value = &all[key];
+    let Shown::Object(expected) = Shown::of(value, Form::Yaml) else {
+        panic!("it is an object");
+    };
+    let with_line = [&value[..], b"\n"].concat();
+    let with_key = [key.as_bytes(), b"\n", value, b"\n"].concat();
+    for input in [value, &with_line, &with_key] {
+        let output = piped(&["etcd", "decode"], input);
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            String::from_utf8_lossy(&expected)
+        );
+    }
+    assert!(!piped(&["etcd", "decode"], b"").status.success());
+
+    // The way back: the same object, under the key that it has.
+    let output = piped(&["etcd", "encode", "-"], &expected);
+    assert_eq!(
+        Shown::of(&output.stdout, Form::Yaml),
+        Shown::Object(expected.clone())
+    );
+    let yaml = String::from_utf8(expected).expect("text");
+    for (was, is, why) in [
+        ("data:", "dota:", "no such field"),
+        ("kind: ConfigMap", "kind:", "could not read"),
+    ] {
+        let refused = piped(&["etcd", "encode", "-"], yaml.replace(was, is).as_bytes());
+        let told = String::from_utf8_lossy(&refused.stderr).into_owned();
+        assert!(refused.stdout.is_empty() && told.contains(why), "{told}");
+    }
+    let other = [
+        "etcd",
+        "encode",
+        "--key",
+        "/registry/configmaps/default/other",
+        "-",
+    ];
+    let refused = piped(&other, yaml.as_bytes());
+    assert!(!refused.status.success() && refused.stdout.is_empty());
+}
+
+// Proves K26.
+#[test]
+fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
+    let dir = TempDir::new("asked-sealed");
+    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    let all = values(&unpack("sealed/providers.db", &dir));
+    let keys = "tests/fixtures/etcd/sealed/providers.keys.yaml";
+    let keys = Path::new(env!("CARGO_MANIFEST_DIR")).join(keys);
+    let option = format!("--encryption-config={}", keys.display());
+    for key in [
+        "/registry/secrets/shop/db-password",
+        "/registry/configmaps/shop/app",
+        "/registry/crypt.example.com/widgets/shop/left",
+    ] {
+        let value = &all[key];
+        // Nobody says which key it is, and etcdctl ends it with a newline.
+        let input = [&value[..], b"\n"].concat();
+        let output = piped(&["etcd", "decode", &option], &input);
+        let text = String::from_utf8(output.stdout).expect("text");
+        assert!(text.contains("shop"), "{key}: {text}");
+        let encoded = piped(&["etcd", "encode", &option, "-"], text.as_bytes()).stdout;
+        assert!(encoded.starts_with(&value[..16]), "{key}");
+        assert_eq!(
+            piped(&["etcd", "decode", &option], &encoded).stdout,
+            text.as_bytes()
+        );
+        let closed = piped(&["etcd", "decode"], &input);
+        let told = String::from_utf8_lossy(&closed.stderr).into_owned();
+        assert!(told.contains("--encryption-config FILE"), "{told}");
+        assert_eq!(closed.status.code(), Some(1));
+    }
+}
+
+#[test]
+fn json_that_lacks_encrypted_values_has_the_exit_status_1() {
+    let dir = TempDir::new("asked-sealed-json");
+    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    let db = unpack("sealed/providers.db", &dir);
+    let db = db.to_str().expect("a plain path");
+    let get = ["etcd", "get", db, "/registry/secrets/", "-o", "json"];
+    let without = piped(&get, b"");
+    let told = String::from_utf8_lossy(&without.stderr);
+    assert!(told.contains("--encryption-config FILE"), "{told}");
+    assert_eq!(without.status.code(), Some(1));
+    let keys = concat!(
+        "--encryption-config=",
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/fixtures/etcd/sealed/providers.keys.yaml"
+    );
+    assert!(piped(&[&get[..], &[keys]].concat(), b"").status.success());
+}

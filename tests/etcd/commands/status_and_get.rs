@@ -1,0 +1,367 @@
+//! `boltfs etcd status` and `boltfs etcd get` on databases of a real etcd and a real
+//! kube-apiserver.
+
+use std::path::Path;
+use std::process::Command;
+
+use boltfs::etcd::mvcc::record::{KeyValue, Revision};
+use serde_json::{Value, json};
+
+use crate::check::put;
+use crate::common::case::Case;
+use crate::common::mount::BOLTFS;
+use crate::common::process::{Output, run};
+use crate::common::{Etcd, Fixture, Rng, TempDir};
+use crate::support::keys::{change, commit_to, open, save, served, unpack, writable};
+
+/// Runs `boltfs etcd COMMAND DATABASE`, with the other arguments after them.
+pub fn boltfs(arguments: &[&str], database: &Path) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_boltfs"));
+    command.args(["etcd", arguments[0]]).arg(database);
+    run(command.args(&arguments[1..]))
+}
+
+/// What PyYAML reads in a stream of documents.
+fn documents(stream: &str) -> Vec<Value> {
+    let dir = TempDir::new("documents");
+    std::fs::write(dir.join("stream.yaml"), stream).unwrap();
+    let script = "import json, sys, yaml\n\
+        print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1], encoding='utf-8')))))\n";
+    let output = run(Command::new("python3")
+        .args(["-c", script])
+        .arg(dir.join("stream.yaml")))
+    .expect_success();
+    serde_json::from_str(&output.text()).expect("json.dumps prints JSON")
+}
+
+// Proves K1.
+#[test]
+fn status_tells_what_etcd_tells() {
+    let (dir, mut rng) = (TempDir::new("etcd-status"), Rng::new(29));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 20);
+    let (keys, revision) = served(&etcd, None);
+    etcd.ask(&["compact", &(revision - 5).to_string()]);
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    let members: Value =
+        serde_json::from_str(&etcd.ask(&["member", "list", "-w", "json", "--hex"]))
+            .expect("etcdctl prints JSON");
+    let told: Value =
+        serde_json::from_str(&boltfs(&["status", "--json"], &file).expect_success().text())
+            .expect("it prints JSON");
+    assert_eq!(told["revision"], revision);
+    assert_eq!(told["keys"], keys.len());
+    assert_eq!(told["scheduledCompactRevision"], revision - 5);
+    assert_eq!(told["members"][0]["name"], "one");
+    assert_eq!(told["members"][0]["peerURLs"], json!([etcd.peer()]));
+    assert_eq!(members["members"].as_array().map(Vec::len), Some(1));
+    assert_eq!(told["alarms"], json!([]));
+    assert_eq!(told["auth"], false);
+    let text = boltfs(&["status"], &file).expect_success().text();
+    assert!(
+        text.contains(&format!("revision          {revision}\n")),
+        "{text}"
+    );
+    assert!(
+        text.contains(&format!("live keys         {}\n", keys.len())),
+        "{text}"
+    );
+}
+
+// Proves K2.
+#[test]
+fn get_prints_one_value_as_it_is_shown_and_several_with_their_keys() {
+    let dir = TempDir::new("etcd-get");
+    let file = unpack("k136.snap.db", &dir);
+    let get = |arguments: &[&str]| boltfs(&[&["get"], arguments].concat(), &file);
+    let key = "/registry/configmaps/default/cm-1";
+    let one = get(&[key]).expect_success().text();
+    assert!(one.starts_with("apiVersion: v1\n"), "{one}");
+    assert_eq!(documents(&one)[0]["data"]["no"], "yes");
+    // What is no key stands for all below it, with or without a slash at its end.
+    let many = get(&["/registry/configmaps/default/"])
+        .expect_success()
+        .text();
+    assert!(many.contains(&format!("---\n# {key}\n{one}")), "{many}");
+    assert_eq!(
+        get(&["/registry/configmaps/default"])
+            .expect_success()
+            .text(),
+        many
+    );
+    assert!(documents(&many).len() > 1);
+    let keys = get(&["-o", "keys", "--prefix", "/registry/configmaps/default/cm"]);
+    assert_eq!(keys.expect_success().text(), format!("{key}\n"));
+    let json = get(&["-o", "json", key]).expect_success().text();
+    assert_eq!(
+        serde_json::from_str::<Value>(&json).unwrap(),
+        documents(&one)[0]
+    );
+    let raw = get(&["-o", "raw", key]).expect_success().stdout;
+    assert!(raw.starts_with(b"k8s\0"));
+    let refused = get(&["-o", "raw"]).expect_failure();
+    assert!(
+        refused.stderr.contains("-o raw prints one value"),
+        "{refused}"
+    );
+}
+
+// Proves K2.
+#[test]
+fn get_says_what_became_of_a_key_that_is_not_there() {
+    let dir = TempDir::new("etcd-get-missing");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/shop/app", "1"]); // revision 2
+    etcd.ask(&["put", "/shop/gone", "secret"]);
+    etcd.ask(&["del", "/shop/gone"]); // revision 4
+    etcd.ask(&["put", "/shop/app", "2"]);
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    let get = |arguments: &[&str]| boltfs(&[&["get"], arguments].concat(), &file);
+    let deleted = get(&["/shop/gone", "/shop/app"]);
+    assert_eq!(
+        (deleted.code(), &*deleted.text()),
+        (Some(1), "---\n# /shop/app\n2\n")
+    );
+    let told = "/shop/gone was deleted at revision 4; --revision 3 prints what it held";
+    assert!(deleted.stderr.contains(told), "{deleted}");
+    assert_eq!(
+        get(&["/shop/gone", "--revision", "3"])
+            .expect_success()
+            .text(),
+        "secret"
+    );
+    let without_slash = get(&["shop/app"]);
+    assert!(
+        without_slash.stderr.contains("did you mean /shop/app?"),
+        "{without_slash}"
+    );
+    // All keys below it are gone, as after `etcdctl del --prefix`.
+    etcd.ask(&["put", "/s/a", "1"]); // revision 6
+    etcd.ask(&["put", "/s/b", "2"]);
+    etcd.ask(&["del", "/s/a"]); // revision 8
+    etcd.ask(&["del", "--prefix", "/s/"]); // revision 9
+    std::fs::remove_file(&file).unwrap();
+    save(&etcd, &file);
+    for key in [&["/s"][..], &["/s/"], &["--prefix", "/s/"]] {
+        let told = "start with /s/ were deleted, the last at revision 9; --revision 7 prints what";
+        let deleted = get(key);
+        assert!(deleted.stderr.contains(told), "{deleted}");
+        let before = get(&[key, &["--revision", "7", "-o", "keys"]].concat());
+        assert_eq!(before.expect_success().text(), "/s/a\n/s/b\n");
+    }
+    let never = get(&["/nothing"]);
+    assert!(
+        never.stderr.contains("no key /nothing at revision 9"),
+        "{never}"
+    );
+
+    etcd.ask(&["compact", "9"]);
+    std::fs::remove_file(&file).unwrap();
+    save(&etcd, &file);
+    let compacted = get(&["/shop/gone"]);
+    assert_eq!(compacted.code(), Some(1));
+}
+
+// Proves K3.
+#[test]
+fn get_tells_what_a_value_is_that_is_no_text() {
+    let dir = TempDir::new("etcd-get-binary");
+    let file = unpack("k136-encrypted.db", &dir);
+    let many = boltfs(&["get", "/registry/secrets"], &file)
+        .expect_success()
+        .text();
+    assert!(
+        many.contains("encrypted by kube-apiserver (aesgcm, key "),
+        "{many}"
+    );
+    assert!(!many.contains('\0') && !many.contains('\u{fffd}'), "{many}");
+}
+
+// Proves K6.
+#[test]
+fn check_tells_what_is_wrong_with_etcds_records() {
+    let dir = TempDir::new("etcd-check-command");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/known", "1"]);
+    let (_, revision) = served(&etcd, None);
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    let check = || run(Command::new(BOLTFS).arg("check").arg(&file));
+    check().expect_success();
+    let wrong = KeyValue {
+        key: b"/known",
+        create_revision: revision,
+        mod_revision: revision + 1,
+        version: 7,
+        value: b"2",
+        lease: 0,
+    };
+    let element = Revision::first_of(revision + 1).to_bytes();
+    let store = |key: &[u8], value: &[u8]| {
+        commit_to(&writable(&file), &open(&file), put(b"key", key, value));
+    };
+    store(&element, &wrong.to_bytes());
+    let warned = check().expect_success().text();
+    let told = format!("(/known at revision {}): version is 7", revision + 1);
+    assert!(warned.contains(&told), "{warned}");
+    assert!(warned.contains("etcd starts from"), "{warned}");
+    store(&element, b"\xff");
+    let refused = check();
+    assert_eq!(refused.code(), Some(1), "{refused}");
+    assert!(
+        refused.text().contains("etcd does not start from"),
+        "{refused}"
+    );
+}
+
+// Proves K2.
+#[test]
+fn get_shows_old_revisions_and_refuses_what_is_compacted() {
+    let dir = TempDir::new("etcd-get-old");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for value in ["1", "2", "3"] {
+        etcd.ask(&["put", "a", value]);
+    }
+    etcd.ask(&["compact", "3"]);
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    let at = |revision| boltfs(&["get", "a", "--revision", revision], &file);
+    assert_eq!(at("3").expect_success().text(), "2");
+    assert_eq!(at("4").expect_success().text(), "3");
+    let refused = at("2").expect_failure();
+    assert!(
+        refused.to_string().contains("oldest that is left is 3"),
+        "{refused}"
+    );
+    let refused = at("99").expect_failure();
+    assert!(refused.to_string().contains("the latest is 4"), "{refused}");
+}
+
+// Proves K4.
+#[test]
+fn get_namespace_prints_what_kubectl_apply_takes() {
+    let dir = TempDir::new("etcd-get-namespace");
+    let file = unpack("k136.snap.db", &dir);
+    let stream = boltfs(&["get", "--namespace", "default"], &file).expect_success();
+    let objects = documents(&stream.text());
+    assert_eq!(objects[0]["kind"], "Namespace");
+    assert!(objects.len() > 15, "{}", objects.len());
+    for object in &objects {
+        let metadata = &object["metadata"];
+        assert!(
+            object["kind"] == "Namespace" || metadata["namespace"] == "default",
+            "{object}"
+        );
+        for name in [
+            "uid",
+            "resourceVersion",
+            "creationTimestamp",
+            "managedFields",
+        ] {
+            assert_eq!(metadata[name], Value::Null, "{object}");
+        }
+        assert_eq!(object["status"], Value::Null, "{object}");
+        assert_ne!(object["kind"], "Event", "{object}");
+        // It leads to the servers of the cluster that is lost.
+        assert_ne!(metadata["name"], "kubernetes", "{object}");
+    }
+    // Whoever owns it is not there any more: nobody makes it anew.
+    assert!(objects.iter().any(|object| object["kind"] == "Pod"));
+    let told = &stream.stderr;
+    assert!(
+        told.contains("the cluster recreates them: Event (2), Service (1)"),
+        "{told}"
+    );
+    let all = boltfs(&["get", "--all", "--namespace", "default"], &file).expect_success();
+    assert!(documents(&all.text()).len() > objects.len());
+    let secret = objects
+        .iter()
+        .find(|object| object["kind"] == "Secret")
+        .unwrap();
+    assert_eq!(secret["data"]["password"], "aHVudGVyMg==");
+    assert_eq!(
+        boltfs(&["get", "--namespace", "nowhere"], &file).code(),
+        Some(1)
+    );
+    let encrypted = unpack("k136-encrypted.db", &dir);
+    let told = boltfs(&["get", "--namespace", "default"], &encrypted);
+    assert!(told.to_string().contains("encrypted"), "{told}");
+}
+
+// Proves K1.
+#[test]
+fn other_databases_are_refused_with_words() {
+    let (_dir, file) = Fixture::named("all-bytes.db").copy();
+    for command in ["status", "get"] {
+        let refused = boltfs(&[command], &file).expect_failure();
+        assert!(
+            refused.to_string().contains("not an etcd database"),
+            "{refused}"
+        );
+    }
+}
+
+/// Whatever makes the edit.
+// Proves K17.
+#[test]
+fn what_etcd_would_not_start_from_is_not_committed() {
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
+    let case = Case::with(|db| {
+        std::fs::copy(&sample, db).unwrap();
+    });
+    let member = "members/80020537c70f3495";
+    let edits = [
+        ("boltfs mv db members alarm", "alarm/members/"),
+        ("boltfs mv db meta meta2", "meta2/"),
+        ("boltfs rm -r db meta", "meta/"),
+        (
+            "boltfs put db cluster/clusterVersion <<< 3.4.x",
+            "cluster/clusterVersion",
+        ),
+        (
+            &format!("boltfs cat db {member} | boltfs put db {member}.bak"),
+            member,
+        ),
+        (
+            "boltfs export db out; sed -i.bak s/12/13/ out/members/*; boltfs apply out",
+            member,
+        ),
+        // The backup that `sed` makes is a member to etcd, whose number it cannot read.
+        (
+            "boltfs db mnt; sed -i.bak s/12/13/ mnt/members/*; boltfs umount mnt",
+            member,
+        ),
+    ];
+    for (edit, place) in edits {
+        let output = case.sh(edit).expect_failure();
+        let said = &output.stderr;
+        assert!(
+            said.contains(place) && said.contains("etcd does not start"),
+            "{output}"
+        );
+        assert!(
+            said.contains("--force") && said.contains("NOT "),
+            "{output}"
+        );
+        let unchanged = std::fs::read(case.db()).unwrap() == std::fs::read(&sample).unwrap();
+        assert!(unchanged, "{edit}");
+    }
+    let output = case.sh("boltfs commit mnt").expect_failure();
+    assert!(output.stderr.contains("etcd does not start"), "{output}");
+    case.sh("rm mnt/members/*.bak; boltfs umount mnt")
+        .expect_success();
+    // What takes the place of a bucket or a value may be right.
+    case.sh("boltfs db -- sh -ec 'cd $BOLTFS_MOUNT; mv meta m; cp -r m meta; rm -r m'")
+        .expect_success();
+    let output = case
+        .sh("boltfs mv --force db members alarm")
+        .expect_success();
+    let said =
+        "etcd can no longer start from this database: alarm/members: its key must be an alarm";
+    assert!(output.stderr.contains(said), "{output}");
+    // It was wrong before.
+    case.sh("boltfs mv db alarm/members members")
+        .expect_success();
+}

@@ -1,0 +1,222 @@
+//! `boltfs check DIR1 DIR2 DIR3` on the directories of real three-member clusters.
+
+use std::fs;
+use std::thread;
+
+use serde_json::{Value, json};
+
+use super::{Cluster, PATIENCE};
+use crate::common::Etcd;
+use crate::common::etcd::etcdctl;
+use crate::common::process::{run, wait_until};
+use crate::datadir::{assert_says, keys, put};
+use crate::support::gateway::{Gateway, text};
+use crate::wal::replay::RARELY;
+
+/// etcd's longest election timeout: a leader stays in office, also without a quorum.
+const NO_ELECTIONS: &str = "--election-timeout=50000";
+
+impl Cluster {
+    /// Starts three members, and makes `m1` the leader for the rest of the test.
+    fn start_with_stable_leader(&self) -> [Etcd; 3] {
+        let [a, b, c] = &self.peers;
+        let initial = format!("--initial-cluster=m0={a},m1={b},m2={c}");
+        // The first election takes up to one election timeout, so `m0` has a short one.
+        let timeouts = ["--election-timeout=3000", NO_ELECTIONS, NO_ELECTIONS];
+        let members = [0, 1, 2].map(|n| {
+            let (name, flags) = (format!("m{n}"), [&initial, timeouts[n]]);
+            let flags = [&self.flags[..], &flags].concat();
+            Etcd::launch(&self.case.join(&name), &name, &self.peers[n], &flags)
+        });
+        members.iter().for_each(Etcd::wait_until_healthy);
+        let status = members[1].ask(&["endpoint", "status"]);
+        let id = status.split(", ").nth(1).expect("a member ID");
+        let endpoints = members.each_ref().map(Etcd::client).join(",");
+        run(etcdctl().args(["--endpoints", &endpoints, "move-leader", id])).expect_success();
+        members
+    }
+
+    /// Runs `boltfs check` on `directories`, as text and as JSON, and verifies the exit status.
+    #[track_caller]
+    fn compare(&self, directories: &str, status: i32) -> (String, Value) {
+        let [text, json] = ["", "--json"].map(|flag| {
+            let output = self.case.sh(&format!("boltfs check {flag} {directories}"));
+            assert_eq!(output.code(), Some(status), "{output}");
+            output.text()
+        });
+        (text, serde_json::from_str(&json).expect("JSON"))
+    }
+
+    /// Verifies that `boltfs check` refuses `arguments` with a message that has `words`.
+    #[track_caller]
+    fn refuses(&self, arguments: &str, words: &str) {
+        let output = self.case.sh(&format!("boltfs check {arguments}"));
+        assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
+        assert_says(&output.stderr, words);
+    }
+}
+
+/// Returns one field of each element of a JSON array.
+fn column(rows: &Value, field: &str) -> Value {
+    let rows = rows.as_array().expect("an array").iter();
+    rows.map(|row| row[field].clone()).collect()
+}
+
+/// Sends 30 writes to a leader without a quorum, and kills it when its WAL has them all.
+fn write_without_quorum(cluster: &Cluster, leader: Etcd) {
+    let gateway = Gateway::new(&leader);
+    thread::scope(|scope| {
+        for number in 0..30 {
+            let request = json!({"key": text(format!("/unanswered/{number}/"))});
+            let gateway = &gateway;
+            scope.spawn(move || assert!(!matches!(gateway.call("kv/put", &request), Ok(Some(_)))));
+        }
+        wait_until("the leader has appended the writes", PATIENCE, || {
+            let start = cluster.sh("head -c 1M m1/member/wal/*.wal | tr -cd a-z/");
+            start.matches("/unanswered/").count() == 30
+        });
+        leader.kill();
+    });
+}
+
+#[test]
+fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
+    let mut cluster = Cluster::new(&[]);
+    let [first, leader, third] = cluster.start_with_stable_leader();
+    put(&leader, "/a", 2);
+    for follower in [&first, &third] {
+        assert_eq!(keys(follower).len(), 2);
+    }
+    drop((first, third));
+    write_without_quorum(&cluster, leader);
+
+    let (said, report) = cluster.compare("m0 m1 m2", 0);
+    assert_says(&said, "30 requests are not on a quorum");
+    let command = &report["continue_with"]["command"];
+    assert_eq!(
+        command,
+        "boltfs repair m1 --force-new-cluster --from m0 --from m2"
+    );
+
+    // The followers elect a leader, and are killed before they store that the last write is
+    // committed.
+    cluster.flags = RARELY.to_vec();
+    let majority = [0, 2].map(|n| cluster.launch(n));
+    majority.iter().for_each(Etcd::wait_until_healthy);
+    put(&majority[0], "/b", 3);
+    drop(majority);
+
+    let (said, report) = cluster.compare("m0 m1 m2", 0);
+    let indexes = column(&report["members"], "last_index");
+    assert!(indexes[1].as_u64() > indexes[0].as_u64(), "{said}");
+    assert_eq!(
+        column(&report["members"], "name"),
+        json!(["m0", "m1", "m2"])
+    );
+    let kinds = column(&report["differences"], "kind");
+    assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{said}");
+    assert_says(&said, "m1 has uncommitted entries");
+    let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
+    assert_says(&said, command);
+    let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
+    assert_eq!(report["continue_with"]["last_requests"], proved, "{said}");
+
+    // Without m2, the last write cannot be proved, and must be kept all the same.
+    let (said, report) = cluster.compare("m1 m0", 0);
+    assert_says(&said, command);
+    assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
+}
+
+/// Returns a stopped cluster in which `m2` lags: it lacks the last writes and a compaction.
+fn with_a_lagging_member() -> Cluster {
+    let cluster = Cluster::new(&["--snapshot-count=5"]);
+    let [first, leader, lagging] = cluster.start_with_stable_leader();
+    first.ask(&["put", "/kept", "the-first-value"]);
+    put(&first, "/a", 3);
+    first.ask(&["del", "/a/3"]);
+    put(&lagging, "/a", 2);
+    lagging.stop();
+    put(&first, "/a", 1);
+    leader.ask(&["compact", "--physical", "8"]);
+    put(&first, "/b", 2);
+    first.stop();
+    leader.kill();
+    cluster
+}
+
+#[test]
+fn lag_is_no_alarm_but_divergence_and_damage_are() {
+    let cluster = with_a_lagging_member();
+    let (said, report) = cluster.compare("m2 m1/member m0", 0);
+    assert_eq!(report["differences"], json!([]), "{said}");
+    assert_says(&said, "Continue with m1/member");
+    assert_says(&said, "The sound members are a quorum");
+    different_records_are_found(&cluster);
+    damage_hides_no_other_member(&cluster);
+    separate_histories_are_found(&cluster);
+    other_paths_are_refused(&cluster);
+}
+
+fn different_records_are_found(cluster: &Cluster) {
+    cluster.sh("cp -a m0 rotten");
+    cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
+    let (said, report) = cluster.compare("rotten m1 m2", 1);
+    assert_eq!(report["members"][0]["verdict"], "damaged", "{said}");
+    assert_says(
+        &said,
+        "m1 and rotten have diverged in 1 MVCC record, first at revision 2",
+    );
+    assert_eq!(
+        column(&report["differences"], "kind"),
+        json!(["mvcc", "mvcc"])
+    );
+    assert_eq!(report["continue_with"]["directory"], "m1");
+    assert_says(&said, "rotten differs from the other members");
+    assert_says(&said, "replace the others");
+    assert!(!said.contains("--from rotten"), "{said}");
+}
+
+fn damage_hides_no_other_member(cluster: &Cluster) {
+    for damage in ["rm snap/db", ": >snap/db", "rm -r wal"] {
+        cluster.sh(&format!(
+            "rm -rf broken; cp -a m0 broken; cd broken/member; {damage}"
+        ));
+        let (said, report) = cluster.compare("broken m2 m1", 1);
+        let verdicts = column(&report["members"], "verdict");
+        assert_eq!(verdicts, json!(["damaged", "sound", "sound"]), "{said}");
+        assert_eq!(report["continue_with"]["directory"], "m1", "{said}");
+    }
+    let database = fs::File::open(cluster.case.join("m0/member/snap/db")).unwrap();
+    database.lock().unwrap();
+    let (said, report) = cluster.compare("m0 m1 m2", 2);
+    let verdicts = column(&report["members"], "verdict");
+    assert_eq!(verdicts, json!(["unchecked", "sound", "sound"]), "{said}");
+    assert_eq!(report["members"][0]["failure"], "in_use");
+}
+
+/// etcd's `--force-new-cluster` keeps the cluster ID.
+fn separate_histories_are_found(cluster: &Cluster) {
+    cluster.sh("cp -a m2 forced");
+    let (forced, flags) = (cluster.case.join("forced"), ["--force-new-cluster"]);
+    let etcd = Etcd::start_existing_with(&forced, "m2", &cluster.peers[2], &flags);
+    put(&etcd, "/other", 1);
+    etcd.stop();
+    let (said, report) = cluster.compare("m1 forced", 1);
+    let kinds = column(&report["differences"], "kind");
+    assert_eq!(kinds, json!(["wal", "mvcc"]), "{said}");
+    assert_says(&said, "forced has /other/1, m1 has /a/1");
+}
+
+fn other_paths_are_refused(cluster: &Cluster) {
+    cluster.sh("mkdir empty; boltfs etcd restore m1/member/snap/db restored");
+    cluster.refuses("m0 restored", "different cluster IDs");
+    cluster.sh("rm -r restored/member/wal");
+    cluster.refuses("m0 restored", "no member in common");
+    cluster.refuses("m0 m1 rotten", "m0 and rotten are both member");
+    cluster.refuses("broken broken/member", "the same directory");
+    cluster.refuses("m0 m1/member/snap/db", "is not a directory");
+    cluster.refuses("m0 empty", "not an etcd data directory");
+    cluster.refuses("m0 absent", "absent: No such file");
+    cluster.refuses("m0 m1 --wal-dir m0/member/wal", "the WAL of one member");
+    cluster.refuses("m0 m1 --meta 0", "cannot be used with");
+}

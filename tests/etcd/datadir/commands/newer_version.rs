@@ -1,0 +1,83 @@
+//! Every command, on a database whose storage version is newer than the tested ones: each warns,
+//! and none writes without `--force`.
+
+use super::Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
+use super::TABLE;
+use crate::datadir::{ALL, Dead, assert_says};
+
+const WARNING: &str = "storage version 3.9 is newer";
+const REFUSAL: &str = "Use a newer boltfs";
+
+/// Wraps each call of boltfs: notes its messages and any write without `--force` in `calls`, and
+/// follows the advice of a refusal. A mount has had its `--force` before it commits.
+const WRAPPER: &str = r#"
+    state() { cksum {d,new}/member/snap/db 2>&1 || true; ls d; }
+    boltfs() {
+        local before=$(state) status=0
+        cat >input
+        command boltfs "$@" <input 2>errors || status=$?
+        tee -a calls <errors >&2
+        case "$*" in commit*|umount*|*--force*) return $status; esac
+        [ "$before" = "$(state)" ] || echo "unguarded: $*" >>calls
+        grep -q 'Use a newer boltfs' errors || return $status
+        [ $status != 0 ] && [ ! -e out ] || echo "unguarded: $*" >>calls
+        if [ "$1" = d ]; then set -- --force "$@"; else set -- "$@" --force; fi
+        command boltfs "$@" <input
+    }
+"#;
+
+fn with_storage_version(version: &str) -> Dead {
+    let dead = Dead::killed(&[]);
+    dead.sh(&format!(
+        "for file in alone.db before.db; do printf {version} | boltfs put $file meta/storageVersion
+         done; cp alone.db d/member/snap/db"
+    ));
+    dead
+}
+
+// Proves K72.
+#[test]
+fn every_command_warns_and_only_a_forced_one_writes() {
+    let dead = with_storage_version("3.9.0");
+    dead.sh("mv d killed");
+    for (command, lines, expected) in TABLE.iter().filter(|(_, lines, _)| !lines.is_empty()) {
+        println!("{lines}");
+        let fresh = "rm -rf d new out files calls; cp -a --sparse=always killed d";
+        let said = dead.sh(&format!("{fresh}; {WRAPPER} {lines}"));
+        let calls = dead.sh("cat calls");
+        assert_says(&calls, WARNING);
+        assert!(!calls.contains("unguarded"), "{calls}");
+        if lines.contains("--output") && *command != "repair" {
+            assert_says(&calls, REFUSAL);
+        }
+        match expected {
+            Prints(words) => assert_says(&said, words),
+            Copies(path) | Serves(path) => {
+                let found = dead.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null"));
+                assert!(found.lines().eq(ALL), "{lines}: {found}");
+            }
+            Leaves | Unconcerned => {}
+        }
+    }
+}
+
+// Proves K72.
+#[test]
+fn files_dry_runs_and_repairs_are_guarded_too() {
+    let dead = with_storage_version("4.0.0");
+    let said = dead.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
+    assert_says(&said, "without --dry-run this is refused");
+    assert_says(&dead.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
+    dead.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
+    assert_eq!(
+        dead.sh("boltfs etcd get alone.db -o keys 2>/dev/null"),
+        "/old/2\n"
+    );
+
+    dead.sh(": >$(ls d/member/wal/*.wal)");
+    assert_says(&dead.refused("boltfs check d"), "storage version 4.0");
+    assert_says(&dead.refused("boltfs repair d"), REFUSAL);
+    assert!(dead.backups().is_empty());
+    dead.refused("boltfs repair d --force");
+    assert_eq!(dead.backups().len(), 1);
+}

@@ -1,0 +1,263 @@
+//! Every command, on a data directory whose database has a well-formed stale page that hides most
+//! keys: each works with the recovered state, or refuses and names `repair`.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use super::all_commands;
+use crate::common::Etcd;
+use crate::datadir::{Dead, assert_says, keys};
+
+const PAGE: usize = 4096;
+const KEYS: usize = 24;
+
+/// What a command must do on the damaged directory.
+enum Expected {
+    /// It says that the directory is damaged, and prints these words of the recovered state.
+    Shows(&'static str),
+    /// It writes the recovered state to the file `out`, and exits as `repair` would.
+    Copies,
+    /// It exits with 1, names `repair`, and changes nothing; `--force` overrides that.
+    Refuses,
+    /// As `Copies` if the state is exact, and otherwise as `Refuses`.
+    CopiesIfExact,
+    /// The lines succeed, and say that the directory is damaged.
+    Warns,
+    /// It is tested with its own subject, or opens no database.
+    Other,
+}
+
+use Expected::{Copies, CopiesIfExact, Other, Refuses, Shows, Warns};
+
+/// The command as `--help` lists it, the line to type with `{}` for `--force`, and the result.
+const TABLE: &[(&str, &str, Expected)] = &[
+    ("mount", "boltfs d {} -- true", Refuses),
+    ("mount", "boltfs d --ignore-wal {} -- true", Refuses),
+    ("mount", "boltfs d --output out {} -- true", CopiesIfExact),
+    (
+        "mount",
+        "boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
+        Shows("k15"),
+    ),
+    (
+        "mount",
+        "boltfs -r --snapshot d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
+        Shows("k15"),
+    ),
+    (
+        "mount",
+        "boltfs -o salvage d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'",
+        Shows("k15"),
+    ),
+    ("ls", "boltfs ls d .etcd", Shows(".etcd/k15")),
+    ("ls", "boltfs ls d/member/snap/db .etcd", Shows(".etcd/k15")),
+    ("cat", "boltfs cat d .etcd/k15", Shows("value-15")),
+    ("diff", "boltfs diff d intact", Shows("")),
+    (
+        "dump",
+        "boltfs dump d >lines; dumped=$?; boltfs load out lines; exit $dumped",
+        Copies,
+    ),
+    (
+        "load",
+        r#"echo '{"path":"cluster/x","text":""}' | boltfs load d {}"#,
+        Refuses,
+    ),
+    ("stats", "boltfs stats d", Warns),
+    ("put", "echo x | boltfs put d cluster/x {}", Refuses),
+    (
+        "put",
+        "echo x | boltfs put d cluster/x --output out {}",
+        CopiesIfExact,
+    ),
+    (
+        "mv",
+        "boltfs mv d cluster/clusterVersion cluster/x {}",
+        Refuses,
+    ),
+    ("rm", "boltfs rm d cluster/clusterVersion {}", Refuses),
+    ("sequence", "boltfs sequence d cluster 7 {}", Refuses),
+    (
+        "export",
+        "boltfs export --etcd d files; ls files",
+        Shows("k15"),
+    ),
+    (
+        "apply",
+        "boltfs export d files || true; touch files/cluster/x; boltfs apply files {}",
+        Refuses,
+    ),
+    ("check", "not boltfs check d", Other),
+    ("repair", "boltfs repair d --ignore-wal {}", Refuses),
+    ("repair", "boltfs repair d/member/snap/db {}", Refuses),
+    ("salvage", "boltfs salvage d out", Copies),
+    ("snapshot", "boltfs snapshot d out", Copies),
+    ("compact", "boltfs compact d out", Copies),
+    ("compact", "boltfs compact --in-place d {}", Refuses),
+    ("wipe", "boltfs wipe d {}", Refuses),
+    ("wipe", "boltfs wipe d --ignore-wal {}", Refuses),
+    ("redact", "boltfs redact d out /k01", Copies),
+    (
+        "etcd status",
+        "boltfs etcd status d | tr -s ' '",
+        Shows("live keys 24"),
+    ),
+    ("etcd get", "boltfs etcd get d", Shows("value-15")),
+    ("etcd log", "boltfs etcd log d || true", Warns),
+    ("etcd undelete", "boltfs etcd undelete d /k15 {}", Refuses),
+    (
+        "etcd shell",
+        "boltfs etcd shell d -- true",
+        Shows("at revision 25"),
+    ),
+    ("etcd du", "boltfs etcd du d", Shows("24")),
+    (
+        "etcd put",
+        "echo '{apiVersion: v1, kind: Node, metadata: {name: a}}' | boltfs etcd put d - {}",
+        Refuses,
+    ),
+    ("etcd compact", "boltfs etcd compact d {}", Refuses),
+    ("etcd compact", "boltfs etcd compact d --output out", Copies),
+    (
+        "etcd restore",
+        "boltfs etcd restore d new --log d --revision 25 {}",
+        Refuses,
+    ),
+    // These commands need a writable mount, which is refused.
+    ("status", "", Other),
+    ("commit", "", Other),
+    ("discard", "", Other),
+    ("umount", "", Other),
+    ("journal", "", Other),
+    ("etcd decode", "", Other),
+    ("etcd encode", "", Other),
+    ("generate", "", Other),
+    ("name", "", Other),
+    ("key", "", Other),
+    ("value", "", Other),
+];
+
+fn fill(etcd: &Etcd, numbers: std::ops::Range<usize>) {
+    for n in numbers {
+        let value = format!("value-{n}-{}", "x".repeat(900));
+        etcd.ask(&["put", &format!("/k{n:02}"), &value]);
+    }
+}
+
+/// Creates `intact`, and `damaged`, in which the top page of bucket `key` has the content of its
+/// first leaf. Without `has_whole_wal`, only free pages have most of the other keys.
+fn with_stale_page(has_whole_wal: bool) -> Dead {
+    let dead = Dead::after(&[], |etcd| fill(etcd, 0..20));
+    if !has_whole_wal {
+        dead.sh("boltfs etcd restore d d --keep-revisions; rm -r d/member.old-*");
+    }
+    let etcd = dead.start("d");
+    fill(&etcd, 20..KEYS);
+    etcd.stop();
+    dead.sh("cp -a --sparse=always d intact; mv d damaged");
+    let path = dead.case.join("damaged/member/snap/db");
+    let (mut bytes, state) = (fs::read(&path).unwrap(), crate::support::keys::open(&path));
+    let records = state.root().bucket(b"key").unwrap().unwrap();
+    let top = records.root_page().unwrap();
+    let leaf = top.child(0).unwrap().pgid as usize * PAGE;
+    bytes.copy_within(leaf + 8..leaf + PAGE, top.offset() as usize + 8);
+    drop(state);
+    fs::write(path, bytes).unwrap();
+    dead
+}
+
+/// Runs `line` on a fresh copy `d` of the damaged directory. Returns its status and its output.
+fn run(dead: &Dead, line: &str) -> (bool, String) {
+    dead.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
+    let said = dead.sh(&format!("if ({line}); then echo status=0; fi"));
+    (said.ends_with("status=0\n"), said)
+}
+
+fn count_keys(dead: &Dead, path: &str) -> usize {
+    let listed = format!("boltfs etcd get {path} -o keys 2>/dev/null || true");
+    dead.sh(&listed).lines().count()
+}
+
+fn run_table(has_whole_wal: bool) {
+    let dead = with_stale_page(has_whole_wal);
+    let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
+    assert_eq!(listed, all_commands(&dead), "each command needs a row");
+    let (is_exact, said) = run(&dead, "boltfs repair d");
+    assert_eq!(is_exact, has_whole_wal, "{said}");
+    assert_eq!(keys(&dead.start("d")).len(), KEYS);
+
+    for (_, template, expected) in TABLE.iter().filter(|(_, line, _)| !line.is_empty()) {
+        let line = template.replace("{}", "");
+        println!("{line}");
+        let (is_done, said) = run(&dead, &line);
+        dead.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
+        match expected {
+            Shows(words) => {
+                assert_says(&said, "This is the state that `boltfs repair` would write");
+                assert_says(&said, words);
+            }
+            Copies | CopiesIfExact if is_exact || matches!(expected, Copies) => {
+                assert_eq!(is_done, is_exact, "{said}");
+                assert_eq!(count_keys(&dead, "out"), KEYS, "{said}");
+            }
+            Refuses | Copies | CopiesIfExact => {
+                assert!(!is_done, "{said}");
+                assert_says(&said, "A repair saves 24 keys: boltfs repair");
+                dead.sh("test ! -e out; test ! -e new");
+                let (_, forced) = run(&dead, &template.replace("{}", "--force"));
+                assert_says(&forced, "is damaged");
+                assert!(!forced.contains("A repair saves"), "{forced}");
+            }
+            Warns => assert_says(&said, "is damaged"),
+            Other => assert!(is_done, "{said}"),
+        }
+    }
+}
+
+// Proves K59, K60.
+#[test]
+fn every_command_takes_the_exact_recovered_state_or_refuses() {
+    run_table(true);
+}
+
+// Proves K59, K60.
+#[test]
+fn no_command_passes_an_inexact_state_for_a_whole_one_or_destroys_its_pages() {
+    run_table(false);
+}
+
+// Proves K59.
+#[test]
+fn a_directory_without_its_database_is_shown_and_copied() {
+    let dead = Dead::killed(&[]);
+    dead.sh("rm d/member/snap/db");
+    assert_says(&dead.sh("boltfs ls d .etcd/new"), "new/3");
+    assert_says(
+        &dead.sh("boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"),
+        "old",
+    );
+    dead.sh("boltfs snapshot d one; boltfs compact d other");
+    assert_eq!(
+        [count_keys(&dead, "one"), count_keys(&dead, "other")],
+        [5, 5]
+    );
+    assert_says(&dead.refused("boltfs rm d .etcd/new/3"), "boltfs repair");
+}
+
+// Proves K61.
+#[test]
+fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
+    let dead = with_stale_page(true);
+    // Only the size of the files makes a directory large.
+    let grow = "head -c 17M /dev/zero | dd of=$(ls $d/member/wal/*.wal) bs=1M seek=1 conv=notrunc";
+    dead.sh(&format!("for d in intact damaged; do {grow}; done"));
+    let list = |name| {
+        dead.sh(&format!(
+            "boltfs -r {name} -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"
+        ))
+    };
+    assert_says(&list("intact"), "To verify all: boltfs check");
+    let said = list("damaged");
+    assert_says(&said, "is damaged");
+    assert_says(&said, "k15");
+}

@@ -1,0 +1,347 @@
+//! Objects of a real kube-apiserver: as Kubernetes' own decoder shows them, to YAML and back.
+
+mod cbor;
+mod custom_resources;
+mod encryption;
+mod manifests;
+mod manual_edits;
+mod prefixes;
+mod records;
+mod redact;
+mod replace;
+mod server_fields;
+mod yaml_input;
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Saved, Shown, read, save};
+use boltfs::k8s::format::protobuf_decode::DecodeError;
+use boltfs::k8s::format::{json, yaml_read, yaml_write};
+use boltfs::k8s::node::Node;
+use boltfs::k8s::schema::Schema;
+use boltfs::k8s::{apply_form, object};
+
+use crate::common::{Rng, TempDir};
+use crate::support::keys::{open, unpack};
+
+/// Every value of a database, by its key.
+fn values(name: &str) -> BTreeMap<String, Vec<u8>> {
+    let dir = TempDir::new("kubernetes");
+    let snapshot = open(&unpack(name, &dir));
+    let index = Index::latest(&snapshot).unwrap();
+    let text = |key: &[u8]| String::from_utf8(key.to_vec()).expect("keys of Kubernetes are text");
+    index
+        .iter(&snapshot)
+        .map(|kv| (text(kv.key), kv.value.to_vec()))
+        .collect()
+}
+
+/// The stored objects that are protobuf.
+fn objects() -> BTreeMap<String, Vec<u8>> {
+    let mut values = values("k136.snap.db");
+    values.retain(|_, value| value.starts_with(object::MAGIC));
+    values
+}
+
+fn decode(stored: &[u8]) -> Node {
+    object::decode(Schema::get(), stored).unwrap()
+}
+
+fn yaml_of(stored: &[u8]) -> String {
+    yaml_write::write(&decode(stored))
+}
+
+// Proves K3.
+#[test]
+fn every_object_is_what_kubernetes_own_decoder_shows() {
+    let dir = TempDir::new("kubernetes-expected");
+    let expected = std::fs::read_to_string(unpack("k136.expected.tsv", &dir)).unwrap();
+    let objects = objects();
+    assert_eq!(expected.lines().count(), objects.len());
+    for line in expected.lines() {
+        let (key, expected) = line.split_once('\t').expect("key and JSON");
+        let mut shown = String::new();
+        json::write(&mut shown, &decode(&objects[key]));
+        assert_eq!(shown, expected, "{key}");
+    }
+    assert!(objects.len() > 200);
+}
+
+// Proves K3.
+#[test]
+fn every_object_comes_back_from_yaml_and_json() {
+    let (mut same, objects) = (0, objects());
+    for (key, stored) in &objects {
+        let before = decode(stored);
+        for form in [Form::Yaml, Form::Json] {
+            let Shown::Object(text) = Shown::of(stored, form) else {
+                panic!("{key} is shown as it is stored");
+            };
+            assert_eq!(save(&text, Some(stored)), Ok(Saved::Same), "{key}");
+            let node = read(std::str::from_utf8(&text).unwrap()).unwrap();
+            let bytes = object::encode(Schema::get(), &node, Some(stored)).unwrap();
+            assert_eq!(decode(&bytes), before, "{key}");
+            same += usize::from(bytes == *stored);
+        }
+    }
+    // One was stored by an encoder that leaves a zero out.
+    assert_eq!(same, 2 * (objects.len() - 1));
+}
+
+#[test]
+fn an_edit_changes_the_field_and_nothing_else() {
+    let stored = &objects()["/registry/configmaps/default/cm-1"];
+    let edited = yaml_of(stored).replace("10.0.0.99", "10.0.0.11");
+    let Saved::Changed(bytes) = save(edited.as_bytes(), Some(stored)).unwrap() else {
+        panic!("it is changed");
+    };
+    assert_eq!(yaml_of(&bytes), edited);
+    assert_ne!(bytes, *stored);
+    // A new key gets an object, too; and what is copied stays as it is.
+    assert_eq!(save(edited.as_bytes(), None), Ok(Saved::Changed(bytes)));
+    assert_eq!(save(stored, None), Ok(Saved::AsWritten));
+    assert_eq!(save(b"plain text\n", None), Ok(Saved::AsWritten));
+    // What the table has not is stored as JSON.
+    let custom = b"kind: Foo\napiVersion: example.com/v1\n";
+    let json = b"{\"apiVersion\":\"example.com/v1\",\"kind\":\"Foo\"}\n".to_vec();
+    assert_eq!(save(custom, None), Ok(Saved::Changed(json)));
+}
+
+#[test]
+fn what_means_the_same_is_no_change() {
+    let stored = &objects()["/registry/configmaps/default/cm-1"];
+    let yaml = yaml_of(stored);
+    let without_comment = |text: &str| save(text.as_bytes(), Some(stored));
+    let commented = format!("# a comment\n---\n{yaml}\n\n");
+    let requoted = yaml.replace("octal: \"0123\"", "octal: '0123'");
+    let blank = yaml.replace("  empty: \"\"\n", "  empty:\n");
+    for text in [commented, requoted] {
+        assert_eq!(without_comment(&text), Ok(Saved::Same), "{text}");
+    }
+    // In a map of texts, nothing is the empty text.
+    assert_eq!(
+        without_comment(&blank).map(|saved| saved == Saved::Same),
+        Ok(false)
+    );
+}
+
+// Proves K3.
+#[test]
+fn encrypted_values_and_unknown_kinds_are_shown_as_stored() {
+    let encrypted = values("k136-encrypted.db");
+    let is_encrypted = |value: &&Vec<u8>| value.starts_with(object::ENCRYPTED);
+    assert!(encrypted.values().filter(is_encrypted).count() >= 3);
+    for (key, value) in &encrypted {
+        let shown = Shown::of(value, Form::Yaml);
+        let is_object = value.starts_with(object::MAGIC) || value.starts_with(b"{");
+        assert_eq!(matches!(shown, Shown::Object(_)), is_object, "{key}");
+    }
+    let unknown = b"k8s\0\x0a\x09\x0a\x02v9\x12\x03Foo\x12\x00\x1a\x00\x22\x00";
+    let error = object::decode(Schema::get(), unknown).unwrap_err();
+    assert!(matches!(error, DecodeError::UnknownKind { .. }), "{error}");
+}
+
+/// Objects of Kubernetes 1.20 have field 15 of ObjectMeta, and later ones will have fields that
+/// the table has not.
+// Proves K3.
+#[test]
+fn fields_that_the_table_does_not_know_are_carried_along() {
+    let stored = &objects()["/registry/configmaps/default/immutable"];
+    // ConfigMap: field 100, a text; after the message of the kind, before contentEncoding.
+    let extra = b"\xa2\x06\x03new";
+    let message = stored.len() - 4;
+    let mut newer = stored[..message].to_vec();
+    newer.extend_from_slice(extra);
+    newer.extend_from_slice(&stored[message..]);
+    let newer = with_length(&newer, extra.len());
+    let yaml = yaml_of(&newer);
+    assert!(yaml.contains("$unknown: ogYDbmV3\n"), "{yaml}");
+    assert_eq!(save(yaml.as_bytes(), Some(&newer)), Ok(Saved::Same));
+    let edited = yaml.replace("immutable: true", "immutable: false");
+    let Ok(Saved::Changed(bytes)) = save(edited.as_bytes(), Some(&newer)) else {
+        panic!("it is changed");
+    };
+    assert!(bytes.windows(extra.len()).any(|part| part == extra));
+    // Applied without them, it would be another object.
+    assert_eq!(
+        apply_form::applied(decode(&newer), None),
+        Err(apply_form::NotApplicable::UnknownFields)
+    );
+    let told = String::from_utf8(apply_form::shown(&newer).unwrap()).unwrap();
+    assert!(told.starts_with("leftOut: "), "{told}");
+}
+
+#[test]
+fn a_definition_is_applied_in_the_version_that_is_served() {
+    let widgets = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
+    let stored = &values("k136.snap.db")[&format!("/registry/{widgets}")];
+    let stored = object::read(stored).unwrap();
+    assert_eq!(
+        stored.text_at(&["apiVersion"]),
+        "apiextensions.k8s.io/v1beta1"
+    );
+    let applied = apply_form::applied(stored, Some(&["v1"])).unwrap();
+    assert_eq!(applied.text_at(&["apiVersion"]), "apiextensions.k8s.io/v1");
+    assert_eq!(applied.get("spec").unwrap().get("validation"), None);
+    for version in applied.items_at(&["spec", "versions"]) {
+        assert!(version.get("schema").is_some(), "{version:?}");
+    }
+}
+
+/// Kubernetes 1.25 still stores them as v1beta1, and does not serve that any more.
+#[test]
+fn an_endpoint_slice_is_applied_in_the_version_that_is_served() {
+    let text = "apiVersion: discovery.k8s.io/v1beta1\nkind: EndpointSlice\naddressType: IPv4\n\
+        endpoints:\n- addresses: [10.1.1.2]\n  topology: {kubernetes.io/hostname: n1, a: b,\n    \
+        topology.kubernetes.io/zone: z}\nmetadata: {name: es}\n";
+    let Ok(Saved::Changed(stored)) = save(text.as_bytes(), None) else {
+        panic!("it is an object");
+    };
+    let applied = apply_form::applied(decode(&stored), Some(&["v1"])).unwrap();
+    let endpoint = &applied.items_at(&["endpoints"])[0];
+    assert_eq!(endpoint.text_at(&["zone"]), "z");
+    assert_eq!(endpoint.text_at(&["nodeName"]), "n1");
+    assert_eq!(endpoint.text_at(&["deprecatedTopology", "a"]), "b");
+    assert_eq!(endpoint.get("topology"), None);
+}
+
+/// Adds to the length of field 2 of the envelope, which takes two bytes.
+fn with_length(stored: &[u8], more: usize) -> Vec<u8> {
+    let mut stored = stored.to_vec();
+    let names = usize::from(stored[5]);
+    let at = 6 + names + 1;
+    let length = usize::from(stored[at] & 0x7f) | usize::from(stored[at + 1]) << 7;
+    let length = length + more;
+    stored[at] = (length & 0x7f) as u8 | 0x80;
+    stored[at + 1] = (length >> 7) as u8;
+    stored
+}
+
+// Proves K4.
+#[test]
+fn an_object_to_apply_has_nothing_that_the_server_sets() {
+    for (key, stored) in objects() {
+        let node = decode(&stored);
+        let applied = apply_form::strip(node);
+        let text = yaml_write::write(&applied);
+        let metadata = applied.get("metadata");
+        for name in [
+            "uid",
+            "resourceVersion",
+            "creationTimestamp",
+            "managedFields",
+        ] {
+            let found = metadata.and_then(|metadata| metadata.get(name));
+            assert_eq!(found, None, "{key}: {name}");
+        }
+        assert_eq!(applied.get("status"), None, "{key}");
+        // It is an object of the kind still.
+        assert!(object::is_known(Schema::get(), &applied), "{key}");
+        object::encode(Schema::get(), &read(&text).unwrap(), None).unwrap();
+    }
+    let pod = decode(&objects()["/registry/pods/default/pod-1"]);
+    assert!(!yaml_write::write(&apply_form::strip(pod)).contains("nodeName"));
+}
+
+/// What texts are made of: signs that mean something to YAML, and others.
+#[rustfmt::skip]
+const SIGNS: &[&str] = &[
+    "a", " ", "\n", "\t", ":", "#", "-", "'", "\"", "\\", "0", "{", "[", "&", "*", "!", "|", ">",
+    "%", "@", "`", "é", "\u{85}", "\u{2028}", "\u{7f}", "\r", "\0", "😀", "\u{feff}", "no", "1e3",
+    "0x1", "~", "null", "12:30", "2026-11-28", "...", "---", ", ", "? ", "=", "<<",
+];
+
+// Proves K3.
+#[test]
+fn any_text_comes_back_from_yaml_and_every_reader_agrees() {
+    let mut rng = Rng::new(17);
+    let mut texts: Vec<String> = SIGNS.iter().map(ToString::to_string).collect();
+    for _ in 0..4000 {
+        texts.push((0..rng.range(0, 7)).map(|_| *rng.pick(SIGNS)).collect());
+    }
+    use boltfs::k8s::node::{Member, Value};
+    texts.sort();
+    texts.dedup();
+    let members: Vec<Member> = texts
+        .iter()
+        .map(|text| {
+            let list = Node::new(Value::List(vec![Node::text(text), Node::text(text)]));
+            Member::new(text, list)
+        })
+        .collect();
+    let node = Node::new(Value::Map(members));
+    let written = yaml_write::write(&node);
+    let back = yaml_read::read(&written).unwrap();
+    let mut json = String::new();
+    json::write(&mut json, &node);
+    let mut again = String::new();
+    json::write(&mut again, &back);
+    assert_eq!(again, json);
+
+    // PyYAML reads YAML 1.1, as Kubernetes does.
+    let dir = TempDir::new("yaml");
+    std::fs::write(dir.join("texts.yaml"), &written).unwrap();
+    std::fs::write(dir.join("texts.json"), &json).unwrap();
+    let script = "import json, sys, yaml\n\
+        read = lambda name, f: f(open(sys.argv[1] + name, encoding='utf-8', newline=''))\n\
+                  assert read('/texts.yaml', yaml.safe_load) == read('/texts.json', json.load)\n";
+    let output = Command::new("python3")
+        .args(["-c", script])
+        .arg(dir.path())
+        .output()
+        .expect("python3 runs");
+    let told = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success(),
+        "apt-get install python3-yaml? {told}"
+    );
+}
+
+/// Bytes of a real object with a few of them changed.
+// Proves K3.
+#[test]
+fn damaged_objects_and_texts_never_panic_and_keep_the_law() {
+    let mut rng = Rng::new(23);
+    let objects: Vec<Vec<u8>> = objects().into_values().collect();
+    let (mut shown, mut taken) = (0, 0);
+    for round in 0..6000 {
+        let stored = &objects[round % objects.len()];
+        let damaged = mutate(&mut rng, stored);
+        if let Ok(node) = object::decode(Schema::get(), &damaged) {
+            let text = yaml_write::write(&node);
+            let saved = save(text.as_bytes(), Some(&damaged));
+            assert_eq!(saved, Ok(Saved::Same), "{text}");
+            shown += 1;
+        }
+        let text = mutate(&mut rng, yaml_of(stored).as_bytes());
+        if let Ok(Saved::Changed(bytes)) = save(&text, Some(stored)) {
+            let text = yaml_of(&bytes);
+            assert_eq!(
+                save(text.as_bytes(), Some(&bytes)),
+                Ok(Saved::Same),
+                "{text}"
+            );
+            taken += 1;
+        }
+    }
+    assert!(shown > 100 && taken > 100, "{shown} shown, {taken} taken");
+}
+
+fn mutate(rng: &mut Rng, bytes: &[u8]) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    for _ in 0..rng.range(1, 4) {
+        let at = rng.below(bytes.len());
+        match rng.below(4) {
+            0 => bytes[at] ^= 1 << rng.below(8),
+            1 => drop(bytes.remove(at)),
+            2 => bytes.insert(at, rng.next() as u8),
+            _ => bytes[at] = *rng.pick(b" :-#\"'{}[]0\n"),
+        }
+        if bytes.is_empty() {
+            break;
+        }
+    }
+    bytes
+}

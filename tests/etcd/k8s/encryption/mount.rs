@@ -1,0 +1,311 @@
+//! Encrypted objects in a mount and in the commands without one.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::{fixture, keys};
+use crate::common::mount::{Boltfs, boltfs};
+use crate::common::{Mount, TempDir};
+use crate::support::keys::unpack;
+use crate::tree::edit::values;
+
+const SECRET: &str = "/registry/secrets/shop/db-password";
+/// What it holds, as the object has it.
+const PASSWORD: &str = "Y29ycmVjdCBob3JzZQpiYXR0ZXJ5";
+
+struct Cluster {
+    dir: TempDir,
+    database: PathBuf,
+    keys: PathBuf,
+}
+
+/// A copy of a database, and its key file.
+fn cluster(name: &str, keys: &str) -> Cluster {
+    let dir = TempDir::new("sealed-mount");
+    fs::create_dir(dir.join("sealed")).expect("a directory can be made");
+    let database = unpack(&format!("sealed/{name}.db"), &dir);
+    let file = dir.join("keys");
+    fs::write(&file, fixture(keys)).expect("a file can be written");
+    Cluster {
+        dir,
+        database,
+        keys: file,
+    }
+}
+
+impl Cluster {
+    fn providers() -> Cluster {
+        cluster("providers", "providers.keys.yaml")
+    }
+
+    fn option(&self) -> String {
+        format!("--encryption-config={}", self.keys.display())
+    }
+
+    fn mount(&self) -> Mount {
+        Mount::new(&self.database, &[&self.option()])
+    }
+}
+
+// Proves K21.
+#[test]
+fn they_are_edited_as_others_are_and_stored_under_their_keys() {
+    let cluster = Cluster::providers();
+    let before = values(&cluster.database);
+    let mount = cluster.mount();
+    let text = mount.sh(&format!("cat .etcd{SECRET}"));
+    assert!(
+        text.contains(&format!("\n  password: {PASSWORD}\n")),
+        "{text}"
+    );
+    // Saved without a change, edited, copied, moved and made.
+    mount.sh("cd .etcd/registry
+         for file in $(find . -type f); do cp $file ../copy; cat ../copy >$file; done; rm ../copy
+         sed -i s/c2hvcA==/c2hvcDI=/ secrets/shop/db-password
+         sed 's/name: app/name: new/; /^  uid/d' configmaps/shop/app >configmaps/shop/new
+         mv configmaps/shop/app configmaps/shop/moved
+         sed -i 's/name: app/name: moved/' configmaps/shop/moved");
+    let pending = mount.sh("cut -f 1,2 .boltfs/pending");
+    assert_eq!(
+        pending,
+        "deleted\t.etcd/registry/configmaps/shop/app\n\
+         added\t.etcd/registry/configmaps/shop/moved\n\
+         added\t.etcd/registry/configmaps/shop/new\n\
+         changed\t.etcd/registry/secrets/shop/db-password\n"
+    );
+    mount.umount();
+    let after = values(&cluster.database);
+    let keys = keys("providers.keys.yaml");
+    let text = |key: &str| {
+        let text = keys
+            .decrypt(key.as_bytes(), &after[key])
+            .expect("it is opened");
+        String::from_utf8_lossy(&text).into_owned()
+    };
+    assert!(after[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
+    assert!(text(SECRET).contains("shop2"));
+    for name in ["new", "moved"] {
+        let key = format!("/registry/configmaps/shop/{name}");
+        assert!(
+            after[&key].starts_with(b"k8s:enc:aesgcm:v1:gcm32:"),
+            "{key}"
+        );
+        assert!(text(&key).contains("10.0.0.99"), "{key}");
+    }
+    let same = before
+        .iter()
+        .filter(|(key, value)| after.get(*key) == Some(value));
+    assert_eq!(same.count(), before.len() - 2);
+}
+
+// Proves K22.
+#[test]
+fn the_journal_has_nothing_in_the_clear_and_is_taken_up_with_the_keys() {
+    let cluster = Cluster::providers();
+    let mount = cluster.mount();
+    mount.sh(&format!("sed -i s/c2hvcA==/c2hvcDI=/ .etcd{SECRET}"));
+    mount.sh(&format!("echo '# {PASSWORD}' >>.etcd{SECRET}~"));
+    mount.sh(&format!("dd if=/dev/zero bs=1k count=100 >>.etcd{SECRET}~"));
+    mount.sh(&format!("rm .etcd{SECRET}~"));
+    let [process] = mount.processes()[..] else {
+        panic!("one process serves the mount");
+    };
+    let killed = Command::new("kill")
+        .args(["-9", &process.to_string()])
+        .status();
+    assert!(killed.expect("kill runs").success());
+    drop(mount);
+    let journal = cluster.dir.join("sealed/providers.db.boltfs-journal");
+    let bytes = fs::read(&journal).expect("there is a journal");
+    let has = |text: &str| {
+        bytes
+            .windows(text.len())
+            .any(|part| part == text.as_bytes())
+    };
+    assert!(has("db-password"), "names are in it");
+    for text in [PASSWORD, "c2hvcDI=", "kind: Secret", "password:"] {
+        assert!(!has(text), "{text}");
+    }
+    let refused = Mount::try_new(&cluster.database, &["--recover"]);
+    let refused = refused.err().expect("it needs the keys");
+    assert!(
+        refused.stderr.contains("Give the same key file"),
+        "{refused}"
+    );
+    let other = cluster.dir.join("other");
+    fs::write(&other, fixture("providers.wrong.keys.yaml")).expect("a file can be written");
+    let option = format!("-oencryption-config={}", other.display());
+    let refused = Mount::try_new(&cluster.database, &["--recover", &option]);
+    let refused = refused.err().expect("it needs the right keys");
+    assert!(
+        refused.stderr.contains("was encrypted with keys that"),
+        "{refused}"
+    );
+    let saved = cluster.dir.join("saved");
+    let save = || {
+        boltfs()
+            .arg("journal")
+            .arg(&journal)
+            .arg("--save")
+            .arg(&saved)
+    };
+    let refused = save().run().expect_failure();
+    assert!(refused.stderr.contains("--encryption-config"), "{refused}");
+    save().arg(cluster.option()).run().expect_success();
+    let text = fs::read_to_string(saved.join(format!(".etcd{SECRET}"))).expect("it was saved");
+    assert!(text.contains("c2hvcDI="), "{text}");
+    let mount = Mount::new(&cluster.database, &["--recover", &cluster.option()]);
+    let text = mount.sh(&format!("cat .etcd{SECRET}"));
+    assert!(
+        text.contains("c2hvcDI=") && text.contains(PASSWORD),
+        "{text}"
+    );
+    let said = mount.umount();
+    assert!(said.contains("1 changed"), "{said}");
+}
+
+// Proves K22.
+#[test]
+fn commands_without_a_mount_take_the_keys_too() {
+    let cluster = Cluster::providers();
+    let (database, option) = (&cluster.database, cluster.option());
+    let path = format!(".etcd{SECRET}");
+    let cat = |boltfs: Boltfs| {
+        let output = boltfs.arg(database).arg(&path).run().expect_success();
+        output.stdout
+    };
+    let told = boltfs().arg("cat").arg(database).arg(&path).run();
+    assert!(told.stderr.contains("aescbc key \"cbc32\""), "{told}");
+    let closed = cat(boltfs().arg("cat"));
+    assert!(closed.starts_with(b"k8s:enc:"), "as it is stored");
+    let text = cat(boltfs().args(&["cat", &option]));
+    let text = String::from_utf8(text).expect("text");
+    assert!(text.contains(PASSWORD), "{text}");
+    let variable = ("BOLTFS_ENCRYPTION_CONFIG", &cluster.keys);
+    let mut command = boltfs().arg("cat").arg(database).arg(&path).command();
+    let output = command
+        .env(variable.0, variable.1)
+        .output()
+        .expect("it runs");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), text);
+
+    // An exported directory knows its key file.
+    let (files, edited) = (
+        cluster.dir.join("files"),
+        text.replace("c2hvcA==", "c2hvcDI="),
+    );
+    let export = boltfs().args(&["export", "--etcd", &option]);
+    export.arg(database).arg(&files).run().expect_success();
+    let file = files.join(SECRET.trim_start_matches('/'));
+    assert_eq!(fs::read_to_string(&file).expect("a file"), text);
+    let kept = fs::read(files.join(".boltfs/base")).expect("a copy of the database");
+    let has = |text: &str| kept.windows(text.len()).any(|part| part == text.as_bytes());
+    assert!(!has("correct horse"), "it is encrypted there");
+    fs::write(&file, &edited).expect("a file can be written");
+    boltfs().arg("apply").arg(&files).run().expect_success();
+    assert_eq!(cat(boltfs().args(&["cat", &option])), edited.as_bytes());
+    assert!(values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
+}
+
+// Proves K23.
+#[test]
+fn what_the_server_could_not_read_is_refused_and_names_the_key_file() {
+    let cluster = Cluster::providers();
+    let mount = Mount::new(&cluster.database, &[]);
+    mount.sh(&format!("echo 'kind: Secret' >.etcd{SECRET}"));
+    let refused = mount.umount_with(&[]).expect_failure();
+    assert!(
+        refused.stderr.contains("--encryption-config FILE"),
+        "{refused}"
+    );
+    mount.umount_with(&["--discard"]).expect_success();
+}
+
+// Proves K23.
+#[test]
+fn an_object_that_only_a_plugin_could_encrypt_is_refused() {
+    let cluster = cluster("kms", "kms.keys.yaml");
+    let only = String::from_utf8(fixture("kms.keys.yaml")).expect("text");
+    fs::write(&cluster.keys, only.replace("  - identity: {}\n", "")).expect("it can be written");
+    let mount = cluster.mount();
+    mount.sh(
+        "cd .etcd/registry/secrets/shop; printf 'apiVersion: v1\\nkind: Secret\\nmetadata:\\n  \
+         name: new\\n  namespace: shop\\n' >new",
+    );
+    let refused = mount.umount_with(&[]).expect_failure();
+    assert!(
+        refused.stderr.contains("KMS plugin \"vault-kms\""),
+        "{refused}"
+    );
+    mount.umount_with(&["--discard"]).expect_success();
+}
+
+// Proves K6.
+#[test]
+fn check_finds_what_the_server_cannot_decrypt() {
+    let cluster = cluster("damaged", "providers.keys.yaml");
+    let check = |options: &[&str]| {
+        boltfs()
+            .arg("check")
+            .args(options)
+            .arg(&cluster.database)
+            .run()
+    };
+    let told = check(&[]);
+    assert!(told.text().contains("--encryption-config FILE"), "{told}");
+    let told = check(&[&cluster.option()]);
+    assert_eq!(told.code(), Some(1), "{told}");
+    let text = told.text();
+    for (name, why) in [
+        (
+            "configmaps/shop/copied",
+            "encrypted for the key /registry/configmaps/shop/app",
+        ),
+        ("secrets/shop/cut16", "damaged or truncated"),
+        ("secrets/shop/other", "a different secret"),
+        ("secrets/shop/noname", "the aescbc key \"gone\""),
+    ] {
+        let mut lines = text.lines();
+        let line = lines
+            .find(|line| line.contains(name))
+            .unwrap_or_else(|| panic!("{told}"));
+        assert!(line.starts_with("error: ") && line.contains(why), "{line}");
+    }
+    let sound = self::cluster("providers", "providers.keys.yaml");
+    let told = boltfs()
+        .args(&["check", &sound.option()])
+        .arg(&sound.database)
+        .run();
+    assert_eq!(told.code(), Some(0), "{told}");
+}
+
+// Proves K21.
+#[test]
+fn a_secret_is_changed_and_compared_without_a_mount() {
+    let cluster = Cluster::providers();
+    let (database, before) = (&cluster.database, cluster.dir.join("before"));
+    fs::copy(database, &before).expect("it can be copied");
+    let run = |command: &str, files: &[&Path]| {
+        let line = boltfs().args(&[command, &cluster.option()]);
+        files.iter().fold(line, |line, file| line.arg(file)).run()
+    };
+    let key = Path::new(SECRET);
+    let text = run("cat", &[database, key]).expect_success().text();
+    assert!(text.contains(PASSWORD), "{text}");
+    let new = cluster.dir.join("new");
+    fs::write(&new, text.replace(PASSWORD, "bmV3")).expect("a file can be written");
+    run("put", &[database, key, &new]).expect_success();
+    let told = run("diff", &[&before, database]).text();
+    let lines = told.lines();
+    let changed: Vec<_> = lines
+        .filter(|line| line.starts_with(['+', '-']) && !line.contains("/registry/"))
+        .collect();
+    let wanted = [
+        format!("-  password: {PASSWORD}"),
+        "+  password: bmV3".to_owned(),
+    ];
+    assert_eq!(changed, wanted, "{told}");
+    let stored = fs::read(database).expect("it can be read");
+    assert!(!stored.windows(4).any(|bytes| bytes == b"bmV3"));
+}

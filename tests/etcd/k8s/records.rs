@@ -1,0 +1,95 @@
+//! Objects in the records of a database: what is broken among them, and what they held before they
+//! were deleted.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use boltfs::etcd::check::{Problem, Severity, check};
+use boltfs::etcd::cluster::validation::{Concern, review};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::history::deleted;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Saved, save};
+
+use super::{objects, yaml_of};
+use crate::common::TempDir;
+use crate::common::case::Case;
+use crate::support::keys::{commit_to, open, unpack, writable};
+
+const CONFIG: &str = "/registry/configmaps/default/cm-1";
+
+/// Changes one key as a client would; returns its revision.
+fn change(file: &Path, key: &str, change: KeyChange<'_>) -> i64 {
+    let snapshot = open(file);
+    let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
+    let changes = BTreeMap::from([(key.as_bytes().to_vec(), change)]);
+    let appended = append(&snapshot, &index, &changes, AppendOptions::default(), &none).unwrap();
+    commit_to(&writable(file), &snapshot, appended.edits());
+    appended.revisions().unwrap().1
+}
+
+// Proves K6, K45.
+#[test]
+fn an_object_that_is_cut_off_is_found() {
+    let dir = TempDir::new("kubernetes-cut");
+    let file = unpack("k136.snap.db", &dir);
+    check(&open(&file), &mut |finding| panic!("{finding:?}"));
+    let stored = &objects()[CONFIG];
+    let widget = "/registry/example.com/widgets/default/w1";
+    change(&file, CONFIG, KeyChange::Put(&stored[..stored.len() / 2]));
+    change(
+        &file,
+        widget,
+        KeyChange::Put(b"{\"apiVersion\":\"example.com/v1\",\"ki"),
+    );
+    change(
+        &file,
+        "/registry/health",
+        KeyChange::Put(b"{\"health\":\"true\"}"),
+    );
+    let mut found = Vec::new();
+    check(&open(&file), &mut |finding| {
+        assert!(matches!(finding.problem, Problem::Object(_)), "{finding:?}");
+        assert_eq!(finding.problem.severity(), Severity::EndsKubernetes);
+        found.push(String::from_utf8(finding.key.unwrap()).unwrap());
+    });
+    assert_eq!(found, [CONFIG, widget]);
+
+    let case = Case::with(|db| std::fs::rename(&file, db).unwrap());
+    let restore = "boltfs etcd restore db new --skip-hash-check --peer-url http://127.0.0.1:2380";
+    let refused = case.sh(restore).expect_failure();
+    assert!(refused.stderr.contains(CONFIG), "{refused}");
+    assert!(!case.join("new").exists());
+    case.sh(&format!("{restore} --force")).expect_success();
+}
+
+// Proves K2.
+#[test]
+fn what_was_deleted_is_shown_as_it_was_before_anybody_began() {
+    let dir = TempDir::new("kubernetes-terminating");
+    let file = unpack("k136.snap.db", &dir);
+    let last = Index::latest(&open(&file)).unwrap().revision();
+    let stored = &objects()[CONFIG];
+    let marked = yaml_of(stored).replace(
+        "  name: cm-1\n",
+        "  name: cm-1\n  deletionTimestamp: \"2026-12-23T00:00:00Z\"\n",
+    );
+    let Ok(Saved::Changed(marked)) = save(marked.as_bytes(), Some(stored)) else {
+        panic!("it is changed");
+    };
+    change(&file, CONFIG, KeyChange::Put(&marked));
+    let end = change(&file, CONFIG, KeyChange::Delete);
+    let snapshot = open(&file);
+    let found = deleted(&snapshot, |key| key == CONFIG.as_bytes(), end, |_, _| true).unwrap();
+    assert_eq!((found.revision, found.before), (end, Some(last)));
+
+    // Whoever takes it from a later revision is told.
+    let changes = BTreeMap::from([(CONFIG.as_bytes().to_vec(), KeyChange::Put(&marked))]);
+    let warnings = review(&snapshot, &Index::latest(&snapshot).unwrap(), &changes);
+    assert!(
+        warnings
+            .iter()
+            .any(|warning| warning.concern == Concern::Terminating),
+        "{warnings:?}"
+    );
+}

@@ -1,0 +1,255 @@
+//! Records appended offline, served by a real etcd.
+
+use std::collections::BTreeMap;
+
+use boltfs::etcd::check::check;
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, EditError, KeyChange, append};
+use boltfs::etcd::mvcc::index::Index;
+
+use crate::common::{Etcd, Rng, TempDir};
+use crate::support::keys::{
+    Keys, Seen, change, commit_to, open, save, served, shown, some_key, start_restored, writable,
+};
+
+pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+fn changes(edits: &Edits) -> BTreeMap<Vec<u8>, KeyChange<'_>> {
+    let changes = edits.iter().map(|(key, value)| {
+        let change = match value {
+            Some(value) => KeyChange::Put(value),
+            None => KeyChange::Delete,
+        };
+        (key.clone(), change)
+    });
+    changes.collect()
+}
+
+/// What clients must see after `edits`, and the revision.
+pub fn expected(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
+    let (mut keys, mut main) = (keys.clone(), revision);
+    for (key, value) in edits {
+        match (keys.get_mut(key), value) {
+            (Some(seen), Some(value)) if seen.value == *value => {}
+            (Some(seen), Some(value)) => {
+                main += 1;
+                seen.value = value.clone();
+                seen.version += 1;
+                seen.mod_revision = main;
+            }
+            (None, Some(value)) => {
+                main += 1;
+                let seen = Seen {
+                    value: value.clone(),
+                    create_revision: main,
+                    mod_revision: main,
+                    version: 1,
+                    lease: 0,
+                };
+                keys.insert(key.clone(), seen);
+            }
+            (Some(_), None) => {
+                main += 1;
+                keys.remove(key);
+            }
+            (None, None) => {}
+        }
+    }
+    (keys, main)
+}
+
+pub fn random_edits(rng: &mut Rng, keys: &Keys) -> Edits {
+    let mut edits = Edits::new();
+    for key in keys.keys() {
+        match rng.below(4) {
+            0 => drop(edits.insert(key.clone(), None)),
+            1 => drop(edits.insert(key.clone(), Some(format!("edited {}", rng.below(9)).into()))),
+            _ => {}
+        }
+    }
+    for _ in 0..5 {
+        edits.insert(some_key(rng).into_bytes(), Some(b"new".to_vec()));
+    }
+    edits
+}
+
+#[test]
+fn edits_are_served_with_their_revisions_versions_and_leases() {
+    let (dir, mut rng) = (TempDir::new("etcd-edit"), Rng::new(11));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 60);
+    let (before, revision) = served(&etcd, None);
+    let file = dir.join("snapshot.db");
+    let snapshot = save(&etcd, &file);
+    drop(etcd);
+    let edits = random_edits(&mut rng, &before);
+    let index = Index::latest(&snapshot).unwrap();
+    let appended = append(
+        &snapshot,
+        &index,
+        &changes(&edits),
+        AppendOptions::default(),
+        &Appended::default(),
+    )
+    .unwrap();
+    commit_to(&writable(&file), &snapshot, appended.edits());
+
+    let (keys, last) = expected(&before, revision, &edits);
+    assert_eq!(appended.revisions(), Some((revision + 1, last)));
+    let snapshot = open(&file);
+    assert_eq!(shown(&snapshot, &Index::latest(&snapshot).unwrap()), keys);
+    assert_eq!(
+        shown(&snapshot, &Index::at(&snapshot, revision).unwrap()),
+        before
+    );
+    check(&snapshot, &mut |finding| panic!("{finding:?}"));
+
+    let etcd = start_restored(&dir, "restored", &file);
+    assert_eq!(served(&etcd, None), (keys.clone(), last));
+    assert_eq!(served(&etcd, Some(revision)).0, before);
+    // It lives on: a put, a compaction, a defragmentation, and again the same.
+    etcd.ask(&["put", "/after", "1"]);
+    etcd.ask(&["compact", &last.to_string()]);
+    etcd.ask(&["defrag"]);
+    let (mut after, revision) = served(&etcd, None);
+    assert_eq!(
+        after.remove(&b"/after"[..]).unwrap().create_revision,
+        last + 1
+    );
+    assert_eq!((after, revision), (keys, last + 1));
+}
+
+#[test]
+fn a_second_commit_keeps_the_revisions_of_the_first() {
+    let dir = TempDir::new("etcd-second");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for key in ["a", "b", "c"] {
+        etcd.ask(&["put", key, "1"]);
+    }
+    let (before, revision) = served(&etcd, None);
+    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let index = Index::latest(&snapshot).unwrap();
+    let edits = |list: &[(&str, Option<&str>)]| -> Edits {
+        list.iter()
+            .map(|(key, value)| {
+                (
+                    key.as_bytes().to_vec(),
+                    value.map(|v| v.as_bytes().to_vec()),
+                )
+            })
+            .collect()
+    };
+    let run = |edits: &Edits, earlier: &Appended| {
+        append(
+            &snapshot,
+            &index,
+            &changes(edits),
+            AppendOptions::default(),
+            earlier,
+        )
+        .unwrap()
+    };
+    let first = run(
+        &edits(&[("a", Some("2")), ("b", None)]),
+        &Appended::default(),
+    );
+    assert_eq!(first.revisions(), Some((revision + 1, revision + 2)));
+    // The same again is nothing new.
+    let edited = edits(&[("a", Some("2")), ("b", None)]);
+    assert_eq!(run(&edited, &first), first);
+    // One kept, one taken back, one new.
+    let second = run(&edits(&[("a", Some("2")), ("c", Some("3"))]), &first);
+    assert_eq!(second.records[..2], first.records[..]);
+    assert_eq!(second.revisions(), Some((revision + 1, revision + 4)));
+
+    let file = dir.join("second.db");
+    std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
+    commit_to(&writable(&file), &open(&file), second.edits());
+    let etcd = start_restored(&dir, "restored", &file);
+    let (keys, last) = served(&etcd, None);
+    assert_eq!(last, revision + 4);
+    let seen = |key: &str| &keys[key.as_bytes()];
+    assert_eq!(
+        (seen("a").version, seen("a").mod_revision),
+        (2, revision + 1)
+    );
+    // b was deleted by the first commit, so it is made anew.
+    assert_eq!(
+        (seen("b").version, seen("b").create_revision),
+        (1, revision + 3)
+    );
+    assert_eq!(seen("b").value, before[&b"b"[..]].value);
+    assert_eq!(
+        (seen("c").version, seen("c").mod_revision),
+        (2, revision + 4)
+    );
+}
+
+#[test]
+fn a_bumped_revision_is_compacted_up_to() {
+    let dir = TempDir::new("etcd-bump");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "a", "1"]);
+    etcd.ask(&["put", "a", "2"]);
+    let (before, revision) = served(&etcd, None);
+    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let index = Index::latest(&snapshot).unwrap();
+    let by = 1_000_000_000;
+    let options = AppendOptions { bump: Some(by) };
+    let edits = Edits::from([(b"b".to_vec(), Some(b"new".to_vec()))]);
+    for (name, edits, last) in [
+        ("with-edits", edits, revision + by + 1),
+        ("alone", Edits::new(), revision + by),
+    ] {
+        let none = Appended::default();
+        let appended = append(&snapshot, &index, &changes(&edits), options, &none).unwrap();
+        assert_eq!(appended.revisions(), Some((last, last)));
+        let file = dir.join(&format!("{name}.db"));
+        std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
+        commit_to(&writable(&file), &open(&file), appended.edits());
+        let mut keys = before.clone();
+        keys.extend(expected(&Keys::new(), last - 1, &edits).0);
+        let ours = open(&file);
+        assert_eq!(shown(&ours, &Index::latest(&ours).unwrap()), keys);
+        check(&ours, &mut |finding| panic!("{finding:?}"));
+        let etcd = start_restored(&dir, name, &file);
+        let (mut found, now) = served(&etcd, None);
+        found.remove(&b""[..]);
+        assert_eq!((found, now), (keys, last), "{name}");
+        let old = etcd.ctl(&["get", "a", &format!("--rev={revision}")]);
+        assert!(old.to_string().contains("compacted"), "{old}");
+    }
+    for by in [0, -1] {
+        let options = AppendOptions { bump: Some(by) };
+        let error = append(
+            &snapshot,
+            &index,
+            &BTreeMap::new(),
+            options,
+            &Appended::default(),
+        );
+        assert!(matches!(error, Err(EditError::Bump(_))));
+    }
+}
+
+#[test]
+fn an_empty_key_and_the_end_of_all_revisions_are_refused() {
+    let dir = TempDir::new("etcd-refused");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    let index = Index::latest(&snapshot).unwrap();
+    let run = |key: &[u8], bump| {
+        let changes = BTreeMap::from([(key.to_vec(), KeyChange::Put(b"value"))]);
+        append(
+            &snapshot,
+            &index,
+            &changes,
+            AppendOptions { bump },
+            &Appended::default(),
+        )
+    };
+    assert!(matches!(run(b"", None), Err(EditError::EmptyKey)));
+    assert!(matches!(
+        run(b"a", Some(i64::MAX)),
+        Err(EditError::Exhausted)
+    ));
+}

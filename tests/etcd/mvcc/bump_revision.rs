@@ -1,0 +1,123 @@
+//! `--bump-revision N --mark-compacted`: a real etcd goes on at the raised revision, and no client
+//! sees an older one.
+
+use std::fs;
+use std::process::Command;
+
+use crate::common::fixture::Fixture;
+use crate::common::mount::{BOLTFS, boltfs};
+use crate::common::process::{run, sh};
+use crate::common::{Etcd, Mount, TempDir};
+use crate::support::keys::{save, served, start_restored, unpack};
+
+const BY: i64 = 1_000_000_000;
+const BUMP: [&str; 3] = ["--bump-revision", "1000000000", "--mark-compacted"];
+
+// Proves K14.
+#[test]
+fn a_mount_raises_the_revision_once() {
+    let dir = TempDir::new("etcd-mount-bump");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/a", "1"]);
+    etcd.ask(&["put", "/a", "2"]);
+    let (before, revision) = served(&etcd, None);
+    let saved = dir.join("snapshot.db");
+    drop(save(&etcd, &saved));
+    drop(etcd);
+    // Nothing is edited, or one key before each of two commits.
+    for (name, edits) in [("alone", 0), ("edited", 2)] {
+        let file = dir.join(&format!("{name}.db"));
+        fs::copy(&saved, &file).unwrap();
+        let mount = Mount::new(&file, &BUMP);
+        for edit in 0..edits {
+            fs::write(mount.join(".etcd/b"), edit.to_string()).unwrap();
+            let commit = boltfs().arg("commit").arg(mount.path()).run();
+            let made = format!("revision {}", revision + BY + edit + 1);
+            assert!(commit.expect_success().stderr.contains(&made));
+        }
+        let said = mount.umount();
+        let last = revision + BY + edits;
+        if edits == 0 {
+            let raised = format!("etcd keys: unchanged, revision {last};");
+            assert!(said.contains(&raised), "{said}");
+        } else {
+            assert!(said.contains("nothing more to commit"), "{said}");
+        }
+
+        let etcd = start_restored(&dir, name, &file);
+        let (mut keys, now) = served(&etcd, None);
+        keys.remove(&b""[..]);
+        let edited = keys.remove(&b"/b"[..]);
+        assert_eq!(
+            edited.map(|seen| seen.version),
+            (edits > 0).then_some(edits)
+        );
+        assert_eq!((keys, now), (before.clone(), last), "{name}");
+        let old = etcd.ctl(&["get", "/a", &format!("--rev={revision}")]);
+        assert!(old.to_string().contains("compacted"), "{old}");
+    }
+}
+
+// Proves K14.
+#[test]
+fn only_the_revision_of_an_etcd_is_raised() {
+    let dir = TempDir::new("etcd-mount-bump-refused");
+    let file = unpack("k136.snap.db", &dir);
+    let before = fs::read(&file).unwrap();
+    let mount = Mount::new(&file, &BUMP);
+    // The records and what the commit appends to them would get into each other's way.
+    let refused = sh(mount.path(), "rm key/$(ls key | head -1)");
+    let refused = refused.expect_failure();
+    assert!(
+        refused.stderr.contains("Read-only file system"),
+        "{refused}"
+    );
+    mount.umount_with(&["--discard"]).expect_success();
+    assert!(fs::read(&file).unwrap() == before, "it was changed");
+
+    let other = Fixture::named("json.db").copy_to(dir.path());
+    let refused = Mount::try_new(&other, &BUMP)
+        .err()
+        .expect("it has no revision");
+    assert!(
+        refused.stderr.contains("is not an etcd database"),
+        "{refused}"
+    );
+    for alone in [&BUMP[..2], &BUMP[2..]] {
+        let refused = Mount::try_new(&file, alone)
+            .err()
+            .expect("they need each other");
+        assert_eq!(refused.code(), Some(2), "{refused}");
+    }
+}
+
+// Proves K14.
+#[test]
+fn a_mount_that_was_killed_is_not_forgotten_to_raise_it() {
+    let dir = TempDir::new("etcd-mount-bump-killed");
+    let file = unpack("k136.snap.db", &dir);
+    let mount = Mount::new(&file, &BUMP);
+    let raised = format!("changed\t.etcd/\t-\t-\trevision raised by {BY}, older ones compacted\n");
+    assert_eq!(mount.sh("cat .boltfs/pending"), raised);
+    mount.sh("rm .etcd/registry/configmaps/default/cm-1 && sync .");
+    for pid in mount.processes() {
+        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+    }
+    drop(mount);
+    let mount = Mount::new(&file, &["--recover"]);
+    let status = boltfs().arg("status").arg(mount.path()).run();
+    let status = status.expect_success().text();
+    let raises = format!("the commit raises its revision by {BY} ");
+    assert!(status.contains(&raises), "{status}");
+    let commit = boltfs().arg("commit").arg(mount.path()).run();
+    let commit = commit.expect_success();
+    assert!(commit.stderr.contains("revision 10000"), "{commit}");
+    assert_eq!(mount.sh("cat .boltfs/pending"), "");
+    // That is done, so a later journal does not ask for it again.
+    mount.sh("rm .etcd/registry/configmaps/default/immutable && sync .");
+    let journal = run(Command::new(BOLTFS)
+        .arg("journal")
+        .arg(dir.join("k136.snap.db.boltfs-journal")));
+    assert!(!journal.expect_success().text().contains("--bump-revision"));
+    mount.umount();
+}

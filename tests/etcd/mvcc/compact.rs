@@ -1,0 +1,216 @@
+//! Offline compaction, against what etcd serves before and after.
+
+use std::os::unix::fs::FileExt;
+use std::process::Command;
+
+use boltfs::etcd::check::check;
+use boltfs::etcd::mvcc::compact::{CompactError, plan};
+use boltfs::etcd::mvcc::index::Index;
+
+use crate::commands::status_and_get::boltfs;
+use crate::common::etcd::restore;
+use crate::common::mount::BOLTFS;
+use crate::common::process::{free_port, run};
+use crate::common::{Etcd, Rng, TempDir};
+use crate::support::keys::{change, open, save, served, shown, start_restored, unpack};
+
+// Proves K5.
+#[test]
+fn compaction_keeps_what_readers_see_and_drops_the_rest() {
+    let (dir, mut rng) = (TempDir::new("etcd-compact"), Rng::new(3));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 60);
+    etcd.ask(&["put", "/last", "1"]);
+    etcd.ask(&["del", "/last"]);
+    let (keys, latest) = served(&etcd, None);
+    let middle = latest - 25;
+    let (old_keys, _) = served(&etcd, Some(middle));
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    for (name, revision) in [("middle", Some(middle)), ("latest", None)] {
+        let compacted = dir.join(&format!("{name}.db"));
+        std::fs::copy(&file, &compacted).unwrap();
+        let snapshot = open(&compacted);
+        let before = Index::latest(&snapshot).unwrap().records();
+        let plan = plan(&snapshot, revision).unwrap();
+        assert!(plan.dropped > 0);
+        assert_eq!(plan.dropped + plan.kept, before);
+        drop(snapshot);
+        let at = plan.revision.to_string();
+        boltfs(&["compact", "--revision", &at], &compacted).expect_success();
+
+        let snapshot = open(&compacted);
+        let index = Index::latest(&snapshot).unwrap();
+        assert_eq!((index.records(), index.revision()), (plan.kept, latest));
+        assert_eq!(shown(&snapshot, &index), keys, "{name}");
+        check(&snapshot, &mut |finding| panic!("{finding:?}"));
+        assert!(Index::at(&snapshot, plan.revision - 1).is_err());
+
+        let etcd = start_restored(&dir, name, &compacted);
+        assert_eq!(served(&etcd, None), (keys.clone(), latest), "{name}");
+        if revision.is_some() {
+            assert_eq!(served(&etcd, revision).0, old_keys);
+        } else {
+            // The last record is a tombstone.
+            assert_eq!(plan.kept, keys.len() as u64 + 1);
+        }
+        // It lives on.
+        etcd.ask(&["put", "/after", "1"]);
+        etcd.ask(&["compact", &(latest + 1).to_string()]);
+        assert_eq!(served(&etcd, None).1, latest + 1);
+    }
+}
+
+/// Clients are told of the deletion, as after etcd's own compaction.
+// Proves K5.
+#[test]
+fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
+    let dir = TempDir::new("etcd-compact-watch");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for key in ["/a", "/b", "/c", "/long-gone"] {
+        etcd.ask(&["put", key, "1"]);
+    }
+    etcd.ask(&["del", "/long-gone"]);
+    // One transaction that deletes two keys.
+    etcd.ask(&["del", "/b", "/d"]);
+    let revision = served(&etcd, None).1;
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    boltfs(&["compact"], &file).expect_success();
+    let told = boltfs(&["compact"], &file).expect_success();
+    assert!(told.stderr.contains("nothing to compact"), "{told}");
+
+    let etcd = start_restored(&dir, "compacted", &file);
+    etcd.ask(&["put", "/end", "1"]);
+    let events = etcd.watched_from(revision, "/end");
+    assert_eq!(events, ["DELETE /b", "DELETE /c", "PUT /end"]);
+}
+
+#[test]
+fn a_compaction_that_was_made_is_not_made_again() {
+    let dir = TempDir::new("etcd-compact-twice");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for value in ["1", "2", "3"] {
+        etcd.ask(&["put", "a", value]);
+    }
+    etcd.ask(&["compact", "3"]);
+    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    assert!(matches!(
+        plan(&snapshot, Some(2)),
+        Err(CompactError::Done { .. })
+    ));
+    assert!(matches!(
+        plan(&snapshot, Some(9)),
+        Err(CompactError::Index(_))
+    ));
+}
+
+// Proves K5.
+#[test]
+fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
+    const QUOTA: &str = "--quota-backend-bytes=4194304";
+    let dir = TempDir::new("etcd-no-space");
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", &[QUOTA]);
+    let value = "x".repeat(100_000);
+    let full = (0..200).any(|_| !etcd.ctl(&["put", "/app/config", &value]).is_success());
+    assert!(full, "etcd never ran out of space");
+    assert!(etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
+    let file = dir.join("db");
+    save(&etcd, &file);
+    let (keys, revision) = served(&etcd, None);
+    drop(etcd);
+
+    let told = boltfs(&["status"], &file).expect_success().text();
+    assert!(told.contains("NOSPACE"), "{told}");
+    let told = boltfs(&["compact"], &file).expect_success();
+    assert!(
+        told.stderr.contains("the NOSPACE alarm is cleared"),
+        "{told}"
+    );
+
+    let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
+    restore(&file, &data, "one", &peer);
+    let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
+    assert_eq!(served(&etcd, None), (keys, revision));
+    for _ in 0..5 {
+        etcd.ask(&["put", "/app/config", &value]);
+    }
+    assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
+}
+
+// Proves K5.
+#[test]
+fn the_command_compacts_in_place_into_a_copy_or_nowhere() {
+    let (dir, mut rng) = (TempDir::new("etcd-compact-command"), Rng::new(41));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 30);
+    let (keys, revision) = served(&etcd, None);
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    let before = std::fs::read(&file).unwrap();
+    let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
+
+    let told = boltfs(&["compact", "--dry-run"], &file).expect_success();
+    assert!(told.stderr.contains("dry run: would compact"), "{told}");
+    let told = boltfs(&["compact", "--output", &path("copy.db")], &file).expect_success();
+    assert!(
+        told.stderr.contains("all live keys are as they were"),
+        "{told}"
+    );
+    assert!(
+        std::fs::read(&file).unwrap() == before,
+        "the file was written to"
+    );
+    assert!(!boltfs(&["compact", "--output", &path("copy.db")], &file).is_success());
+
+    let middle = (revision - 5).to_string();
+    let arguments = [
+        "compact",
+        "--revision",
+        &middle,
+        "--backup",
+        &path("backup.db"),
+    ];
+    boltfs(&arguments, &file).expect_success();
+    assert!(std::fs::read(path("backup.db")).unwrap() == before);
+    // Its hash is right again, so it can be restored without --skip-hash-check.
+    let checked = run(Command::new(BOLTFS).arg("check").arg(&file)).expect_success();
+    assert!(checked.text().contains("SHA-256 that matches"), "{checked}");
+    for name in ["copy.db", "snapshot.db"] {
+        let snapshot = open(&dir.join(name));
+        let index = Index::latest(&snapshot).unwrap();
+        assert_eq!(
+            (shown(&snapshot, &index), index.revision()),
+            (keys.clone(), revision)
+        );
+    }
+    let again = boltfs(&["compact", "--revision", &middle], &file).expect_success();
+    assert!(again.stderr.contains("nothing to compact"), "{again}");
+    let earlier = boltfs(&["compact", "--revision", "2"], &file);
+    assert_eq!(earlier.code(), Some(1));
+    assert!(earlier.stderr.contains("compacted already"), "{earlier}");
+    let later = boltfs(&["compact", "--revision", "999999"], &file).expect_failure();
+    assert!(later.stderr.contains("the latest is"), "{later}");
+}
+
+// Proves K5.
+#[test]
+fn a_damaged_database_is_not_compacted() {
+    let dir = TempDir::new("etcd-compact-damaged");
+    let file = unpack("k136.snap.db", &dir);
+    let snapshot = open(&file);
+    let page = snapshot
+        .root()
+        .bucket(b"key")
+        .unwrap()
+        .unwrap()
+        .root_page()
+        .unwrap()
+        .pgid();
+    let disk = std::fs::File::options().write(true).open(&file).unwrap();
+    disk.write_all_at(&[0xff; 64], page * snapshot.page_size() as u64 + 16)
+        .unwrap();
+    let refused = boltfs(&["compact"], &file).expect_failure();
+    assert!(refused.stderr.contains("is damaged"), "{refused}");
+    assert!(refused.stderr.contains("boltfs check"), "{refused}");
+}

@@ -1,0 +1,116 @@
+//! The index and the tree against `etcdctl get`, at the latest and at old revisions.
+
+use std::collections::BTreeSet;
+use std::collections::hash_map::{Entry, HashMap};
+
+use boltfs::bolt::Snapshot;
+use boltfs::etcd::is_etcd;
+use boltfs::etcd::meta::Cluster;
+use boltfs::etcd::mvcc::index::{Index, IndexError};
+use boltfs::etcd::tree::directories::{self, Directory, NodeKind};
+use boltfs::keyspace::names;
+use boltfs::view::name::Style;
+
+use crate::common::{Etcd, Fixture, Rng, TempDir};
+use crate::support::keys::{change, open, save, served, shown};
+
+/// Every path of the tree with the position of its key; every entry is found by its name.
+fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
+    let (mut found, mut todo) = (HashMap::new(), vec![(Vec::new(), Directory::Root)]);
+    while let Some((path, directory)) = todo.pop() {
+        let mut names = BTreeSet::new();
+        for entry in directories::children(index, snapshot, directory, Style::Mostly) {
+            let shown = String::from_utf8_lossy(&entry.name).into_owned();
+            assert!(names.insert(entry.name.clone()), "{shown} is listed twice");
+            let by_name = directories::find(index, snapshot, directory, &entry.name, Style::Mostly);
+            assert_eq!(by_name, Some(entry.kind), "{shown}");
+            let path = match path.is_empty() {
+                true => entry.name,
+                false => [&path[..], b"/", &entry.name].concat(),
+            };
+            match entry.kind {
+                NodeKind::Directory(below) => todo.push((path, below)),
+                NodeKind::File(position) => match found.entry(path) {
+                    Entry::Vacant(place) => drop(place.insert(position)),
+                    Entry::Occupied(place) => panic!("two files at {:?}", place.key()),
+                },
+            }
+        }
+        let missing = directories::find(index, snapshot, directory, b"no such name", Style::Mostly);
+        assert_eq!(missing, None);
+    }
+    found
+}
+
+fn assert_tree(snapshot: &Snapshot, index: &Index) {
+    let files = walk(snapshot, index);
+    assert_eq!(files.len(), index.len());
+    for (path, position) in files {
+        let kv = index.get(snapshot, position).expect("the key is there");
+        let is_directory = directories::has_directory(index, snapshot, position, kv.key);
+        assert_eq!(path, names::path(kv.key, is_directory));
+        assert_eq!(names::key(&path).as_deref(), Ok(kv.key));
+    }
+}
+
+// Proves K2, K8.
+#[test]
+fn the_index_shows_what_etcd_serves_at_every_revision() {
+    let (dir, mut rng) = (TempDir::new("etcd-index"), Rng::new(7));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 60);
+    let (_, middle) = served(&etcd, None);
+    etcd.ask(&["compact", &(middle - 20).to_string()]);
+    change(&etcd, &mut rng, 40);
+    let snapshot = save(&etcd, &dir.join("snapshot.db"));
+    assert!(is_etcd(&snapshot));
+
+    let (keys, latest) = served(&etcd, None);
+    let index = Index::latest(&snapshot).unwrap();
+    assert_eq!(index.revision(), latest);
+    assert_eq!(index.damaged(), 0);
+    assert_eq!(shown(&snapshot, &index), keys);
+    assert_tree(&snapshot, &index);
+    for revision in (middle - 20..=latest).step_by(7).chain([latest]) {
+        let index = Index::at(&snapshot, revision).unwrap();
+        let (keys, _) = served(&etcd, Some(revision));
+        assert_eq!(shown(&snapshot, &index), keys, "at revision {revision}");
+        assert_tree(&snapshot, &index);
+    }
+    let error = Index::at(&snapshot, middle - 21).unwrap_err();
+    assert!(matches!(error, IndexError::Compacted { .. }), "{error}");
+    let error = Index::at(&snapshot, latest + 1).unwrap_err();
+    assert!(matches!(error, IndexError::Future { .. }), "{error}");
+}
+
+// Proves K1.
+#[test]
+fn the_other_buckets_tell_of_the_cluster() {
+    let dir = TempDir::new("etcd-meta");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "a", "1"]);
+    etcd.ask(&["put", "a", "2"]);
+    etcd.ask(&["compact", "3"]);
+    etcd.ask(&["lease", "grant", "3600"]);
+    etcd.ask(&["user", "add", "root:secret"]);
+    etcd.ask(&["auth", "enable"]);
+    let peer = etcd.peer().to_owned();
+    let database = etcd.database();
+    etcd.kill();
+    let cluster = Cluster::read(&open(&database));
+    assert!(cluster.consistent_index.is_some_and(|index| index > 0));
+    assert_eq!(cluster.compaction.lowest_shown(), Some(3));
+    let [member] = &cluster.members[..] else {
+        panic!("one member: {:?}", cluster.members);
+    };
+    assert_eq!((&*member.name, &member.peer_urls), ("one", &vec![peer]));
+    assert_eq!(cluster.cluster_version.as_deref(), Some("3.4.0"));
+}
+
+#[test]
+fn other_databases_are_not_taken_for_etcds() {
+    for name in ["all-bytes.db", "cycle-branch-self.db"] {
+        let (_dir, file) = Fixture::named(name).copy();
+        assert!(!is_etcd(&open(&file)), "{name}");
+    }
+}

@@ -1,0 +1,148 @@
+//! Paths that are nearly right, and files that boltfs or etcd may not open.
+
+use super::printed;
+use crate::common::process::{as_ordinary_user, needs_root};
+use crate::repair::{Site, assert_contains, fill, leaves_alone, quoted, save};
+use crate::support::gateway::Gateway;
+
+/// Creates Debian's layout: the data directory `lib/default`, and `old.db` next to `lib`.
+fn debian() -> Site {
+    let site = Site::new();
+    let etcd = site.start("d", &["--snapshot-count=5"]);
+    fill(&Gateway::new(&etcd), 0..10);
+    save(&etcd, "old.db");
+    fill(&Gateway::new(&etcd), 10..20);
+    etcd.stop();
+    site.sh("mkdir lib; mv d lib/default; cp $(type -p boltfs) .; chmod 755 . lib boltfs");
+    site
+}
+
+/// Returns the number of keys that etcd serves from `lib/default` as an ordinary user; `None` if
+/// it exits.
+fn served_to_user(site: &Site) -> Option<usize> {
+    let client = format!("http://127.0.0.1:{}", crate::common::process::free_port());
+    let said = site.sh(&format!(
+        "ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) {} $(type -p etcd) --name one \
+           --data-dir lib/default --listen-peer-urls {} --listen-client-urls {client} \
+           --advertise-client-urls {client} >user.log 2>&1 &
+         trap 'kill -KILL $! 2>/dev/null || true; wait' EXIT
+         while kill -0 $! 2>/dev/null; do
+           ETCDCTL_API=3 etcdctl --endpoints {client} --command-timeout 1s get /app --prefix \
+             --keys-only >keys 2>/dev/null || continue
+           echo served $(grep -c /app keys); break
+         done",
+        as_ordinary_user(),
+        site.peer
+    ));
+    let (_, count) = said.split_once("served ")?;
+    count.lines().next()?.parse().ok()
+}
+
+const COMMANDS: [&str; 8] = [
+    "check {}",
+    "repair {}",
+    "salvage {} out",
+    "ls {}",
+    "-r {} mnt",
+    "snapshot {} out",
+    "etcd get {}",
+    "etcd restore {} out",
+];
+
+// Proves K53.
+#[test]
+fn the_parent_of_a_data_directory_names_it() {
+    let site = debian();
+    for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
+        let said = site.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
+        assert_contains(&said, "lib/default\n");
+    }
+    assert_eq!(site.sh("ls lib"), "default\n");
+    site.exits(0, "etcd restore old.db lib --force");
+}
+
+// Proves K53.
+#[test]
+fn a_directory_without_permission_says_so() {
+    let site = debian();
+    for closed in ["lib", "lib/default", "lib/default/member"] {
+        for command in COMMANDS {
+            let (user, command) = (as_ordinary_user(), command.replace("{}", "lib/default"));
+            let said = site.sh(&format!(
+                "chmod -R a+rX lib; chmod 0 {closed}; trap 'chmod 755 {closed}' EXIT
+                 not {user} ./boltfs {command}"
+            ));
+            assert_contains(&said, "permission denied");
+        }
+    }
+}
+
+// Proves K54.
+#[test]
+fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
+    needs_root!();
+    let site = debian();
+    site.sh("chown -R 65534:65534 lib; cp -a lib sound");
+    site.exits(0, "check lib/default");
+    for mistake in [
+        "chown 0:0 member/snap/db",
+        "chmod 400 member/snap/db",
+        "chown 0:0 member/wal/*.wal",
+        "chown -R 0:0 member",
+        "chown -R 0:0 .",
+    ] {
+        println!("{mistake}");
+        site.sh(&format!(
+            "rm -r lib; cp -a sound lib; cd lib/default; {mistake}"
+        ));
+        let report = leaves_alone(&site.case, "lib", 1, "check lib/default");
+        leaves_alone(&site.case, "lib", 0, "repair lib/default --dry-run");
+        assert_eq!(served_to_user(&site), None);
+        let log = site.sh("cat user.log");
+        assert!(
+            quoted(&report).iter().any(|quote| log.contains(quote)),
+            "{log}"
+        );
+        site.sh(printed(&report, "boltfs repair"));
+        site.exits(0, "check lib/default");
+        assert_eq!(served_to_user(&site), Some(20));
+    }
+}
+
+// Proves K54.
+#[test]
+fn a_new_member_belongs_to_etcds_user_as_root() {
+    needs_root!();
+    let site = debian();
+    site.sh("chown -R 65534:65534 lib; cp -a lib sound");
+    for (lines, keys) in [
+        (
+            "rm $d/member/snap/db; cp old.db $d/member/snap/db; boltfs repair $d",
+            20,
+        ),
+        ("chown -R 0:0 $d/member; boltfs rm $d .etcd/app/k000", 19),
+        ("rm -r $d; boltfs etcd restore old.db $d", 10),
+    ] {
+        site.sh(&format!(
+            "rm -r lib; cp -a sound lib; d=lib/default; {lines}"
+        ));
+        assert_eq!(served_to_user(&site), Some(keys), "{lines}");
+    }
+}
+
+// Proves K54.
+#[test]
+fn a_repair_gives_away_no_file_behind_a_link_as_root() {
+    needs_root!();
+    let site = debian();
+    site.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");
+    for option in ["-s", ""] {
+        site.sh(&format!(
+            "ln -f {option} $PWD/private lib/default/member/snap/planted.snap
+             not boltfs repair lib/default; test $(stat -c %u private) = 0"
+        ));
+    }
+    // A root-run container with a person's directory as its volume is in order.
+    site.sh("rm lib/default/member/snap/planted.snap; chown -R 0:0 lib; chown 1000 lib/default");
+    site.exits(0, "check lib/default");
+}

@@ -1,0 +1,74 @@
+//! A printed command repeats the path and the `--wal-dir` of the command that printed it.
+
+use crate::repair::damage::Victim;
+use crate::repair::{Site, fill, put};
+use crate::support::gateway::Gateway;
+
+const DATA: &str = "'the data'";
+const WAL: &str = "--wal-dir 'the wal'";
+
+const COMMANDS: [&str; 19] = [
+    "check {}",
+    "repair {} --dry-run",
+    "salvage {} out",
+    "snapshot {} out",
+    "compact {} out",
+    "compact --in-place {}",
+    "wipe {}",
+    "stats {}",
+    "ls {}",
+    "rm {} .etcd/app/k001",
+    "export {} out",
+    "-r {} -- true",
+    "etcd get {} -o keys",
+    "etcd du {}",
+    "etcd log {}",
+    "etcd status {}",
+    "etcd compact {}",
+    "etcd undelete {} /never",
+    "etcd restore {} 'the data'",
+];
+
+/// Lists the printed commands whose first path is the data directory, each to the end of its line.
+fn commands_on_directory(said: &str) -> impl Iterator<Item = &str> {
+    let commands = said.lines().flat_map(|line| line.split("boltfs ").skip(1));
+    commands.filter(|command| {
+        let quoted = command.split('\'').nth(1);
+        quoted.is_some_and(|path| path.ends_with("the data"))
+    })
+}
+
+// Proves K68.
+#[test]
+fn every_printed_command_names_the_separate_wal() {
+    let site = Site::new();
+    let flag = format!("--wal-dir={}", site.case.join("the wal").display());
+    let etcd = site.start("the data", &[&flag]);
+    fill(&Gateway::new(&etcd), 0..40);
+    put(&Gateway::new(&etcd), "/app/k000", "second");
+    etcd.stop();
+    site.sh("rm *.log; mkdir saved; cp -a --sparse=always the* saved");
+    let victim = Victim(site.case.join("the data"));
+    let damages: [&dyn Fn(); 4] = [
+        &|| {},
+        &|| victim.zero_meta_pages(),
+        &|| victim.zero_pages_with("value020-"),
+        &|| drop(site.sh(&format!("rm {DATA}/member/snap/db"))),
+    ];
+    let (mut seen, mut wrong) = (0, Vec::new());
+    for damage in damages {
+        for command in COMMANDS {
+            site.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");
+            damage();
+            let command = command.replace("{}", &format!("{DATA} {WAL}"));
+            let said = site.sh(&format!("boltfs {command} || true"));
+            for printed in commands_on_directory(&said) {
+                seen += 1;
+                if !printed.contains("--wal-dir '") {
+                    wrong.push(format!("{command}: {printed}"));
+                }
+            }
+        }
+    }
+    assert!(seen > 20 && wrong.is_empty(), "{seen}: {wrong:#?}");
+}

@@ -1,0 +1,121 @@
+//! The commands that `check` prints for members of a cluster of three.
+
+use serde_json::Value;
+
+use super::printed;
+use crate::datadir::cluster::Cluster;
+use crate::repair::damage::Victim;
+use crate::repair::{assert_contains, assert_exact, exits, fill, read};
+use crate::support::gateway::Gateway;
+use crate::support::keys::Keys;
+
+/// Creates `m0` and `m1` with 35 keys, and `m2`, which went down after 5. Keeps them in `saved`.
+fn with_a_stale_member() -> (Cluster, Keys) {
+    let cluster = Cluster::new(&["--snapshot-count=20"]);
+    let [first, second, stale] = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&first), 0..5);
+    read(&Gateway::new(&stale));
+    stale.stop();
+    first.wait_until_healthy();
+    fill(&Gateway::new(&first), 5..35);
+    let (truth, _) = read(&Gateway::new(&second));
+    first.stop();
+    second.stop();
+    sh(
+        &cluster,
+        "mkdir saved; cp -a --sparse=always m0 m1 m2 saved",
+    );
+    (cluster, truth)
+}
+
+#[track_caller]
+fn sh(cluster: &Cluster, lines: &str) -> String {
+    let output = cluster.case.sh(&format!("exec 2>&1; {lines}"));
+    output.expect_success().text()
+}
+
+/// Runs the printed repair, and returns its exit status and the keys that etcd then serves.
+#[track_caller]
+fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
+    let command = printed(report, "boltfs repair");
+    let output = cluster.case.sh(command);
+    assert_contains(&output.text(), "Repaired");
+    let directory = command.split(' ').nth(2).expect("a directory");
+    let etcd = cluster.start(directory[1..].parse().expect("m0, m1 or m2"));
+    (output.code().unwrap(), read(&Gateway::new(&etcd)).0)
+}
+
+// Proves K67.
+#[test]
+fn the_member_with_the_latest_recoverable_state_wins() {
+    let (cluster, truth) = with_a_stale_member();
+    for (damage, directories, status) in [
+        ("", "m2 m1 m0", 0),
+        ("rm m0/member/snap/db m1/member/snap/db", "m2 m1 m0", 0),
+        ("rm m0/member/wal/* m1/member/snap/db", "m2 m0 m1", 0),
+        ("rm m0/member/wal/* m1/member/wal/*", "m0 m1 m2", 1),
+        ("rm -r m0/member/wal m1/member/wal", "m2 m1", 1),
+    ] {
+        println!("{damage}");
+        sh(
+            &cluster,
+            &format!("rm -r m0 m1 m2; cp -a --sparse=always saved/* .; {damage}"),
+        );
+        let report = sh(
+            &cluster,
+            &format!("boltfs check {directories} || test $? = 1"),
+        );
+        let json = sh(
+            &cluster,
+            &format!("boltfs check --json {directories} 2>/dev/null || true"),
+        );
+        let json: Value = serde_json::from_str(&json).expect("JSON");
+        assert!(report.lines().count() <= 12, "{report}");
+        assert_eq!(
+            json["continue_with"]["command"],
+            printed(&report, "boltfs repair")
+        );
+        let (exited, served) = follow(&cluster, &report);
+        assert_exact(&truth, &served);
+        assert_eq!(exited, status, "{report}");
+    }
+
+    // The B+tree of the best member is unreadable, and only its pages show how far it is.
+    sh(
+        &cluster,
+        "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m0/member/wal/*",
+    );
+    Victim(cluster.case.join("m0")).zero_meta_pages();
+    assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
+
+    // No directory says whose it is, so the operator has to.
+    sh(
+        &cluster,
+        "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m?/member/wal/*",
+    );
+    for directories in ["m2 m0", "m0"] {
+        let report = exits(&cluster.case, 1, &format!("check {directories}"));
+        let command = printed(&report, "boltfs salvage").replace("NAME", "m0");
+        sh(
+            &cluster,
+            &format!("rm -rf m0 saved.db; cp -a saved/m0 .; rm m0/member/wal/*; set +e; {command}"),
+        );
+        assert_exact(&truth, &read(&Gateway::new(&cluster.start(0))).0);
+        sh(&cluster, "rm -r m0; cp -a saved/m0 .; rm m0/member/wal/*");
+    }
+}
+
+// Proves K68.
+#[test]
+fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
+    let cluster = Cluster::new(&[]);
+    let members = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&members[0]), 0..5);
+    let (truth, _) = read(&Gateway::new(&members[0]));
+    drop(members);
+    sh(&cluster, "rm m0/member/snap/db");
+    let report = exits(&cluster.case, 1, "check m0");
+    assert_contains(&report, "has 5 keys");
+    let (_, served) = follow(&cluster, &report);
+    assert_exact(&truth, &served);
+}

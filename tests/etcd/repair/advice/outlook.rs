@@ -1,0 +1,81 @@
+//! Undamaged directories from which etcd starts, but does not serve every request.
+
+use serde_json::{Value, json};
+
+use super::printed;
+use crate::datadir::cluster::Cluster;
+use crate::repair::{Site, assert_contains, call, exits, fill, put};
+use crate::support::gateway::Gateway;
+use crate::wal::replay::RARELY;
+
+fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
+    let status = call(gateway, "maintenance/status", json!({}));
+    let member = &status["header"]["member_id"];
+    let request = json!({"action": action, "memberID": member, "alarm": kind});
+    call(gateway, "maintenance/alarm", request);
+}
+
+// Proves K55.
+#[test]
+fn an_alarm_is_named_even_if_only_the_wal_has_it() {
+    let site = Site::new();
+    let etcd = site.start("d", RARELY);
+    fill(&Gateway::new(&etcd), 0..5);
+    etcd.stop();
+    let etcd = site.start("d", RARELY);
+    set_alarm(&Gateway::new(&etcd), "ACTIVATE", "NOSPACE");
+    etcd.kill();
+    let report = site.exits(0, "check d");
+    assert_contains(&report, "NOSPACE");
+    assert_contains(&site.exits(0, "repair d"), "the alarm NOSPACE is active");
+    site.sh(printed(&report, "boltfs etcd compact"));
+    assert!(!site.exits(0, "check d").contains("alarm"));
+
+    let etcd = site.start("d", &[]);
+    put(&Gateway::new(&etcd), "/written", "x");
+    set_alarm(&Gateway::new(&etcd), "ACTIVATE", "CORRUPT");
+    etcd.stop();
+    assert_contains(&site.exits(0, "check d"), "CORRUPT");
+    let etcd = site.start("d", RARELY);
+    assert!(!etcd.ctl(&["put", "/refused", "x"]).is_success());
+    etcd.ask(&["alarm", "disarm"]);
+    etcd.kill();
+    assert!(!site.exits(0, "check d").contains("alarm"));
+}
+
+// Proves K55.
+#[test]
+fn the_peers_for_quorum_and_a_removed_member_are_named() {
+    let cluster = Cluster::new(&[]);
+    let case = &cluster.case;
+    let [first, second, third] = cluster.grow(cluster.start(0));
+    put(&Gateway::new(&first), "/written", "x");
+    first.kill();
+    let report = exits(case, 0, "check m0");
+    assert_contains(&report, "needs 1 of these peers");
+    for n in [1, 2] {
+        assert_contains(&report, &format!("m{n} ({})", cluster.peers[n]));
+    }
+    let result = case.boltfs(&["check", "m0", "--json"]).text();
+    let result: Value = serde_json::from_str(&result).expect("JSON");
+    assert_eq!(result["data_directory"]["peers_needed"], 1);
+
+    // The leader applies its own removal before it exits.
+    let first = cluster.start(0);
+    let status = |etcd| call(&Gateway::new(etcd), "maintenance/status", json!({}));
+    let id = status(&third)["header"]["member_id"].clone();
+    for etcd in [&first, &second] {
+        if status(etcd)["leader"] == status(etcd)["header"]["member_id"] {
+            let request = json!({"targetID": id});
+            call(
+                &Gateway::new(etcd),
+                "maintenance/transfer-leadership",
+                request,
+            );
+        }
+    }
+    let _ = Gateway::new(&third).call("cluster/member/remove", &json!({"ID": id}));
+    third.wait_for_exit();
+    assert_contains(&exits(case, 1, "check m2"), "was removed");
+    assert_contains(&exits(case, 0, "repair m2"), "was removed");
+}

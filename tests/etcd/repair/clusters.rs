@@ -1,0 +1,134 @@
+//! Members of multi-member clusters: healthy ones, damaged ones, and lost quorum.
+
+use std::thread;
+
+use super::damage::{Victim, remove};
+use super::{
+    PATIENCE, Site, assert_contains, assert_exact, assert_healthy, exits, fill, leaves_alone, put,
+    read,
+};
+use crate::common::Etcd;
+use crate::common::process::{free_port, wait_until};
+use crate::datadir::cluster::{Cluster, under_load};
+use crate::support::gateway::Gateway;
+
+const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
+
+fn assert_all_healthy(cluster: &Cluster) {
+    for member in MEMBERS {
+        assert_healthy(&cluster.case, member);
+    }
+}
+
+#[test]
+fn members_that_were_killed_or_got_a_snapshot_from_the_leader_give_no_alarm() {
+    let cluster = Cluster::new(&["--snapshot-count=500"]);
+    let members = cluster.grow(cluster.start(0));
+    under_load(&Gateway::new(&members[0]), 200, || drop(members));
+    assert_all_healthy(&cluster);
+
+    let [first, second] = [0, 1].map(|n| cluster.launch(n));
+    first.wait_until_healthy();
+    // A leader keeps 5,000 entries for followers; after that it sends its database.
+    under_load(&Gateway::new(&first), 5700, || {});
+    let third = cluster.start(2);
+    assert_contains(&third.log(), "restored snapshot");
+    third.kill();
+    assert_healthy(&cluster.case, "m2");
+    let third = cluster.start(2);
+    fill(&Gateway::new(&third), 0..10);
+    thread::scope(|scope| {
+        for member in [first, second, third] {
+            scope.spawn(|| member.stop());
+        }
+    });
+    assert_all_healthy(&cluster);
+
+    // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
+    remove(&Victim(cluster.case.join("m2")).db());
+    leaves_alone(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
+}
+
+#[test]
+fn a_learner_does_not_count_for_quorum() {
+    let cluster = Cluster::new(&[]);
+    let first = cluster.start(0);
+    let url = format!("--peer-urls={}", cluster.peers[1]);
+    first.ask(&["member", "add", "m1", "--learner", &url]);
+    fill(&Gateway::new(&first), 0..10);
+    first.stop();
+    assert_healthy(&cluster.case, "m0");
+
+    let (first, learner) = (cluster.start(0), cluster.launch(1));
+    wait_until("the learner has the keys", PATIENCE, || {
+        let get = learner.ctl(&["get", "/app/k009", "--consistency=s"]);
+        get.text().contains("value009")
+    });
+    drop((learner, first));
+    assert_healthy(&cluster.case, "m0");
+    assert_healthy(&cluster.case, "m1");
+
+    // The only voting member is the other one, and may be ahead.
+    Victim(cluster.case.join("m1")).zero_meta_pages();
+    let report = leaves_alone(&cluster.case, "m1", 1, "repair m1");
+    assert_contains(&report, "--force-new-cluster");
+    exits(&cluster.case, 1, "repair m1 --force-new-cluster");
+    put(&Gateway::new(&cluster.start(1)), "/written", "x");
+}
+
+// Proves K43, K44.
+#[test]
+fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
+    let cluster = Cluster::new(&["--snapshot-count=20"]);
+    let members = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&members[0]), 0..50);
+    let (truth, seen) = read(&Gateway::new(&members[0]));
+    drop(members);
+    let case = &cluster.case;
+    let m0 = Victim(case.join("m0"));
+    m0.zero_meta_pages();
+    assert_contains(&exits(case, 1, "check m0"), "member remove");
+    for arguments in ["repair m0", "repair m0 --force"] {
+        let report = leaves_alone(case, "m0", 1, arguments);
+        assert_contains(&report, "member remove");
+        assert_contains(&report, "--force-new-cluster");
+    }
+    // Without a WAL, the database still has the members.
+    remove(&Victim(case.join("m1")).wal());
+    let report = leaves_alone(case, "m1", 1, "repair m1");
+    assert_contains(&report, "--force-new-cluster");
+
+    // The other members may be ahead, so the result is never proved.
+    let flags = "--force-new-cluster --include-uncommitted";
+    for (n, member) in [(0, "m0"), (2, "m2")] {
+        exits(case, 1, &format!("repair {member} {flags}"));
+        assert_healthy(case, member);
+        let etcd = cluster.start(n);
+        let (keys, revision) = read(&Gateway::new(&etcd));
+        // Only the member that answered the client is sure to have every write.
+        if n == 0 {
+            assert_exact(&truth, &keys);
+        }
+        assert!(revision > seen);
+        assert_eq!(etcd.ask(&["member", "list"]).lines().count(), 1);
+        put(&Gateway::new(&etcd), "/written", "x");
+    }
+}
+
+// Proves K40.
+#[test]
+fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {
+    for end in [Etcd::stop, Etcd::kill] {
+        let site = Site::new();
+        let etcd = site.start("d", &[]);
+        fill(&Gateway::new(&etcd), 0..20);
+        let (truth, _) = read(&Gateway::new(&etcd));
+        let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
+        etcd.ask(&["member", "add", "two", &url]);
+        end(etcd);
+        assert_contains(&site.exits(1, "check d"), "quorum");
+        site.exits(0, "repair d");
+        assert_healthy(&site.case, "d");
+        assert_exact(&truth, &site.serve("d").0);
+    }
+}

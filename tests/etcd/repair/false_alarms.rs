@@ -1,0 +1,321 @@
+//! A data directory that etcd starts from, with the right keys, gives no alarm.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+use serde_json::json;
+
+use super::damage::{Victim, flip, remove, truncate};
+use super::load::{Load, Source};
+use super::{PATIENCE, Site, assert_exact, assert_healthy, call, fill, put, read, save};
+use crate::common::process::{free_port, wait_until};
+use crate::common::rng::seeded;
+use crate::common::{Etcd, Rng};
+use crate::support::gateway::{Gateway, text};
+use crate::support::traffic::Random;
+use crate::wal::replay::RARELY;
+
+/// Runs `work` on the etcd of `d` and kills it, then again and stops it. The directory must be
+/// healthy each time, also with a database that lacks the writes.
+#[track_caller]
+fn stays_healthy(site: &Site, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
+    for (more, end) in [(RARELY, Etcd::kill as fn(Etcd)), (&[][..], Etcd::stop)] {
+        let etcd = site.start("d", &[flags, more].concat());
+        work(&etcd, &Gateway::new(&etcd));
+        end(etcd);
+        assert_healthy(&site.case, "d");
+    }
+}
+
+fn compact(gateway: &Gateway, revision: i64, physical: bool) {
+    let request = json!({"revision": revision, "physical": physical});
+    call(gateway, "kv/compaction", request);
+}
+
+/// Sends random requests from several clients, and ends etcd in the middle of them.
+fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
+    let (gateway, sent) = (Gateway::new(&etcd), AtomicUsize::new(0));
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            let (gateway, sent, mut rng) = (gateway.clone(), &sent, Rng::new(rng.next()));
+            scope.spawn(move || {
+                let mut client = Random::new(gateway, &mut rng);
+                while client.send(1).is_ok() {
+                    sent.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+        }
+        let count = rng.range(20, 400);
+        wait_until("etcd takes requests", PATIENCE, || {
+            sent.load(Ordering::Relaxed) >= count
+        });
+        end(etcd);
+    });
+}
+
+/// The requests include failed and nested transactions, range deletes, leases and compactions.
+// Proves K41.
+#[test]
+fn killed_or_stopped_under_load_and_restarted() {
+    seeded(3, |_, rng| {
+        let site = Site::new();
+        for _ in 0..6 {
+            let snapshots = *rng.pick(&["--snapshot-count=30", "--snapshot-count=100000"]);
+            let commits = *rng.pick(&[RARELY, &["--backend-batch-interval=5ms"], &[]]);
+            let etcd = site.start("d", &[&[snapshots], commits].concat());
+            let end = *rng.pick(&[Etcd::kill, Etcd::kill, Etcd::stop]);
+            end_under_load(etcd, rng, end);
+            assert_healthy(&site.case, "d");
+        }
+    });
+}
+
+#[test]
+fn a_database_that_lags_behind_the_wal() {
+    seeded(1, |_, rng| {
+        let site = Site::new();
+        let source = Load::new(rng).with_whole_wal(&site);
+        // Without raft snapshots, etcd replays the WAL from its start.
+        let d = Victim(site.case.join(source.name));
+        d.snaps().iter().for_each(|snap| remove(snap));
+        for steps in super::load::COPIES {
+            d.roll_back(&site.case.join(&format!("whole.db-{steps}")));
+            assert_exact(&source.keys, &site.serve("whole").0);
+            assert_healthy(&site.case, "whole");
+        }
+    });
+}
+
+#[test]
+fn a_new_cluster_without_writes() {
+    stays_healthy(&Site::new(), &[], |_, _| {});
+}
+
+/// Entries that write nothing do not advance the `consistent_index` of etcd 3.4.
+#[test]
+fn raft_snapshots_after_entries_that_write_nothing() {
+    stays_healthy(&Site::new(), &["--snapshot-count=5"], |_, gateway| {
+        put(gateway, "k", "v");
+        let failed = json!({
+            "compare": [{"key": text("k"), "target": "MOD", "mod_revision": 1}],
+            "success": [{"request_put": {"key": text("k"), "value": text("never")}}],
+        });
+        for _ in 0..10 {
+            call(gateway, "kv/txn", failed.clone());
+            call(gateway, "kv/deleterange", json!({"key": text("absent")}));
+        }
+    });
+}
+
+#[test]
+fn duplicate_and_refused_writes_at_the_end_of_the_wal() {
+    let site = Site::new();
+    let create = |value| {
+        json!({
+            "compare": [{"key": text("once"), "target": "MOD", "mod_revision": 0}],
+            "success": [{"request_put": {"key": text("once"), "value": text(value)}}],
+        })
+    };
+    let requests = [
+        ("kv/txn", create("first")),
+        ("kv/txn", create("first")),
+        ("kv/txn", create("second")),
+        ("kv/put", json!({"key": text("leased"), "lease": 99})),
+        ("kv/put", json!({"key": text("new"), "ignore_value": true})),
+        ("kv/put", json!({"key": text("once"), "ignore_value": true})),
+        ("kv/compaction", json!({"revision": 1_000_000})),
+    ];
+    for (number, (path, request)) in requests.iter().enumerate() {
+        let etcd = site.start("d", &[]);
+        let gateway = Gateway::new(&etcd);
+        gateway.call(path, request).expect("etcd answers");
+        // A lease advances the `consistent_index` past the request, without a revision.
+        let grant = json!({"ID": number + 1, "TTL": 3600});
+        call(&gateway, "lease/grant", grant);
+        etcd.stop();
+        assert_healthy(&site.case, "d");
+    }
+}
+
+#[test]
+fn compacted_and_defragmented() {
+    let site = Site::new();
+    let flags = ["--snapshot-count=20"];
+    // The compaction removes the last put and its tombstone, so that no record is left.
+    stays_healthy(&site, &flags, |_, gateway| {
+        fill(gateway, 0..40);
+        let all = json!({"key": text([0]), "range_end": text([0])});
+        call(gateway, "kv/deleterange", all);
+        compact(gateway, read(gateway).1, true);
+    });
+    stays_healthy(&site, &flags, |etcd, gateway| {
+        fill(gateway, 0..40);
+        fill(gateway, 10..30);
+        compact(gateway, read(gateway).1 - 5, true);
+        etcd.ask(&["defrag"]);
+    });
+    // etcd ends in the middle of this compaction.
+    let slowly = ["--experimental-compaction-batch-limit=1"];
+    stays_healthy(&site, &slowly, |etcd, gateway| {
+        fill(gateway, 0..100);
+        fill(gateway, 0..100);
+        compact(gateway, read(gateway).1, false);
+        save(etcd, "unused.snapshot");
+    });
+}
+
+#[test]
+fn leases_that_are_revoked_or_expire() {
+    stays_healthy(&Site::new(), &[], |_, gateway| {
+        for (id, seconds) in [(1, 3600), (2, 2)] {
+            call(gateway, "lease/grant", json!({"ID": id, "TTL": seconds}));
+            let request = json!({"key": text(format!("leased/{id}")), "lease": id});
+            // On a busy machine the short lease may have expired already.
+            gateway.call("kv/put", &request).expect("etcd answers");
+        }
+        call(gateway, "lease/revoke", json!({"ID": 1}));
+        wait_until("the lease expires", PATIENCE, || read(gateway).0.is_empty());
+        compact(gateway, read(gateway).1, true);
+    });
+}
+
+#[test]
+fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
+    stays_healthy(&Site::new(), &[], |etcd, gateway| {
+        fill(gateway, 0..20);
+        let d = Victim(etcd.data.clone());
+        save(etcd, "unused.snapshot");
+        for (key, path) in [("wal", d.wal()), ("db", d.db())] {
+            let bytes = std::fs::read(path).expect("the file is readable");
+            put(gateway, key, &bytes[..bytes.len().min(40_000)]);
+        }
+        put(gateway, "large", Rng::new(1).bytes(1_200_000));
+        for size in [0, 8, 512, 4096, 1_000_000] {
+            put(gateway, "zeros", vec![0; size]);
+        }
+    });
+}
+
+/// The last record of a leaf with overflow pages ends in zeros, as a stale page would leave it.
+#[test]
+fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
+    let site = Site::new();
+    let etcd = site.start("first", &[]);
+    let gateway = Gateway::new(&etcd);
+    for n in 1..5_u64 {
+        put(&gateway, &format!("large/{n}"), [b'x'; 5000]);
+        put(&gateway, &format!("counter/{n}"), n.to_le_bytes());
+    }
+    save(&etcd, "first.snapshot");
+    etcd.kill();
+    site.restore("first.snapshot", "d");
+    stays_healthy(&site, &[], |_, gateway| {
+        put(gateway, "counter/1", 9_u64.to_le_bytes());
+    });
+}
+
+#[test]
+fn authentication_with_denied_requests() {
+    let site = Site::new();
+    let etcd = site.start("d", &[]);
+    super::options::enable_authentication(&Gateway::new(&etcd));
+    etcd.stop();
+    assert_healthy(&site.case, "d");
+    let mut lease = 0;
+    stays_healthy(&site, &["--snapshot-count=10"], |_, gateway| {
+        let root = gateway.log_in("root", "pw").expect("root logs in");
+        let guest = gateway.log_in("guest", "pw").expect("guest logs in");
+        fill(&root, 0..15);
+        for client in [&guest, gateway] {
+            let denied = client.call("kv/put", &json!({"key": text("denied")}));
+            assert_eq!(denied.expect("etcd answers"), None);
+        }
+        lease += 1;
+        call(&root, "lease/grant", json!({"ID": lease, "TTL": 3600}));
+    });
+}
+
+#[test]
+fn writes_that_were_refused_for_lack_of_space() {
+    let quota = ["--quota-backend-bytes=1000000"];
+    stays_healthy(&Site::new(), &quota, |etcd, gateway| {
+        let large = json!({"key": text("large"), "value": text([b'x'; 200_000])});
+        wait_until("etcd is full", PATIENCE, || {
+            save(etcd, "unused.snapshot");
+            gateway.call("kv/put", &large).unwrap().is_none()
+        });
+        assert!(etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
+        let small = gateway.call("kv/put", &json!({"key": text("small")}));
+        assert_eq!(small.expect("etcd answers"), None);
+        call(gateway, "kv/deleterange", json!({"key": text("large")}));
+    });
+}
+
+#[test]
+fn restored_or_edited_before_and_after_the_first_start() {
+    let site = Site::new();
+    Source::small(&site);
+    site.sh("mv d source");
+    let restore = format!("boltfs etcd restore d.snapshot d --peer-url {}", site.peer);
+    let changes = [
+        "",
+        &format!("rm -r d; {restore} --name one"),
+        &format!("rm -r d; {restore} --name one --keep-revisions"),
+        "boltfs etcd restore d d",
+        "rm -r d; cp -a source d; boltfs etcd restore early.snapshot d --log d",
+        "echo edited | boltfs put d .etcd/app/k001; boltfs rm d .etcd/app/k002",
+        "boltfs etcd compact d",
+        "boltfs compact --in-place d; boltfs wipe d",
+    ];
+    site.restore("d.snapshot", "d");
+    for change in changes {
+        println!("== {change}");
+        site.sh(&format!("true; {change}"));
+        assert_healthy(&site.case, "d");
+        stays_healthy(&site, &[], |_, gateway| fill(gateway, 0..5));
+    }
+}
+
+#[test]
+fn a_new_cluster_that_etcd_has_forced() {
+    let site = Site::new();
+    let etcd = site.start("d", &["--snapshot-count=20"]);
+    fill(&Gateway::new(&etcd), 0..50);
+    let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
+    etcd.ask(&["member", "add", "two", &url]);
+    etcd.stop();
+    stays_healthy(&site, &["--force-new-cluster"], |_, gateway| {
+        fill(gateway, 50..55);
+    });
+}
+
+#[test]
+fn a_separate_wal_directory() {
+    let site = Site::new();
+    let flag = format!("--wal-dir={}", site.case.join("wal").display());
+    for end in [Etcd::kill, Etcd::stop] {
+        let etcd = site.start("d", &[&flag, "--snapshot-count=20"]);
+        fill(&Gateway::new(&etcd), 0..50);
+        end(etcd);
+        assert_healthy(&site.case, "d --wal-dir wal");
+    }
+}
+
+/// etcd repairs these faults itself, and loses no acknowledged write.
+// Proves K41.
+#[test]
+fn a_torn_last_record_or_an_unreadable_raft_snapshot() {
+    let site = Site::new();
+    let source = Source::small(&site);
+    let faults: [fn(&Victim); 3] = [
+        Victim::append_torn_record,
+        |d| truncate(&d.snaps().pop().expect("a raft snapshot"), 0),
+        |d| flip(&d.snaps().pop().expect("a raft snapshot"), 40),
+    ];
+    for fault in faults {
+        site.copy("d", "torn");
+        fault(&Victim(site.case.join("torn")));
+        assert_exact(&source.keys, &site.serve("torn").0);
+        site.exits(0, "check torn");
+    }
+}

@@ -1,0 +1,89 @@
+//! A repair takes the name and the peer URL of the member from any file that has them.
+
+use super::damage::{Victim, remove};
+use super::faults::small;
+use super::{Site, assert_contains, exits, fill, leaves_alone, wrong_values};
+use crate::datadir::cluster::Cluster;
+use crate::support::gateway::Gateway;
+
+/// Makes the WAL records unreadable that have the name or the peer URL, and one of the last writes,
+/// so that the WAL continues no `.snap` file.
+fn garble_members_in_wal(d: &Victim, last_write: &str) {
+    for (at, record) in d.records() {
+        if super::damage::contains(&record, "http://") {
+            super::damage::flip(&d.wal(), at + record.len() / 2);
+        }
+    }
+    d.garble_record(last_write);
+}
+
+#[track_caller]
+fn assert_named(site: &Site, directory: &str) {
+    let members = site.start(directory, &[]).ask(&["member", "list"]);
+    assert_contains(&members, &format!(", one, {}, ", site.peer));
+}
+
+// Proves K77.
+#[test]
+fn each_file_that_has_the_member_is_enough() {
+    let (site, source, d) = small(true);
+    site.copy("d", "intact");
+    for kept in ["snap", "page", "wal", "backup", "nothing"] {
+        println!("== {kept}");
+        site.copy("intact", "d");
+        if kept != "snap" {
+            d.snaps().iter().for_each(|snap| remove(snap));
+        }
+        if kept == "wal" {
+            d.garble_record("value099-");
+        } else {
+            garble_members_in_wal(&d, "value099-");
+        }
+        if kept == "page" {
+            // The root bucket is unreadable, and the inline bucket `members` is still on its page.
+            site.sh("LC_ALL=C sed -i s/alarm/zzzzz/g d/member/snap/db");
+        } else {
+            d.zero_pages_with("peerURLs");
+        }
+        if kept == "nothing" {
+            let refusal = leaves_alone(&site.case, "d", 1, "repair d --force");
+            assert_contains(&refusal, "--name NAME --peer-url URL");
+            continue;
+        }
+        let from = if kept == "backup" {
+            "--from early.snapshot"
+        } else {
+            ""
+        };
+        let report = site.exits(1, &format!("repair d --force {from}"));
+        assert_contains(&report, "Repaired");
+        let wrong = wrong_values(&source.keys, &site.serve("d").0);
+        assert!(wrong.len() < 10, "{wrong:?}\n{report}");
+        assert_named(&site, "d");
+    }
+}
+
+// Proves K77.
+#[test]
+fn the_other_members_in_a_snap_file_still_prevent_a_split() {
+    let cluster = Cluster::new(&["--snapshot-count=20"]);
+    let members = cluster.grow(cluster.start(0));
+    fill(&Gateway::new(&members[1]), 0..50);
+    members.into_iter().rev().for_each(|member| member.kill());
+    let (case, m1) = (&cluster.case, Victim(cluster.case.join("m1")));
+    garble_members_in_wal(&m1, "value048-");
+    m1.zero_pages_with("peerURLs");
+    let refusal = leaves_alone(case, "m1", 1, "repair m1 --force");
+    assert_contains(&refusal, "one of 3 members");
+
+    let report = exits(case, 1, "repair m1 --force --force-new-cluster");
+    assert!(!report.contains("do not do that"), "{report}");
+    let etcd = cluster.start(1);
+    let list = etcd.ask(&["member", "list"]);
+    assert_contains(&list, &format!(", m1, {}, ", cluster.peers[1]));
+    let (_, add) = report
+        .trim_end()
+        .rsplit_once("etcdctl ")
+        .expect("a command");
+    etcd.ask(&Vec::from_iter(add.split(' ')));
+}

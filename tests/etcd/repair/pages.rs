@@ -1,0 +1,149 @@
+//! The rebuild from pages on its own: hostile bytes, and overflow pages without a checksum.
+
+use std::fs;
+
+use boltfs::bolt::Map;
+use boltfs::etcd::rebuild::inspect::inspect;
+use boltfs::etcd::rebuild::report::Doubt;
+use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
+use boltfs::etcd::wal::read::{Segment, Wal};
+
+use super::Site;
+use super::damage::Victim;
+use crate::common::rng::seeded;
+
+const PAGE: usize = 4096;
+
+/// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
+fn files(last: &str) -> (Vec<u8>, Vec<u8>) {
+    let site = Site::new();
+    let etcd = site.start("d", &[]);
+    for number in 0..30 {
+        let (key, value) = (
+            format!("/k{}", number % 12),
+            format!("{number}-").repeat(number * 20),
+        );
+        etcd.ask(&["put", &key, &value]);
+    }
+    etcd.ask(&["del", "--prefix", "/k1"]);
+    etcd.ask(&["compact", "--physical", "20"]);
+    etcd.ask(&["put", "/last", last]);
+    etcd.stop();
+    let d = Victim(site.case.join("d"));
+    let mut wal = fs::read(d.wal()).unwrap();
+    wal.truncate(1 << 17);
+    (fs::read(d.db()).unwrap(), wal)
+}
+
+#[test]
+fn arbitrary_damage_never_makes_a_rebuild_panic() {
+    let (database, wal) = files("value");
+    let mut with_keys = 0;
+    seeded(600, |_, rng| {
+        let (mut database, mut bytes) = (database.clone(), wal.clone());
+        for _ in 0..rng.range(1, 12) {
+            let file = if rng.one_in(4) {
+                &mut bytes
+            } else {
+                &mut database
+            };
+            let page = rng.below(file.len().min(40 * PAGE) / PAGE) * PAGE;
+            // Page and element headers, and record keys, lie at the start of a page.
+            let at = page
+                + if rng.one_in(3) {
+                    rng.below(PAGE - 8)
+                } else {
+                    rng.below(160)
+                };
+            match rng.below(4) {
+                0 => file[page..page + PAGE].fill(0),
+                1 => file[at..at + 8].copy_from_slice(&rng.pick(&[i64::MAX, -1, 0]).to_be_bytes()),
+                2 => file[at] = rng.next() as u8,
+                _ => {
+                    let other = rng.below(file.len() / PAGE) * PAGE;
+                    file.copy_within(other + 8..other + PAGE, page + 8);
+                }
+            }
+        }
+        let (map, bytes) = (Map::from(database), &bytes[..]);
+        let wal = Wal::read(vec![Segment { name: "", bytes }]);
+        inspect(&map, rng.below(40) as u64, &wal, &|| {});
+        let rebuilder = Rebuilder::new(&map, &wal, &|| {});
+        rebuilder.undamaged_tree(&wal);
+        let content = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).content;
+        assert!(
+            content
+                .records
+                .is_sorted_by(|one, other| one.key < other.key)
+        );
+        with_keys += usize::from(!content.records.is_empty());
+    });
+    assert!(with_keys > 300, "{with_keys}");
+}
+
+#[test]
+fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
+    let value = "0123456789".repeat(500) + "the-end";
+    let (mut database, _) = files(&value);
+    let wal = Wal::default();
+    let is_undamaged = |database: &[u8]| {
+        let map = Map::from(database.to_vec());
+        Rebuilder::new(&map, &wal, &|| {})
+            .undamaged_tree(&wal)
+            .is_some()
+    };
+    assert!(is_undamaged(&database));
+    while let Some(at) = database.windows(7).position(|bytes| bytes == b"the-end") {
+        database[at..at + 7].fill(0);
+    }
+    assert!(!is_undamaged(&database));
+    let map = Map::from(database);
+    let rebuilder = Rebuilder::new(&map, &wal, &|| {});
+    let report = rebuilder.join(&wal, JoinOptions::up_to(u64::MAX)).report;
+    assert!(
+        report.doubtful.contains(&(b"/last".to_vec(), Doubt::Value)),
+        "{report:?}"
+    );
+}
+
+#[test]
+fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
+    let site = Site::new();
+    let etcd = site.start("d", &[]);
+    let lease = etcd.ask(&["lease", "grant", "900"]);
+    let lease = lease.split_whitespace().nth(1).unwrap();
+    // No request shows by itself that its key must still exist.
+    for number in 0..24 {
+        if number == 20 {
+            etcd.ask(&["compact", "--physical", "21"]);
+        }
+        etcd.ask(&[
+            "put",
+            "--lease",
+            lease,
+            &format!("/k{number}"),
+            &"v".repeat(500),
+        ]);
+    }
+    etcd.stop();
+    let d = Victim(site.case.join("d"));
+    let mut database = fs::read(d.db()).unwrap();
+    let state = crate::support::keys::open(&d.db());
+    let root = state
+        .root()
+        .bucket(b"key")
+        .unwrap()
+        .unwrap()
+        .root_page()
+        .unwrap();
+    let (from, to) = (
+        root.child(0).unwrap().pgid as usize * PAGE,
+        root.offset() as usize,
+    );
+    database.copy_within(from + 8..from + PAGE, to + 8);
+    drop(state);
+    fs::write(d.db(), database).unwrap();
+    site.exits(1, "check d");
+    site.exits(0, "repair d");
+    assert_eq!(site.serve("d").0.len(), 24);
+}

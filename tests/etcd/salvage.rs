@@ -1,0 +1,346 @@
+//! What is salvaged of an etcd's database, judged by what the etcd served: each page is lost once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+use std::process::Stdio;
+
+use boltfs::bolt::writer::{Shape, write_whole};
+use boltfs::bolt::{Map, Snapshot};
+use boltfs::etcd;
+use boltfs::etcd::meta::Compaction;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::mvcc::record::Record;
+
+use crate::common::disk::MemDisk;
+use crate::common::etcd::etcdctl;
+use crate::common::mount::boltfs;
+use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::support::keys::{change, open, save, served, shown, start_restored, unpack};
+
+/// Every record of bucket `key`.
+fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    let bucket = snapshot.root().bucket(b"key").unwrap().unwrap();
+    let records = bucket.iter().flatten();
+    records
+        .map(|record| (record.key.to_vec(), record.value.to_vec()))
+        .collect()
+}
+
+/// The pages that bucket `key` reaches, with the length of their runs.
+fn pages(snapshot: &Snapshot) -> Vec<(u64, u64)> {
+    let root = snapshot.root().bucket(b"key").unwrap().unwrap().at().root;
+    let (mut found, mut left) = (Vec::new(), vec![root]);
+    while let Some(pgid) = left.pop() {
+        let page = snapshot.page(pgid).unwrap();
+        found.push((pgid, u64::from(page.overflow()) + 1));
+        if !page.is_leaf() {
+            left.extend((0..page.count()).map(|index| page.child(index).unwrap().pgid));
+        }
+    }
+    found
+}
+
+/// What is salvaged of `bytes`, as a database; with what is only `likely` to belong there, if that
+/// is wanted.
+fn salvaged(bytes: Vec<u8>, likely: bool) -> Snapshot {
+    let map = Map::from(bytes);
+    let salvaged = etcd::rebuild::salvage::salvage(&map, likely, &|| ()).expect("it is damaged");
+    let shape = Shape {
+        page_size: 4096,
+        txid: 2,
+        fill: 90,
+    };
+    let disk = MemDisk::new(Vec::new());
+    write_whole(&disk, shape, salvaged.content.edits(), &mut || ()).unwrap();
+    disk.snapshot()
+}
+
+/// Loses each page of bucket `key` of `file` in turn. No record comes back that was compacted, and
+/// no key shows an older value than it had, unless that is told.
+fn lose_each_page(file: &Path) {
+    let sound = open(file);
+    let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
+    for (pgid, run) in pages(&sound) {
+        let mut damaged = bytes.clone();
+        let page_size = sound.page_size();
+        damaged[pgid as usize * page_size..][..run as usize * page_size].fill(0);
+        let new = salvaged(damaged, false);
+        let saved = records(&new);
+        for (key, value) in &saved {
+            assert_eq!(
+                whole.get(key),
+                Some(value),
+                "page {pgid}: {key:?} came back"
+            );
+        }
+        // What shows an older value is told.
+        let missing = etcd::salvage::missing_revisions(&new);
+        let (now, then) = (Index::latest(&new).unwrap(), Index::latest(&sound).unwrap());
+        let then = shown(&sound, &then);
+        if missing.is_empty() && now.revision() == sound_revision(&sound) {
+            for (key, seen) in shown(&new, &now) {
+                assert_eq!(then.get(&key), Some(&seen), "page {pgid}: an old value");
+            }
+        }
+    }
+}
+
+/// For each etcd key, the last record up to the compaction revision on any page, used or free.
+/// Tombstones are omitted.
+fn last_traces(snapshot: &Snapshot) -> BTreeSet<Vec<u8>> {
+    let compacted = Compaction::read(snapshot).revision();
+    let pages = (2..snapshot.meta().hwm).filter_map(|pgid| snapshot.page(pgid).ok());
+    let elements = pages
+        .filter(|page| page.is_leaf())
+        .flat_map(|page| (0..page.count()).filter_map(move |index| page.leaf(index).ok()));
+    let mut last = BTreeMap::new();
+    for element in elements {
+        if let Ok(Record { key, kv }) = Record::read(&element)
+            && key.revision.main <= compacted
+        {
+            let trace = (element.key, key.is_tombstone);
+            let last = last.entry(kv.key).or_insert(trace);
+            *last = trace.max(*last);
+        }
+    }
+    let puts = last.into_values().filter(|(_, is_tombstone)| !is_tombstone);
+    puts.map(|(key, _)| key.to_vec()).collect()
+}
+
+/// Zeroes each branch page of bucket `key` of `file` in turn. `--likely` must restore every record,
+/// and a compacted one only if it is the last trace of its key. Returns the number of those.
+fn lose_each_branch(file: &Path) -> usize {
+    let sound = open(file);
+    let (whole, bytes) = (records(&sound), fs::read(file).unwrap());
+    let last_traces = last_traces(&sound);
+    let page_size = sound.page_size();
+    let (mut branches, mut returned) = (0, 0);
+    for (pgid, _) in pages(&sound) {
+        if sound.page(pgid).unwrap().is_leaf() {
+            continue;
+        }
+        let mut damaged = bytes.clone();
+        damaged[pgid as usize * page_size..][..page_size].fill(0);
+        let saved = records(&salvaged(damaged, true));
+        for (key, value) in &whole {
+            assert_eq!(saved.get(key), Some(value), "page {pgid}: {key:?}");
+        }
+        for key in saved.keys().filter(|key| !whole.contains_key(*key)) {
+            assert!(last_traces.contains(key), "page {pgid}: {key:?} came back");
+        }
+        branches += 1;
+        returned += saved.len() - whole.len();
+    }
+    assert!(branches > 0);
+    returned
+}
+
+fn sound_revision(snapshot: &Snapshot) -> i64 {
+    Index::latest(snapshot).unwrap().revision()
+}
+
+// Proves R10.
+#[test]
+fn nothing_compacted_comes_back() {
+    let dir = TempDir::new("etcd-salvaged");
+    let file = unpack("k136.snap.db", &dir);
+    lose_each_page(&file);
+    lose_each_branch(&file);
+}
+
+/// Makes all `changes` in one transaction: lines as etcdctl reads them.
+fn in_one_transaction(etcd: &Etcd, changes: &str) {
+    let mut command = etcdctl();
+    command.args(["--endpoints", etcd.client(), "txn"]);
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("etcdctl runs");
+    let mut input = child.stdin.take().expect("it is a pipe");
+    write!(input, "\n{changes}\n\n").expect("etcdctl reads");
+    drop(input);
+    assert!(child.wait().expect("it ends").success(), "{changes}");
+}
+
+/// The fixture is a snapshot that the next test saved from etcd 3.4.23. The count needs a fixed
+/// file: the stale pages that etcd leaves differ from run to run, even under the same load.
+// Proves R10.
+#[test]
+fn likely_restores_no_record_that_other_pages_show_as_compacted() {
+    let dir = TempDir::new("etcd-likely-fixed");
+    assert_eq!(lose_each_branch(&unpack("compacted.snap.db", &dir)), 0);
+}
+
+// Proves R10.
+#[test]
+fn what_a_compaction_has_kept_can_be_put_back() {
+    let (dir, mut rng) = (TempDir::new("etcd-likely"), Rng::new(7));
+    let flags = ["--max-txn-ops=1000", "--backend-batch-interval=1h"];
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", &flags);
+    for round in 0..40 {
+        let mut changes = String::new();
+        // etcd takes each key once in a transaction.
+        let first = rng.below(1000);
+        for key in first..first + 200 {
+            let value = "x".repeat(rng.range(50, 400));
+            match rng.below(6) {
+                0 => changes += &format!("del /key/{key}\n"),
+                _ => changes += &format!("put /key/{key} {value}\n"),
+            }
+        }
+        in_one_transaction(&etcd, &changes);
+        if round % 5 == 4 {
+            let (_, revision) = served(&etcd, None);
+            etcd.ask(&["compact", "--physical", &(revision - 2).to_string()]);
+        }
+    }
+    let file = dir.join("snapshot.db");
+    save(&etcd, &file);
+    lose_each_branch(&file);
+
+    // The branch page above the first records.
+    let sound = open(&file);
+    let root = sound.root().bucket(b"key").unwrap().unwrap().at().root;
+    let branch = sound.page(root).unwrap().child(0).unwrap().pgid;
+    let page_size = sound.page_size();
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[branch as usize * page_size..][..page_size].fill(0);
+    let damaged = dir.join("damaged.db");
+    fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
+    let salvage = |options: &[&str], made: &str| {
+        let (made, command) = (dir.join(made), boltfs().arg("salvage").args(options));
+        let output = command.arg(&damaged).arg(&made).run();
+        assert_eq!(output.code(), Some(1), "{output}");
+        (output.text(), records(&open(&made)).len())
+    };
+    let (said, certain) = salvage(&[], "certain.db");
+    assert!(said.contains("; --likely restores the ones "), "{said}");
+    let (said, likely) = salvage(&["--likely"], "likely.db");
+    assert!(said.contains(" that probably belong there"), "{said}");
+    assert!(certain < likely && likely >= records(&sound).len());
+}
+
+// Proves R10.
+#[test]
+fn a_real_etcd_serves_what_was_salvaged() {
+    let (dir, mut rng) = (TempDir::new("etcd-salvaged-real"), Rng::new(5));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let large = "x".repeat(900);
+    for number in 0..30 {
+        etcd.ask(&["put", &format!("/large/{number}"), &large]);
+    }
+    change(&etcd, &mut rng, 40);
+    let (_, middle) = served(&etcd, None);
+    etcd.ask(&["compact", &middle.to_string()]);
+    for number in 0..30 {
+        etcd.ask(&["put", &format!("/late/{number}"), &large]);
+        etcd.ask(&["del", &format!("/large/{number}")]);
+    }
+    let file = dir.join("snapshot.db");
+    let sound = save(&etcd, &file);
+    lose_each_page(&file);
+    lose_each_branch(&file);
+
+    // The last leaf is lost, with the latest records.
+    let (_, latest) = served(&etcd, None);
+    let last = records(&sound).into_keys().next_back().unwrap();
+    let bucket = sound.root().bucket(b"key").unwrap().unwrap();
+    let element = bucket.get(&last).unwrap().unwrap();
+    let page_size = sound.page_size();
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[element.offset as usize / page_size * page_size..][..page_size].fill(0);
+    // The hash at the end is that of the sound file.
+    let damaged = dir.join("damaged.db");
+    fs::write(&damaged, &bytes[..bytes.len() - 32]).unwrap();
+    let made = dir.join("made.db");
+    let output = boltfs().arg("salvage").arg(&damaged).arg(&made).run();
+    assert_eq!(output.code(), Some(1), "{output}");
+    let restored = start_restored(&dir, "restored", &made);
+    let (now, revision) = served(&restored, None);
+    // All that is there is as it was at that revision: what was deleted is gone.
+    assert!(latest - revision < 20, "{revision} of {latest}: {output}");
+    let (then, _) = served(&etcd, Some(revision));
+    assert_eq!(now, then, "{output}");
+    restored.ask(&["put", "/after", "1"]);
+
+    let mount = Mount::new(&damaged, &["-o", "salvage"]);
+    let found = mount.sh("find .etcd -type f | wc -l");
+    assert_eq!(found.trim(), then.len().to_string());
+}
+
+/// Salvages `file` with `options`. Returns the exit status and the keys of the new file.
+fn salvaged_keys(file: &Path, options: &[&str]) -> (Option<i32>, BTreeSet<String>) {
+    let dir = TempDir::new("salvaged-keys");
+    let saved = dir.join("saved");
+    let output = boltfs()
+        .arg("salvage")
+        .args(options)
+        .arg(file)
+        .arg(&saved)
+        .run();
+    let get = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(&saved);
+    let keys = get.run().text();
+    println!("{output}");
+    (output.code(), keys.lines().map(str::to_owned).collect())
+}
+
+// Proves R10.
+#[test]
+fn likely_restores_the_keys_of_a_truncated_file_without_a_root() {
+    let dir = TempDir::new("salvaged-cut");
+    let file = unpack("k136.snap.db", &dir);
+    let (status, all) = salvaged_keys(&file, &[]);
+    assert_eq!((status, all.len()), (Some(0), 227));
+    let bytes = fs::read(&file).unwrap();
+    fs::write(&file, &bytes[..70 * 4096]).unwrap();
+    let (status, likely) = salvaged_keys(&file, &["--likely"]);
+    assert_eq!(status, Some(1));
+    let (found, extra) = (
+        likely.intersection(&all).count(),
+        likely.difference(&all).count(),
+    );
+    assert!(found >= 210 && extra <= 5, "{found} found, {extra} extra");
+}
+
+// Proves R10.
+#[test]
+fn a_stale_top_page_costs_no_key_of_a_file_alone_or_in_its_directory() {
+    let dir = TempDir::new("salvaged-stale");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    for number in 0..30 {
+        etcd.ask(&["put", &format!("/key/{number}"), &"x".repeat(900)]);
+    }
+    etcd.stop();
+    let file = dir.join("data/member/snap/db");
+    let (_, all) = salvaged_keys(&file, &[]);
+    assert_eq!(all.len(), 30);
+
+    // The top page is the first leaf again, as it was before the first split.
+    let sound = open(&file);
+    let (size, pages) = (sound.page_size(), pages(&sound));
+    let (top, (leaf, _)) = (pages[0].0, pages[pages.len() - 1]);
+    let mut bytes = fs::read(&file).unwrap();
+    drop(sound);
+    bytes.copy_within(
+        leaf as usize * size..(leaf as usize + 1) * size,
+        top as usize * size,
+    );
+    bytes[top as usize * size..][..8].copy_from_slice(&top.to_le_bytes());
+    let alone = dir.join("alone.db");
+    for path in [&file, &alone] {
+        fs::write(path, &bytes).unwrap();
+    }
+    assert_eq!(
+        salvaged_keys(&dir.join("data"), &[]),
+        (Some(0), all.clone())
+    );
+    assert_eq!(salvaged_keys(&file, &[]), (Some(0), all.clone()));
+    assert_eq!(
+        salvaged_keys(&file, &["--ignore-wal"]),
+        (Some(1), all.clone())
+    );
+    assert_eq!(salvaged_keys(&alone, &[]), (Some(1), all));
+}

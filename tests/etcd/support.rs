@@ -1,0 +1,6 @@
+//! Helpers that the tests of several subjects share.
+
+pub mod cluster_state;
+pub mod gateway;
+pub mod keys;
+pub mod traffic;

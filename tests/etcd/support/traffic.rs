@@ -1,0 +1,240 @@
+//! What clients do to an etcd: requests of every kind that changes something, and what Kubernetes
+//! writes.
+
+use std::io;
+
+use serde_json::{Value, json};
+
+use super::gateway::{Gateway, number, text};
+use super::keys::from_base64;
+use crate::common::Rng;
+
+/// Random requests, over few keys, so that they meet.
+pub struct Random<'r> {
+    gateway: Gateway,
+    rng: &'r mut Rng,
+    leases: Vec<Value>,
+    revision: i64,
+    /// The transaction that is made deletes keys. etcd ends where it then keeps what one held.
+    deletes: bool,
+    /// A range can end before its start.
+    reverses: bool,
+}
+
+impl<'r> Random<'r> {
+    pub fn new(gateway: Gateway, rng: &'r mut Rng) -> Random<'r> {
+        Random {
+            gateway,
+            rng,
+            leases: Vec::new(),
+            revision: 1,
+            deletes: false,
+            reverses: true,
+        }
+    }
+
+    /// Sends no reversed range. etcd's permission check of one depends on the shape of a tree.
+    pub fn without_reversed_ranges(mut self) -> Random<'r> {
+        self.reverses = false;
+        self
+    }
+
+    fn range_end(&mut self, start: &Value) -> Value {
+        let end = self.key();
+        let bytes = |key: &Value| from_base64(key.as_str().expect("a key"));
+        match self.reverses || bytes(start) <= bytes(&end) {
+            true => end,
+            false => start.clone(),
+        }
+    }
+
+    /// Sends so many.
+    pub fn send(&mut self, count: usize) -> io::Result<()> {
+        for _ in 0..count {
+            self.deletes = false;
+            let (path, request) = match self.rng.below(100) {
+                0..30 => ("kv/put", self.put()),
+                30..40 => ("kv/deleterange", self.delete()),
+                40..85 => ("kv/txn", self.transaction(0)),
+                85..92 => {
+                    let seconds = *self.rng.pick(&[1000, 5000]);
+                    ("lease/grant", json!({"TTL": seconds}))
+                }
+                92..96 if !self.leases.is_empty() => {
+                    let which = self.rng.below(self.leases.len());
+                    (
+                        "lease/revoke",
+                        json!({"ID": self.leases.swap_remove(which)}),
+                    )
+                }
+                _ if !self.rng.one_in(4) => continue,
+                _ => {
+                    let revision = self.rng.range(1, self.revision as usize + 3);
+                    ("kv/compaction", json!({"revision": revision.to_string()}))
+                }
+            };
+            if let Some(answer) = self.gateway.call(path, &request)? {
+                if path == "lease/grant" {
+                    self.leases.push(answer["ID"].clone());
+                }
+                self.revision = self.revision.max(number(&answer["header"]["revision"]));
+            }
+        }
+        Ok(())
+    }
+
+    fn key(&mut self) -> Value {
+        text(format!("k{:02}", self.rng.below(40)))
+    }
+
+    fn put(&mut self) -> Value {
+        let mut put = json!({"key": self.key()});
+        match self.rng.below(100) {
+            0..12 if !self.deletes => put["ignore_value"] = true.into(),
+            0..95 => put["value"] = text(format!("v{}", self.rng.below(5))),
+            _ => {}
+        }
+        match self.rng.below(100) {
+            0..15 if !self.deletes => put["ignore_lease"] = true.into(),
+            15..50 if !self.leases.is_empty() => put["lease"] = self.rng.pick(&self.leases).clone(),
+            50..53 => put["lease"] = "12345".into(),
+            _ => {}
+        }
+        put
+    }
+
+    fn delete(&mut self) -> Value {
+        self.deletes = true;
+        let mut delete = json!({"key": self.key()});
+        match self.rng.below(50) {
+            0..10 => delete["range_end"] = self.range_end(&delete["key"]),
+            10 => delete["range_end"] = text([0]),
+            _ => {}
+        }
+        delete
+    }
+
+    fn comparison(&mut self) -> Value {
+        let targets = [
+            ("VERSION", "version"),
+            ("CREATE", "create_revision"),
+            ("MOD", "mod_revision"),
+            ("VALUE", "value"),
+            ("LEASE", "lease"),
+        ];
+        let results = ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"];
+        let (target, operand) = *self.rng.pick(&targets);
+        let mut comparison = json!({
+            "key": self.key(),
+            "target": target,
+            "result": *self.rng.pick(&results),
+        });
+        if !self.rng.one_in(10) {
+            let latest = self.revision as usize;
+            let numbers = [0, 0, 1, 2, self.rng.below(latest + 1)];
+            comparison[operand] = match target {
+                "VALUE" => text(format!("v{}", self.rng.below(5))),
+                "LEASE" if !self.leases.is_empty() => self.rng.pick(&self.leases).clone(),
+                "LEASE" => "0".into(),
+                _ => self.rng.pick(&numbers).to_string().into(),
+            };
+        }
+        if self.rng.one_in(5) {
+            comparison["range_end"] = self.range_end(&comparison["key"]);
+        }
+        comparison
+    }
+
+    fn operations(&mut self, depth: usize) -> Vec<Value> {
+        let count = self.rng.below(4);
+        let one = |_| match self.rng.below(100) {
+            0..50 => json!({"request_put": self.put()}),
+            50..75 => json!({"request_delete_range": self.delete()}),
+            75..85 => json!({"request_range": {"key": self.key()}}),
+            _ if depth > 1 => json!({"request_range": {"key": self.key(), "revision": "1"}}),
+            _ => json!({"request_txn": self.transaction(depth + 1)}),
+        };
+        (0..count).map(one).collect()
+    }
+
+    fn transaction(&mut self, depth: usize) -> Value {
+        let count = *self.rng.pick(&[0, 1, 1, 2]);
+        let comparisons: Vec<_> = (0..count).map(|_| self.comparison()).collect();
+        json!({
+            "compare": comparisons,
+            "success": self.operations(depth),
+            "failure": self.operations(depth),
+        })
+    }
+}
+
+/// A write that etcd has confirmed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Confirmed {
+    pub revision: i64,
+    pub key: String,
+    pub is_deletion: bool,
+}
+
+/// Creates, updates and deletes objects as kube-apiserver does, until etcd answers no more. Returns
+/// what etcd has confirmed.
+pub fn kubernetes(gateway: &Gateway, namespace: usize, rng: &mut Rng) -> Vec<Confirmed> {
+    let mut confirmed = Vec::new();
+    let mut known = vec![0; 50];
+    let mut earlier = vec![0; 50];
+    let mut lease = Value::Null;
+    for number_of in 0.. {
+        if number_of % 40 == 0 {
+            match gateway.call("lease/grant", &json!({"TTL": 3600})) {
+                Ok(answer) => lease = answer.map_or(Value::Null, |answer| answer["ID"].clone()),
+                Err(_) => break,
+            }
+        }
+        let which = rng.below(known.len());
+        let name = format!("/registry/pods/ns{namespace}/pod-{which}");
+        let key = text(&name);
+        let is_deletion = known[which] != 0 && rng.one_in(5);
+        let length = rng.range(50, 800);
+        let mut put = json!({"key": key, "value": text(rng.bytes(length))});
+        if rng.one_in(10) {
+            put["lease"] = lease.clone();
+        }
+        // Now and then another client was faster.
+        let expected = match rng.one_in(30) {
+            true => earlier[which],
+            false => known[which],
+        };
+        let done = match is_deletion {
+            true => json!({"request_delete_range": {"key": key}}),
+            false => json!({"request_put": put}),
+        };
+        let request = json!({
+            "compare": [{
+                "key": key,
+                "target": "MOD",
+                "result": "EQUAL",
+                "mod_revision": expected.to_string(),
+            }],
+            "success": [done],
+            "failure": [{"request_range": {"key": key}}],
+        });
+        let Ok(Some(answer)) = gateway.call("kv/txn", &request) else {
+            break;
+        };
+        if answer["succeeded"] == true {
+            let revision = number(&answer["header"]["revision"]);
+            confirmed.push(Confirmed {
+                revision,
+                key: name,
+                is_deletion,
+            });
+            earlier[which] = known[which];
+            known[which] = if is_deletion { 0 } else { revision };
+        } else {
+            // It is told what is there.
+            let found = &answer["responses"][0]["response_range"]["kvs"][0];
+            known[which] = number(&found["mod_revision"]);
+        }
+    }
+    confirmed
+}

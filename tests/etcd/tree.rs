@@ -1,0 +1,9 @@
+//! etcd's keys as the directory tree `.etcd/` of a mount.
+
+mod client_equivalence;
+mod conflicts;
+pub mod edit;
+mod key_and_prefix;
+mod keys_only_mount;
+mod read;
+mod rename;

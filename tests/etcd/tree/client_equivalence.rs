@@ -1,0 +1,127 @@
+//! Edits in a mount, beside the same edits that a client makes of the living etcd: afterwards
+//! nobody can tell the two apart.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use boltfs::keyspace::names;
+use serde_json::Value;
+
+use crate::common::etcd::etcdctl;
+use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::mvcc::append::{Edits, expected, random_edits};
+use crate::support::keys::{Keys, change, save, served, start_restored};
+
+/// Where the file of a key is or would be, with these keys in the database.
+fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
+    let below = [key, b"/"].concat();
+    let is_directory = keys.keys().any(|other| other.starts_with(&below));
+    let path = names::path(key, is_directory);
+    mount.join_bytes(&path)
+}
+
+/// Makes an edit with the calls that programs use. A key that needs a directory where a file is
+/// cannot be made.
+fn edit(path: &Path, value: Option<&[u8]>) -> bool {
+    let Some(value) = value else {
+        fs::remove_file(path).expect("a key can be removed");
+        return true;
+    };
+    let above = path.parent().expect("it is in the mount");
+    fs::create_dir_all(above).is_ok() && fs::write(path, value).is_ok()
+}
+
+/// Makes the same edits as a client, each in a transaction of its own.
+fn edit_as_client(etcd: &Etcd, before: &Keys, edits: &Edits) {
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("it is text");
+    for (key, value) in edits {
+        let seen = before.get(key);
+        let key = text(key);
+        match value {
+            Some(value) if seen.is_some_and(|seen| seen.value == *value) => {}
+            Some(value) if seen.is_some() => {
+                drop(etcd.ask(&["put", "--ignore-lease", &key, &text(value)]));
+            }
+            Some(value) => drop(etcd.ask(&["put", &key, &text(value)])),
+            None => drop(etcd.ask(&["del", &key])),
+        }
+    }
+}
+
+/// The hash of all records, and up to where they are compacted.
+#[track_caller]
+fn hash(etcd: &Etcd) -> (Value, Value) {
+    let answer = etcd.ask(&["endpoint", "hashkv", "-w", "json"]);
+    let mut answer: Value = serde_json::from_str(&answer).expect("it is JSON");
+    let mut hash = answer[0]["HashKV"].take();
+    assert!(hash["hash"].is_u64(), "{hash}");
+    (hash["hash"].take(), hash["compact_revision"].take())
+}
+
+/// What a client sees that watches all keys from `revision` on, up to the key `/end`.
+#[track_caller]
+fn watched(etcd: &Etcd, revision: i64) -> Vec<String> {
+    let mut watching = etcdctl()
+        .args(["--endpoints", etcd.client(), "watch", "", "--prefix"])
+        .arg(format!("--rev={revision}"))
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("etcdctl runs");
+    let said = BufReader::new(watching.stdout.take().expect("it has an output"));
+    let lines = said.lines().map(|line| line.expect("it is text"));
+    let seen = lines.take_while(|line| line != "/end").collect();
+    watching.kill().expect("it still watches");
+    watching.wait().expect("it ends");
+    seen
+}
+
+// Proves K9.
+#[test]
+fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
+    for seed in [17, 18, 19] {
+        let (dir, mut rng) = (TempDir::new("etcd-as-client"), Rng::new(seed));
+        let etcd = Etcd::start_new(&dir.join("data"), "one");
+        change(&etcd, &mut rng, 50);
+        let (before, revision) = served(&etcd, None);
+        let file = dir.join("snapshot.db");
+        drop(save(&etcd, &file));
+
+        let mount = Mount::new(&file, &["--etcd"]);
+        let wanted = random_edits(&mut rng, &before);
+        let count = wanted.len();
+        let made: Edits = wanted
+            .into_iter()
+            .filter(|(key, value)| edit(&path_of(&mount, &before, key), value.as_deref()))
+            .collect();
+        assert!(made.len() + 5 > count, "{} of {count}", made.len());
+        let said = mount.umount();
+        let (keys, last) = expected(&before, revision, &made);
+        let revisions = format!("revisions {} to {last}", revision + 1);
+        assert!(said.contains(&revisions), "{said}");
+        edit_as_client(&etcd, &before, &made);
+
+        let restored = start_restored(&dir, "restored", &file);
+        let both = [&etcd, &restored];
+        for etcd in both {
+            assert_eq!(served(etcd, None), (keys.clone(), last));
+            assert_eq!(served(etcd, Some(revision)).0, before);
+            etcd.ask(&["put", "/end", "1"]);
+        }
+        let [one, other] = both.map(|etcd| watched(etcd, revision - 5));
+        assert!(one.len() > 3 * made.len(), "{one:?}");
+        assert_eq!(one, other);
+        let [one, other] = both.map(hash);
+        assert_eq!(one, other);
+        // They live on alike: a compaction between the edits, and a defragmentation.
+        let [one, other] = both.map(|etcd| {
+            etcd.ask(&["compact", "--physical", &(revision + 2).to_string()]);
+            etcd.ask(&["defrag"]);
+            etcd.ask(&["put", "/after", "1"]);
+            (hash(etcd), served(etcd, None))
+        });
+        assert_eq!(one, other);
+        assert_eq!(one.0.1, revision + 2);
+    }
+}

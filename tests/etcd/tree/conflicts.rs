@@ -1,0 +1,177 @@
+//! Changes that are right one by one, and wrong where they are made.
+
+use std::collections::BTreeMap;
+
+use boltfs::bolt::Snapshot;
+use boltfs::etcd::cluster::validation::{Concern, review};
+use boltfs::etcd::mvcc::append::{AppendOptions, Appended, KeyChange, append};
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Saved, Shown, save};
+use boltfs::k8s::object::{ENCRYPTED, MAGIC};
+use boltfs::k8s::placement::Misplaced;
+
+use crate::common::TempDir;
+use crate::support::keys::{commit_to, open, unpack, writable};
+
+/// What is said of one change, fatal or not.
+fn concerns(snapshot: &Snapshot, key: &str, value: &[u8]) -> Vec<Concern> {
+    let index = Index::latest(snapshot).unwrap();
+    let changes = BTreeMap::from([(key.as_bytes().to_vec(), KeyChange::Put(value))]);
+    let warnings = review(snapshot, &index, &changes);
+    assert!(warnings.iter().all(|warning| warning.key == key.as_bytes()));
+    warnings
+        .into_iter()
+        .map(|warning| warning.concern)
+        .collect()
+}
+
+fn value(snapshot: &Snapshot, key: &str) -> Vec<u8> {
+    let index = Index::latest(snapshot).unwrap();
+    let position = index.find(snapshot, key.as_bytes()).unwrap();
+    index.get(snapshot, position).unwrap().value.to_vec()
+}
+
+fn edited(stored: &[u8], edit: impl Fn(&str) -> String) -> Vec<u8> {
+    let Shown::Object(text) = Shown::of(stored, Form::Yaml) else {
+        panic!("it is an object");
+    };
+    match save(
+        edit(std::str::from_utf8(&text).unwrap()).as_bytes(),
+        Some(stored),
+    ) {
+        Ok(Saved::Changed(bytes)) => bytes,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn an_object_under_another_name_or_without_a_uid_has_a_warning() {
+    let dir = TempDir::new("reviewed");
+    let snapshot = open(&unpack("k136.snap.db", &dir));
+    let app = value(&snapshot, "/registry/configmaps/default/cm-1");
+    let found = concerns(&snapshot, "/registry/configmaps/default/copy", &app);
+    let misplaced = |field, found: &str| {
+        let (found, key) = (
+            found.to_owned(),
+            "/registry/configmaps/default/cm-1".to_owned(),
+        );
+        [Concern::Misplaced(Misplaced::OtherName {
+            field,
+            found,
+            key,
+        })]
+    };
+    assert_eq!(found, misplaced("metadata.name", "cm-1"));
+    let found = concerns(&snapshot, "/registry/configmaps/shop/cm-1", &app);
+    assert_eq!(found, misplaced("metadata.namespace", "default"));
+    let new = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: new, namespace: default}\n";
+    let Ok(Saved::Changed(new)) = save(new, None) else {
+        panic!("it is an object");
+    };
+    let found = concerns(&snapshot, "/registry/configmaps/default/new", &new);
+    assert_eq!(found, [Concern::NoUid]);
+    assert!(!found[0].is_fatal());
+}
+
+// Proves K10.
+#[test]
+fn a_changed_object_that_is_none_or_has_lost_its_name_has_a_warning() {
+    let dir = TempDir::new("reviewed-changed");
+    let snapshot = open(&unpack("k136.snap.db", &dir));
+    let key = "/registry/configmaps/default/cm-1";
+    let cut = edited(&value(&snapshot, key), |text| {
+        text.split("metadata:").next().unwrap().to_owned()
+    });
+    let lost = Concern::Misplaced(Misplaced::Missing("metadata.name"));
+    assert_eq!(concerns(&snapshot, key, &cut), [lost]);
+    let no_uid = edited(&value(&snapshot, key), |text| {
+        text.replace("\n  uid:", "\n  #")
+    });
+    assert_eq!(
+        concerns(&snapshot, key, &no_uid),
+        [Concern::Lost("metadata.uid")]
+    );
+    let widget = "/registry/example.com/widgets/default/w1";
+    let broken = concerns(&snapshot, widget, b"{\"a\"");
+    let [Concern::Unreadable(why)] = &broken[..] else {
+        panic!("{broken:?}");
+    };
+    assert!(why.contains("a colon is missing"), "{why}");
+    let other = String::from_utf8(value(&snapshot, widget)).unwrap();
+    let other = other.replace("\"Widget\"", "\"Gadget\"");
+    let found = concerns(&snapshot, widget, other.as_bytes());
+    assert!(
+        matches!(&found[..], [Concern::OtherKind { .. }]),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn nothing_is_said_of_objects_that_stay_where_they_are() {
+    let dir = TempDir::new("reviewed-same");
+    let snapshot = open(&unpack("k136.snap.db", &dir));
+    let index = Index::latest(&snapshot).unwrap();
+    let (from, to) = ("\nmetadata:\n", "\nmetadata:\n  selfLink: /x\n");
+    let objects = index.iter(&snapshot);
+    let objects = objects.filter(|kv| kv.value.starts_with(MAGIC));
+    let changed: Vec<(&[u8], Vec<u8>)> = objects
+        // The allocated ranges of ports have no metadata.
+        .filter(|kv| !kv.key.starts_with(b"/registry/ranges/"))
+        .map(|kv| (kv.key, edited(kv.value, |text| text.replacen(from, to, 1))))
+        .collect();
+    let changes = changes_of(&changed);
+    assert!(changes.len() > 200);
+    assert_eq!(review(&snapshot, &index, &changes), []);
+}
+
+fn changes_of<'a>(changed: &'a [(&[u8], Vec<u8>)]) -> BTreeMap<Vec<u8>, KeyChange<'a>> {
+    let changes = changed.iter();
+    changes
+        .map(|(key, value)| (key.to_vec(), KeyChange::Put(value)))
+        .collect()
+}
+
+#[test]
+fn a_pod_that_is_being_deleted_and_loses_a_finalizer_has_a_warning() {
+    let dir = TempDir::new("reviewed-pod");
+    let file = unpack("k136.snap.db", &dir);
+    let key = "/registry/pods/default/pod-1";
+    let finalizers = "  finalizers:\n  - example.com/stuck\n";
+    let without = |text: &str| text.replacen(finalizers, "", 1);
+    let snapshot = open(&file);
+    let living = value(&snapshot, key);
+    assert_eq!(concerns(&snapshot, key, &edited(&living, without)), []);
+
+    let deleted = format!("  deletionTimestamp: \"2026-11-28T12:00:00Z\"\n{finalizers}");
+    let terminating = edited(&living, |text| text.replacen(finalizers, &deleted, 1));
+    let changes = [(key.as_bytes(), terminating.clone())];
+    let (index, none) = (Index::latest(&snapshot).unwrap(), Appended::default());
+    let options = AppendOptions::default();
+    let appended = append(&snapshot, &index, &changes_of(&changes), options, &none).unwrap();
+    commit_to(&writable(&file), &snapshot, appended.edits());
+    let found = concerns(&open(&file), key, &edited(&terminating, without));
+    assert_eq!(found, [Concern::Finalizer]);
+}
+
+#[test]
+fn values_that_kube_apiserver_could_not_read_are_fatal() {
+    let dir = TempDir::new("reviewed-encrypted");
+    let snapshot = open(&unpack("k136-encrypted.db", &dir));
+    let index = Index::latest(&snapshot).unwrap();
+    let secrets = index
+        .iter(&snapshot)
+        .filter(|kv| kv.value.starts_with(ENCRYPTED));
+    let secrets: Vec<_> = secrets.collect();
+    let (first, second) = (secrets[0], secrets[1]);
+    let key = |kv: &[u8]| String::from_utf8(kv.to_vec()).unwrap();
+    let found = concerns(&snapshot, &key(first.key), second.value);
+    assert_eq!(found, [Concern::EncryptedElsewhere]);
+    assert!(found[0].is_fatal());
+    // Its own value, brought back.
+    assert_eq!(concerns(&snapshot, &key(first.key), first.value), []);
+    let found = concerns(&snapshot, &key(first.key), b"plain");
+    assert_eq!(found, [Concern::NotEncrypted]);
+    let found = concerns(&snapshot, "/registry/namespaces/new", b"plain");
+    assert!(matches!(&found[..], [Concern::Unreadable(_)]), "{found:?}");
+    assert_eq!(concerns(&snapshot, "/other/new", b"plain"), []);
+}

@@ -1,0 +1,488 @@
+//! Edits of `.etcd/` in a mount: a real etcd serves them, and what nobody edited stays as it was.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::k8s::display::{Form, Shown};
+
+use crate::common::mount::{BOLTFS, boltfs};
+use crate::common::process::run;
+use crate::common::{Etcd, Mount, TempDir};
+use crate::support::keys::{open, save, served, start_restored, unpack};
+
+/// The live values of a database, by their keys.
+pub fn values(file: &Path) -> BTreeMap<String, Vec<u8>> {
+    let snapshot = open(file);
+    let index = Index::latest(&snapshot).unwrap();
+    let keys = index.iter(&snapshot);
+    keys.map(|kv| {
+        (
+            String::from_utf8(kv.key.to_vec()).unwrap(),
+            kv.value.to_vec(),
+        )
+    })
+    .collect()
+}
+
+fn yaml(value: &[u8]) -> String {
+    match Shown::of(value, Form::Yaml) {
+        Shown::Object(text) => String::from_utf8(text).unwrap(),
+        Shown::AsStored => panic!("it is no object"),
+    }
+}
+
+/// A snapshot of a real cluster, mounted.
+fn cluster(dir: &TempDir) -> (PathBuf, Mount) {
+    let file = unpack("k136.snap.db", dir);
+    let mount = Mount::new(&file, &[]);
+    (file, mount)
+}
+
+pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
+
+// Proves K9.
+#[test]
+fn objects_are_edited_with_the_tools_that_people_use() {
+    let dir = TempDir::new("etcd-mount-tools");
+    let (file, mount) = cluster(&dir);
+    let mut wanted = values(&file);
+    // Saved and closed without a change, as it happens.
+    mount.sh("cd .etcd/registry/configmaps/default && ex -sc x immutable && touch immutable");
+    mount.sh("sed -i s/10.0.0.99/10.0.0.11/ .etcd/registry/configmaps/default/cm-1");
+    mount.sh("rm -r .etcd/registry/validatingwebhookconfigurations");
+    mount.sh(
+        "cd .etcd/registry/configmaps && mkdir shop && sed 's/default/shop/' default/cm-1 > \
+         shop/cm-1",
+    );
+    mount.sh("mv .etcd/registry/configmaps/default/immutable .etcd/registry/configmaps/shop/");
+    let pending = mount.sh("cat .boltfs/pending");
+    assert_eq!(pending.lines().count(), 5, "{pending}");
+    // The moved object still names its old namespace.
+    let said = mount.umount_with(&["--force"]).expect_success().stderr;
+    assert!(
+        said.contains("etcd keys: 2 added, 1 changed, 2 deleted"),
+        "{said}"
+    );
+
+    let found = values(&file);
+    let config = yaml(&found[CONFIG]);
+    assert_eq!(
+        config,
+        yaml(&wanted[CONFIG]).replace("10.0.0.99", "10.0.0.11")
+    );
+    let copied = &found["/registry/configmaps/shop/cm-1"];
+    let shop: Vec<_> = config
+        .lines()
+        .map(|line| line.replacen("default", "shop", 1))
+        .collect();
+    assert_eq!(yaml(copied).lines().collect::<Vec<_>>(), shop);
+    // Everything else is as it was, byte for byte.
+    let moved = wanted
+        .remove("/registry/configmaps/default/immutable")
+        .unwrap();
+    wanted.insert("/registry/configmaps/shop/immutable".to_owned(), moved);
+    wanted.insert("/registry/configmaps/shop/cm-1".to_owned(), copied.clone());
+    wanted.insert(CONFIG.to_owned(), found[CONFIG].clone());
+    wanted.retain(|key, _| !key.contains("/validatingwebhookconfigurations/"));
+    assert_eq!(found, wanted);
+}
+
+/// `boltfs put` and `rm` do to the database what the tools do in a mount.
+// Proves U1, U3.
+#[test]
+fn objects_are_edited_without_a_mount_too() {
+    let dir = TempDir::new("etcd-direct");
+    let (file, mount) = cluster(&dir);
+    let copy = dir.join("copy");
+    fs::copy(&file, &copy).unwrap();
+    mount.sh(&format!("sed -i s/10.0.0.99/10.0.0.11/ .etcd{CONFIG}"));
+    mount.sh("rm -r .etcd/registry/validatingwebhookconfigurations");
+    mount.umount();
+
+    let path = format!(".etcd{CONFIG}");
+    let line = |line: &str| {
+        let script = format!("set -euo pipefail; boltfs() {{ {BOLTFS} \"$@\"; }}; {line}");
+        let mut bash = Command::new("bash");
+        run(bash.args(["-c", &script]).current_dir(dir.path()))
+    };
+    line(&format!(
+        "boltfs cat copy {path} | sed s/10.0.0.99/10.0.0.11/ | boltfs put copy {path}
+         boltfs rm copy '.etcd/registry/validatingwebhookconfigurations/*'"
+    ))
+    .expect_success();
+    assert_eq!(values(&copy), values(&file));
+    line(&format!(
+        "boltfs export --etcd copy files; sed -i s/10.0.0.11/10.0.0.12/ files{CONFIG}
+         boltfs apply files"
+    ))
+    .expect_success();
+    let config = yaml(&values(&file)[CONFIG]);
+    assert_eq!(
+        yaml(&values(&copy)[CONFIG]),
+        config.replace("10.0.0.11", "10.0.0.12")
+    );
+    // What kube-apiserver could not read is refused here too.
+    let before = fs::read(&copy).unwrap();
+    let refused = line(&format!(
+        "boltfs cat copy {path} | sed 's/^data:/data: 5/' | boltfs put copy {path}"
+    ))
+    .expect_failure();
+    assert!(
+        refused.stderr.contains("could not use these edits"),
+        "{refused}"
+    );
+    assert!(
+        refused
+            .stderr
+            .ends_with("anyway with --force. Nothing was changed.\n"),
+        "{refused}"
+    );
+    assert!(fs::read(&copy).unwrap() == before);
+}
+
+#[test]
+fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
+    let dir = TempDir::new("etcd-mount-again");
+    let (file, mount) = cluster(&dir);
+    let was = yaml(&values(&file)[CONFIG]);
+    let mut before = "10.0.0.99".to_owned();
+    for number in 11..15 {
+        let after = format!("10.0.0.{number}");
+        mount.sh(&format!("sed -i s/{before}/{after}/ .etcd{CONFIG}"));
+        let pending = mount.sh("cat .boltfs/pending");
+        assert_eq!(pending.lines().count(), 1, "{pending}");
+        before = after;
+    }
+    mount.umount();
+    let wanted = was.replace("10.0.0.99", &before);
+    assert_ne!(wanted, was);
+    assert_eq!(yaml(&values(&file)[CONFIG]), wanted);
+}
+
+/// What docs/kubernetes.md has people type to take the finalizers off an object, for this key.
+fn without_finalizers(key: &str) -> String {
+    let page = include_str!("../../../docs/kubernetes.md");
+    let mut rows = page
+        .lines()
+        .filter(|row| row.contains("take the finalizer"));
+    let row = rows.next().expect("it is in a table");
+    let command = row.split('`').nth(1).expect("a command");
+    let (command, _) = command.split_once("mnt/.etcd/").expect("a key");
+    format!("{command}.etcd{key}")
+}
+
+/// As docs/kubernetes.md tells people to.
+#[test]
+fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
+    let dir = TempDir::new("etcd-mount-recipes");
+    let (file, mount) = cluster(&dir);
+    let (was, revision) = (
+        values(&file),
+        Index::latest(&open(&file)).unwrap().revision(),
+    );
+    let volumes = mount.sh("ls .etcd/registry/persistentvolumes");
+    let volume = volumes
+        .lines()
+        .next()
+        .expect("there is a volume")
+        .to_owned();
+    let key = format!("/registry/persistentvolumes/{volume}");
+    let before = yaml(&was[&key]);
+    assert!(before.contains("\n  finalizers:\n"), "{before}");
+    // An attached volume has two.
+    mount.sh(&format!(
+        "sed -i 's/^  finalizers:/&\\n  - example.com\\/attached/' .etcd{key}"
+    ));
+    mount.sh(&format!(
+        "grep -A 1 example.com/attached .etcd{key} | grep -q pv-protection"
+    ));
+    mount.sh(&without_finalizers(&key));
+    mount.sh(&format!("rm .etcd{CONFIG}"));
+    boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_success();
+    let seen = mount.sh(&format!(
+        "diff -r .etcd@{revision}/registry .etcd/registry || true"
+    ));
+    assert!(
+        seen.contains("cm-1") && seen.contains("finalizers"),
+        "{seen}"
+    );
+    mount.sh(&format!("cp .etcd@{revision}{CONFIG} .etcd{CONFIG}"));
+    assert!(mount.umount().contains("etcd keys: 1 added"));
+    let now = values(&file);
+    let (start, rest) = before.split_once("  finalizers:\n").unwrap();
+    let (_, rest) = rest.split_once('\n').unwrap();
+    assert_eq!(yaml(&now[&key]), [start, rest].concat());
+    assert_eq!(yaml(&now[CONFIG]), yaml(&was[CONFIG]));
+}
+
+// Proves K10.
+#[test]
+fn what_a_server_could_not_read_is_refused_before_the_unmount() {
+    let dir = TempDir::new("etcd-mount-refused");
+    let (file, mount) = cluster(&dir);
+    let before = fs::read(&file).unwrap();
+    mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
+    let refused = mount.umount_with(&[]).expect_failure();
+    for word in [
+        "NOT UNMOUNTED",
+        "configmaps/default/cm-1",
+        "dota",
+        "no such field",
+        "--force",
+    ] {
+        assert!(refused.stderr.contains(word), "{word} in {refused}");
+    }
+    let refused = boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_failure();
+    assert!(refused.stderr.contains("dota"), "{refused}");
+    assert_eq!(fs::read(&file).unwrap(), before);
+    mount.sh("sed -i 's/^dota:/data:/' .etcd/registry/configmaps/default/cm-1");
+    // New ones, which there is nothing to compare with.
+    let head = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: new\n  namespace: default\n";
+    let secret = head.replace("ConfigMap", "Secret");
+    for (value, why) in [
+        ("", "expected an object, found nothing"),
+        (
+            &format!("{head}data:\n\ta: b\n"),
+            "line 7: data: this is not YAML",
+        ),
+        (
+            &head.replace("apiVersion", "apiversion"),
+            "with apiVersion, kind and metadata",
+        ),
+        (&secret, "belongs at /registry/secrets/default/new"),
+    ] {
+        fs::write(mount.join(".etcd/registry/configmaps/default/new"), value).unwrap();
+        let refused = mount.umount_with(&[]).expect_failure();
+        assert!(refused.stderr.contains(why), "{value}: {refused}");
+    }
+    mount.sh("rm .etcd/registry/configmaps/default/new");
+    assert!(mount.umount().contains("nothing to commit"));
+}
+
+#[test]
+fn a_force_that_did_not_unmount_counts_for_nothing_afterwards() {
+    let dir = TempDir::new("etcd-mount-force");
+    let (file, mount) = cluster(&dir);
+    let before = fs::read(&file).unwrap();
+    mount.sh("sed -i 's/^data:/dota:/' .etcd/registry/configmaps/default/cm-1");
+    let mut user = Command::new("sleep");
+    let mut user = user.arg("1000").current_dir(mount.path()).spawn().unwrap();
+    let refused = mount.umount_with(&["--force"]).expect_failure();
+    assert!(refused.stderr.contains("in use"), "{refused}");
+    user.kill().and_then(|()| user.wait()).unwrap();
+    let refused = boltfs().arg("commit").arg(mount.path()).run();
+    let refused = refused.expect_failure();
+    assert!(refused.stderr.contains("no such field"), "{refused}");
+    mount.umount_with(&["--discard"]).expect_success();
+    assert_eq!(fs::read(&file).unwrap(), before);
+}
+
+// Proves K10.
+#[test]
+fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
+    let dir = TempDir::new("etcd-mount-encrypted");
+    let file = unpack("k136-encrypted.db", &dir);
+    let encrypted = values(&file).into_iter();
+    let mut encrypted = encrypted.filter(|(_, value)| value.starts_with(b"k8s:enc:"));
+    let (key, _) = encrypted.next().expect("one is encrypted");
+    let mount = Mount::new(&file, &[]);
+    let path = format!(".etcd{key}");
+    mount.sh(&format!("cp {path} {path}-copy"));
+    let refused = mount.umount_with(&[]).expect_failure();
+    assert!(
+        refused.stderr.contains("give the cluster's key file"),
+        "{refused}"
+    );
+    let secret = "apiVersion: v1\nkind: Secret\nmetadata:\n  name: new\n  namespace: default\n";
+    fs::write(mount.join(&format!("{path}-copy")), secret).unwrap();
+    let refused = mount.umount_with(&[]).expect_failure();
+    assert!(
+        refused.stderr.contains("not encrypted, but all others"),
+        "{refused}"
+    );
+    mount.umount_with(&["--force"]).expect_success();
+    assert!(values(&file).contains_key(&format!("{key}-copy")));
+}
+
+// Proves K9.
+#[test]
+fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
+    let dir = TempDir::new("etcd-mount-commits");
+    let (file, mount) = cluster(&dir);
+    let first = {
+        let snapshot = open(&file);
+        Index::latest(&snapshot).unwrap().revision() + 1
+    };
+    mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
+    let said = boltfs()
+        .arg("commit")
+        .arg(mount.path())
+        .run()
+        .expect_success();
+    assert!(said.stderr.contains(&format!("revision {first}")), "{said}");
+    mount.sh("rm .etcd/registry/configmaps/default/immutable");
+    mount.sh("sed -i s/8081/8082/ .etcd/registry/configmaps/default/cm-1");
+    let said = mount.umount();
+    let revisions = format!("revisions {} to {}", first + 1, first + 2);
+    assert!(said.contains(&revisions), "{said}");
+    let snapshot = open(&file);
+    let version = |revision| {
+        let index = Index::at(&snapshot, revision).unwrap();
+        let position = index.find(&snapshot, CONFIG.as_bytes()).unwrap();
+        let kv = index.get(&snapshot, position).unwrap();
+        (kv.version, yaml(kv.value).contains("port = 8081"))
+    };
+    assert_eq!(version(first), (2, true));
+    assert_eq!(version(first + 2), (3, false));
+}
+
+// Proves K9.
+#[test]
+fn edits_of_a_killed_mount_are_taken_up() {
+    let dir = TempDir::new("etcd-mount-killed");
+    let (file, mount) = cluster(&dir);
+    let before = values(&file);
+    mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
+    mount.sh("rm -r .etcd/registry/events && mkdir .etcd/registry/new && sync .");
+    for pid in mount.processes() {
+        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+    }
+    drop(mount);
+    let refused = Mount::try_new(&file, &["--recover", "-o", "k8s=json"]).err();
+    let refused = refused.expect("the edits were made in YAML");
+    assert!(refused.stderr.contains("k8s=yaml"), "{refused}");
+    let mount = Mount::new(&file, &["--recover"]);
+    let said = mount.umount();
+    assert!(said.contains("etcd keys: 1 changed"), "{said}");
+    let after = values(&file);
+    assert!(yaml(&after[CONFIG]).contains("port = 8081"));
+    let events = |values: &BTreeMap<String, Vec<u8>>| {
+        let keys = values.keys();
+        keys.filter(|key| key.starts_with("/registry/events/"))
+            .count()
+    };
+    assert_eq!(
+        (events(&after), after.len()),
+        (0, before.len() - events(&before))
+    );
+}
+
+// Proves K11.
+#[test]
+fn records_and_the_tree_are_not_edited_in_one_mount() {
+    let dir = TempDir::new("etcd-mount-views");
+    let (file, mount) = cluster(&dir);
+    let fails = |mount: &Mount, line| {
+        let output = crate::common::process::sh(mount.path(), line).expect_failure();
+        assert!(output.stderr.contains("Read-only file system"), "{output}");
+    };
+    mount.sh("rm .etcd/registry/configmaps/default/cm-1");
+    fails(&mount, "rm key/$(ls key | head -1)");
+    boltfs()
+        .arg("discard")
+        .arg(mount.path())
+        .run()
+        .expect_success();
+    assert!(
+        mount
+            .join(".etcd/registry/configmaps/default/cm-1")
+            .exists()
+    );
+    mount.sh("rm key/$(ls key | head -1)");
+    fails(&mount, "rm .etcd/registry/configmaps/default/cm-1");
+    mount.umount_with(&["--discard"]).expect_success();
+    assert_eq!(
+        values(&file).len(),
+        values(&unpack("k136.snap.db", &dir)).len()
+    );
+}
+
+/// The kernel hands it over when the records cannot be edited any more, and the program does not
+/// look whether its file could be closed.
+// Proves F6.
+#[test]
+fn a_refused_change_of_a_mapped_file_is_reported() {
+    let dir = TempDir::new("etcd-mount-mapped");
+    let (_, mount) = cluster(&dir);
+    mount.sh("python3 - <<'end'
+import mmap, os
+record = open('key/' + os.listdir('key')[0], 'r+b')
+mapping = mmap.mmap(record.fileno(), 0)
+mapping[0] ^= 1
+os.remove('.etcd/registry/configmaps/default/cm-1')
+os._exit(0)
+end");
+    let commit = || {
+        boltfs()
+            .arg("commit")
+            .arg(mount.path())
+            .run()
+            .expect_success()
+    };
+    let said = commit().stderr;
+    let note = "a write through a memory mapping was rejected (read-only)";
+    assert!(said.contains("1 deleted") && said.contains(note), "{said}");
+    assert!(!commit().stderr.contains(note));
+}
+
+/// A key can be beside a directory, or in its place once that is gone, and is one key all the same.
+// Proves K8.
+#[test]
+fn a_file_takes_the_place_of_a_directory() {
+    let dir = TempDir::new("etcd-mount-place");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let long = "n".repeat(255);
+    let inside = format!("/{long}/x");
+    for key in [
+        "/a",
+        "/a/b",
+        "/c/d",
+        "/e/f",
+        "/g",
+        &format!("/{long}"),
+        &inside,
+    ] {
+        etcd.ask(&["put", key, "old"]);
+    }
+    let file = dir.join("snapshot.db");
+    drop(save(&etcd, &file));
+    drop(etcd);
+    let mount = Mount::new(&file, &["--etcd"]);
+    // Both names stand for the key `/a`.
+    mount.sh("rm -r a && printf new > a && test ! -e a%");
+    mount.sh("printf other > a% && test ! -e a && printf new > a && test ! -e a%");
+    mount.sh("rm -r c && printf new > c && rm c && mkdir c && printf new > c/d");
+    mount.sh("rm -r e && printf new > e && rm g && mkdir g && printf new > g/h");
+    mount.sh("rm -r n*");
+    let pending = mount.sh("cut -f 1,2 .boltfs/pending");
+    let wanted = [
+        "changed\ta",
+        "deleted\ta/b",
+        "changed\tc/d",
+        "added\te",
+        "deleted\te/f",
+        "deleted\tg",
+        "added\tg/h",
+    ];
+    assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), wanted);
+    assert_eq!(pending.lines().count(), 9, "{pending}");
+    mount.umount();
+    let (keys, _) = served(&start_restored(&dir, "restored", &file), None);
+    let keys: Vec<_> = keys
+        .iter()
+        .map(|(key, seen)| (&key[..], &seen.value[..]))
+        .collect();
+    let wanted: [&[u8]; 4] = [b"/a", b"/c/d", b"/e", b"/g/h"];
+    assert_eq!(keys, wanted.map(|key| (key, &b"new"[..])));
+}

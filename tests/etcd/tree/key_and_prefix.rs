@@ -1,0 +1,155 @@
+//! A key of `.etcd/` that is a file here and beside a directory there: `p` and `p%`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::edit::values;
+use crate::common::mount::boltfs;
+use crate::common::process::run;
+use crate::common::{Etcd, Mount, TempDir};
+use crate::support::keys::save;
+
+/// A database in which `/p` lost the key below it and got another value. At revision 5 both were
+/// there; at revision 2 there was `/p` alone.
+fn database(dir: &TempDir) -> PathBuf {
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/p", "first"]);
+    etcd.ask(&["put", "/p", "{\"a\":1}"]);
+    etcd.ask(&["put", "/q", "other"]);
+    etcd.ask(&["put", "/p/c", "child"]);
+    etcd.ask(&["del", "/p/c"]);
+    etcd.ask(&["put", "/p", "{\"a\":2}"]);
+    let file = dir.join("snapshot.db");
+    drop(save(&etcd, &file));
+    file
+}
+
+/// The keys after the commit of what `lines` do in a mount of a copy of `file`.
+fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
+    let copy = file.with_extension("copy");
+    std::fs::copy(file, &copy).unwrap();
+    let mount = Mount::new(&copy, &[]);
+    for line in lines {
+        mount.sh(line);
+    }
+    mount.umount();
+    let found = values(&copy).into_iter();
+    found
+        .map(|(key, value)| (key, String::from_utf8(value).unwrap()))
+        .collect()
+}
+
+fn keys(wanted: &[(&str, &str)]) -> BTreeMap<String, String> {
+    let wanted = wanted.iter();
+    wanted
+        .map(|&(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+}
+
+// Proves K8.
+#[test]
+fn a_prefix_comes_back_over_a_key_that_lives() {
+    let dir = TempDir::new("etcd-twins-back");
+    let file = database(&dir);
+    let both = keys(&[("/p", "{\"a\":1}"), ("/p/c", "child"), ("/q", "other")]);
+    let lines = [
+        "tar -C .etcd@5 -c . | tar -C .etcd -x",
+        "tar -C .etcd@5 -c p p% q | tar -C .etcd -x",
+        "tar -C .etcd@5 -c p% p q | tar -C .etcd -x",
+        "cp -r .etcd@5/. .etcd/",
+        "cp -a .etcd@5/. .etcd/",
+        "rsync -a .etcd@5/ .etcd/",
+        "mv .etcd/p .etcd/p% && mkdir .etcd/p && cp -r .etcd@5/* .etcd/",
+    ];
+    for line in lines {
+        // The kernel knows the old name, or it does not.
+        for first in ["true", "cat .etcd/*"] {
+            assert_eq!(keys_after(&file, &[first, line]), both, "{first}; {line}");
+        }
+    }
+    let alone = keys(&[("/p", "first")]);
+    let lines = [
+        "cp .etcd@2/p .etcd/p",
+        "cp -a .etcd@2/p .etcd/",
+        "tar -C .etcd@2 -c . | tar -C .etcd -x",
+        "rsync -a .etcd@2/ .etcd/",
+    ];
+    for line in lines {
+        let before = "cp -r .etcd@5/. .etcd/ && rm -r .etcd/p .etcd/q && test -e .etcd/p%";
+        assert_eq!(keys_after(&file, &[before, line]), alone, "{line}");
+    }
+}
+
+// Proves K8.
+#[test]
+fn the_latest_of_two_names_has_the_key() {
+    let dir = TempDir::new("etcd-twins-latest");
+    let file = database(&dir);
+    let cases = [
+        ("mv .etcd/p .etcd/p%", "{\"a\":2}"),
+        ("mv .etcd/p .etcd/p% && mv .etcd/p% .etcd/p", "{\"a\":2}"),
+        ("printf 1 > .etcd/p%", "1"),
+        ("printf 1 > .etcd/p%; printf 2 > .etcd/p", "2"),
+        ("printf 1 > .etcd/p; printf 2 > .etcd/p%", "2"),
+        ("printf 1 > .etcd/x; mv .etcd/x .etcd/p%", "1"),
+        // Whoever has the file open goes on with it under its new name.
+        (
+            "exec 3>>.etcd/p; printf 1 > .etcd/p; mv .etcd/p .etcd/p%; printf 2 >&3",
+            "12",
+        ),
+    ];
+    for (line, value) in cases {
+        let wanted = keys(&[("/p", value), ("/q", "other")]);
+        assert_eq!(keys_after(&file, &[line]), wanted, "{line}");
+    }
+}
+
+// Proves K8.
+#[test]
+fn a_discard_brings_the_first_name_back() {
+    let dir = TempDir::new("etcd-twins-discard");
+    let mount = Mount::new(&database(&dir), &["--etcd"]);
+    mount.sh("cat p && printf 1 > p% && test ! -e p && mkdir p && printf 1 > p/c");
+    let discarded = boltfs().arg("discard").arg(mount.path()).run();
+    discarded.expect_success();
+    assert_eq!(mount.sh("ls"), "p\nq\n");
+    assert_eq!(mount.sh("tr -d ' \\n' < p"), "{\"a\":2}");
+    mount.sh("printf 3 > p && test \"$(cat p)\" = 3");
+}
+
+/// A journal that begins after a commit is replayed over a tree that is made anew.
+// Proves K8.
+#[test]
+fn a_killed_mount_finds_the_key_under_either_name() {
+    let dir = TempDir::new("etcd-twins-killed");
+    let file = database(&dir);
+    let wanted = keys(&[
+        ("/empty/x", "new"),
+        ("/p", "12"),
+        ("/p/c", "new"),
+        ("/q", "other"),
+    ]);
+    for commits in [false, true] {
+        let copy = file.with_extension("copy");
+        std::fs::copy(&file, &copy).unwrap();
+        let mount = Mount::new(&copy, &[]);
+        mount
+            .sh("printf 0 > .etcd/p%; printf 0 > .etcd/x; mv .etcd/x .etcd/p; printf 1 > .etcd/p%");
+        mount.sh("mkdir .etcd/empty");
+        if commits {
+            let committed = boltfs().arg("commit").arg(mount.path()).run();
+            committed.expect_success();
+        }
+        mount.sh("printf 2 >> .etcd/p%; mkdir .etcd/p; printf new > .etcd/p/c");
+        mount.sh("printf new > .etcd/empty/x; sync .");
+        for pid in mount.processes() {
+            run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+        }
+        drop(mount);
+        Mount::new(&copy, &["--recover"]).umount();
+        let found = values(&copy).into_iter();
+        let found = found.map(|(key, value)| (key, String::from_utf8(value).unwrap()));
+        assert_eq!(found.collect::<BTreeMap<_, _>>(), wanted, "{commits}");
+    }
+}

@@ -1,0 +1,116 @@
+//! `boltfs --etcd DB MNT`: the mount point is the tree of keys.
+
+use std::fs;
+
+use super::read::mounted;
+use crate::common::fixture::Fixture;
+use crate::common::mount::boltfs;
+use crate::common::process::{run, sh};
+use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::support::keys::{change, save, served, start_restored, unpack};
+
+// Proves K15.
+#[test]
+fn the_mount_point_is_what_etcd_serves() {
+    let (dir, mut rng) = (TempDir::new("etcd-alone"), Rng::new(19));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 30);
+    let (old, middle) = served(&etcd, None);
+    change(&etcd, &mut rng, 30);
+    etcd.ask(&["put", "/.boltfs", "a key of this name"]);
+    let (keys, latest) = served(&etcd, None);
+    let file = dir.join("snapshot.db");
+    drop(save(&etcd, &file));
+
+    let mount = Mount::new(&file, &["--etcd"]);
+    assert_eq!(mounted(mount.path()), keys);
+    assert_eq!(mounted(&mount.join(".boltfs/base")), keys);
+    assert_eq!(mounted(&mount.join(&format!(".etcd@{middle}"))), old);
+    for none in [".etcd".to_owned(), format!(".etcd@{}", latest + 1)] {
+        assert!(!mount.join(&none).exists(), "{none}");
+    }
+
+    // A key in the root, one in its place, and all others deleted.
+    mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
+    let edited = mounted(mount.path());
+    assert_eq!(edited.len(), 2, "{edited:?}");
+    assert!(mount.sh("cat .boltfs/pending").contains("added\ttop\t"));
+    assert_eq!(mounted(&mount.join(".boltfs/base")), keys);
+    boltfs()
+        .arg("discard")
+        .arg(mount.path())
+        .run()
+        .expect_success();
+    assert_eq!(mounted(mount.path()), keys);
+
+    mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
+    mount.umount();
+    drop(etcd);
+    let (keys, _) = served(&start_restored(&dir, "restored", &file), None);
+    let found = keys.iter().map(|(key, seen)| (&key[..], &seen.value[..]));
+    let wanted: [(&[u8], &[u8]); 2] = [(b"/a/b/c", b"2"), (b"/top", b"1")];
+    assert!(found.eq(wanted), "{keys:?}");
+}
+
+// Proves K15.
+#[test]
+fn people_work_there_as_in_any_mount() {
+    let dir = TempDir::new("etcd-alone-tools");
+    let file = unpack("k136.snap.db", &dir);
+    let mount = Mount::new(&file, &["--etcd"]);
+    assert_eq!(mount.sh("ls"), "registry\n");
+    mount.sh("chmod 700 . && test $(stat -c %a .) = 700");
+    for line in [
+        "rmdir .boltfs",
+        "mkdir .boltfs",
+        "mv .boltfs x",
+        "test -e .etcd",
+        "touch .boltfs/base/new",
+    ] {
+        assert!(!sh(mount.path(), line).is_success(), "{line}");
+    }
+    mount.sh("sed -i s/10.0.0.99/10.0.0.11/ registry/configmaps/default/cm-1");
+    mount.sh("not diff -r .boltfs/base/registry/configmaps registry/configmaps");
+    let status = boltfs().arg("status").arg(mount.path()).run();
+    let status = status.expect_success().text();
+    let place = format!("etcd's keys are in {}/: ", mount.path().display());
+    assert!(status.contains(&place), "{status}");
+    assert!(
+        status.contains("changed  registry/configmaps/default/cm-1 "),
+        "{status}"
+    );
+    mount.sh("sed -i 's/^data:/dota:/' registry/configmaps/default/cm-1");
+    let refused = mount.umount_with(&[]).expect_failure();
+    assert!(
+        refused
+            .stderr
+            .contains("\n  registry/configmaps/default/cm-1: "),
+        "{refused}"
+    );
+    // Its edits are those of any other mount.
+    mount.sh("sed -i 's/^dota:/data:/' registry/configmaps/default/cm-1 && sync .");
+    for pid in mount.processes() {
+        run(std::process::Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+    }
+    drop(mount);
+    let mount = Mount::new(&file, &["--recover"]);
+    mount.sh("grep -q 10.0.0.11 .etcd/registry/configmaps/default/cm-1");
+    mount.umount();
+}
+
+// Proves K15.
+#[test]
+fn only_a_database_of_etcd_has_it() {
+    let dir = TempDir::new("etcd-alone-refused");
+    let other = Fixture::named("json.db").copy_to(dir.path());
+    let before = fs::read(&other).unwrap();
+    for options in [&["--etcd"][..], &["-o", "etcd"]] {
+        let refused = Mount::try_new(&other, options).err();
+        let refused = refused.expect("it has no such keys");
+        assert!(
+            refused.stderr.contains("is not an etcd database"),
+            "{refused}"
+        );
+    }
+    assert!(fs::read(&other).unwrap() == before);
+}

@@ -1,0 +1,188 @@
+//! `.etcd/` in a mount, against what a real etcd serves.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use crate::common::mount::boltfs;
+use crate::common::{Etcd, Mount, Rng, TempDir, process};
+use crate::support::keys::{Keys, Seen, change, save, served, unpack};
+
+/// An extended attribute of a file; `None` if it has none of this name.
+fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
+    let mut value = vec![0; 64 << 10];
+    let len = rustix::fs::getxattr(file, name, &mut value).ok()?;
+    value.truncate(len);
+    Some(value)
+}
+
+/// All files below a directory of a mount, as clients of etcd would see them.
+#[track_caller]
+pub fn mounted(root: &Path) -> Keys {
+    let (mut keys, mut directories) = (Keys::new(), vec![root.to_path_buf()]);
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(&directory).expect("a directory can be listed") {
+            let path = entry.expect("an entry can be read").path();
+            if path.is_dir() {
+                directories.push(path);
+                continue;
+            }
+            let number = |name: &str, radix| {
+                let value = attribute(&path, &format!("user.etcd.{name}")).unwrap_or_default();
+                let text = String::from_utf8(value).expect("a number is text");
+                i64::from_str_radix(&text, radix).unwrap_or(0)
+            };
+            let seen = Seen {
+                value: fs::read(&path).expect("a file can be read"),
+                create_revision: number("create_revision", 10),
+                mod_revision: number("mod_revision", 10),
+                version: number("version", 10),
+                lease: number("lease", 16),
+            };
+            let key = attribute(&path, "user.etcd.key").expect("a file tells its key");
+            let twice = keys.insert(key, seen);
+            assert_eq!(twice, None, "{} is there twice", path.display());
+        }
+    }
+    keys
+}
+
+// Proves K7.
+#[test]
+fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
+    let (dir, mut rng) = (TempDir::new("etcd-mounted"), Rng::new(13));
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 60);
+    let (_, middle) = served(&etcd, None);
+    etcd.ask(&["compact", &(middle - 10).to_string()]);
+    change(&etcd, &mut rng, 20);
+    let file = dir.join("snapshot.db");
+    drop(save(&etcd, &file));
+    let mount = Mount::new(&file, &["-r"]);
+
+    let listed = fs::read_dir(mount.path()).unwrap();
+    let mut listed = listed.map(|entry| entry.unwrap().file_name());
+    assert!(!listed.any(|name| name.as_bytes().starts_with(b".etcd")));
+    let (keys, latest) = served(&etcd, None);
+    assert_eq!(mounted(&mount.join(".etcd")), keys);
+    assert_eq!(mounted(&mount.join(".boltfs/base/.etcd")), keys);
+    for revision in (middle - 10..=latest).step_by(9).chain([latest]) {
+        let (keys, _) = served(&etcd, Some(revision));
+        let root = mount.join(&format!(".etcd@{revision}"));
+        assert_eq!(mounted(&root), keys, "at revision {revision}");
+    }
+    for gone in [middle - 11, latest + 1] {
+        assert!(fs::read_dir(mount.join(&format!(".etcd@{gone}"))).is_err());
+    }
+    assert!(fs::write(mount.join(".etcd/new"), "").is_err());
+}
+
+// Proves K13.
+#[test]
+fn objects_to_apply_are_files_that_kubectl_takes() {
+    let dir = TempDir::new("etcd-mounted-apply");
+    let file = unpack("k136.snap.db", &dir);
+    let mount = Mount::new(&file, &["-o", "k8s=apply"]);
+    let config = mount.join(".etcd/registry/configmaps/default");
+    let listed = fs::read_dir(&config).unwrap();
+    let names: BTreeSet<_> = listed.map(|entry| entry.unwrap().file_name()).collect();
+    assert_eq!(
+        names,
+        ["cm-1.yaml", "immutable.yaml"].map(OsString::from).into()
+    );
+    let text = fs::read_to_string(config.join("cm-1.yaml")).unwrap();
+    assert!(
+        text.contains("\n  name: cm-1\n") && !text.contains("uid"),
+        "{text}"
+    );
+    assert!(fs::write(config.join("cm-1.yaml"), "").is_err());
+}
+
+// Proves K7.
+#[test]
+fn the_root_of_the_tree_stays_where_it_is() {
+    let dir = TempDir::new("etcd-mounted-root");
+    let file = unpack("k136.snap.db", &dir);
+    let mount = Mount::new(&file, &[]);
+    assert!(mount.join(".etcd").is_dir());
+    let refuse = |line: &str| assert!(!process::sh(mount.path(), line).is_success(), "{line}");
+    for line in ["mv .etcd etcd", "rmdir .etcd", "mkdir .etcd"] {
+        refuse(line);
+    }
+    // Nor can it be removed once it is empty.
+    mount.sh("rm -r .etcd/registry");
+    refuse("rmdir .etcd");
+    assert!(mount.join(".etcd").is_dir());
+    mount.umount_with(&["--discard"]).expect_success();
+}
+
+// Proves K7.
+#[test]
+fn a_revision_that_is_not_there_is_out_of_range() {
+    let dir = TempDir::new("etcd-mounted-revision");
+    let file = unpack("k136.snap.db", &dir);
+    let compact = boltfs().args(&["etcd", "compact"]).arg(&file).run();
+    compact.expect_success();
+    for (revision, why) in [
+        (
+            "1",
+            "revision 1 has been compacted; the oldest that is left is ",
+        ),
+        ("99999", "there is no revision 99999; the latest is "),
+    ] {
+        let look = format!("ls \"$BOLTFS_MOUNT\"/.etcd@{revision}");
+        let mount = boltfs().arg("-r").arg(&file);
+        let output = mount
+            .args(&["--", "sh", "-c", &look])
+            .run()
+            .expect_failure();
+        assert!(output.stderr.contains(why), "{output}");
+        let range = "Numerical result out of range";
+        assert!(output.stderr.contains(range), "{output}");
+    }
+}
+
+/// A page of the records is lost.
+// Proves K11.
+#[test]
+fn a_damaged_database_is_not_taken_for_all_of_the_keys() {
+    let dir = TempDir::new("etcd-mount-damaged");
+    let file = unpack("k136.snap.db", &dir);
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[53 * 4096..54 * 4096].fill(0);
+    fs::write(&file, bytes).unwrap();
+    let get = boltfs()
+        .args(&["etcd", "get", "-o", "keys"])
+        .arg(&file)
+        .run();
+    let get = get.expect_failure();
+    assert!(get.stderr.contains("keys may be missing"), "{get}");
+    assert!(get.stdout.len() > 1000, "{get}");
+    let mount = Mount::new(&file, &["-r"]);
+    let listed = mount.sh("ls .etcd/registry >/dev/null 2>&1 || echo $?");
+    assert_eq!(listed, "2\n");
+    mount.umount_with(&[]).expect_success();
+}
+
+// Proves K9.
+#[test]
+fn whoever_edits_one_member_of_several_is_told() {
+    let dir = TempDir::new("etcd-mount-members");
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
+    // A member without a name has never started, and serves nothing.
+    let second = "printf '{\"id\":1,\"name\":\"second\"}' > members/1 && ";
+    for (line, is_told) in [("", false), (second, true)] {
+        let file = dir.join("db");
+        fs::copy(&sample, &file).unwrap();
+        let mount = Mount::new(&file, &[]);
+        mount.sh(&format!("{line}printf 1 > .etcd/new"));
+        let said = mount.umount();
+        assert_eq!(
+            said.contains("the database names 2 members"),
+            is_told,
+            "{said}"
+        );
+    }
+}

@@ -1,0 +1,182 @@
+//! Keys of `.etcd/` that are moved, copied or brought back: they are what they were.
+
+use std::process::Command;
+
+use boltfs::etcd::mvcc::index::Index;
+
+use super::edit::{CONFIG, values};
+use crate::common::mount::boltfs;
+use crate::common::process::run;
+use crate::common::{Etcd, Mount, TempDir};
+use crate::support::keys::{save, start_restored, unpack};
+
+/// As after an accidental `etcdctl del --prefix`, with the tools that copy.
+// Proves K8.
+#[test]
+fn keys_beside_directories_come_back_in_any_order() {
+    let dir = TempDir::new("etcd-mount-beside");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let long = "n".repeat(255);
+    let keys = ["/s/q", "/s/q/f", "/s/q/g/h", "/s/q/g", "/s/%", "/s/r"].map(str::to_owned);
+    let keys = keys
+        .into_iter()
+        .chain([format!("/s/{long}"), format!("/s/{long}/x")]);
+    for key in keys {
+        etcd.ask(&["put", &key, &format!("of {key}")]);
+    }
+    let file = dir.join("snapshot.db");
+    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
+    let wanted = values(&file);
+    etcd.ask(&["del", "--prefix", "/s/"]);
+    drop(save(&etcd, &file));
+    drop(etcd);
+    let old = format!(".etcd@{revision}/s");
+    let lines = [
+        format!("cp -r {old} .etcd/"),
+        format!("mkdir .etcd/s && tar -C {old} -c . | tar -C .etcd/s -x"),
+        format!("rsync -a {old} .etcd/"),
+        // The key comes first, or the directory does.
+        format!("mkdir .etcd/s && cp -r {old}/*% .etcd/s && cp -r {old}/* .etcd/s"),
+        format!("mkdir -p .etcd/s/q && cp {old}/q% .etcd/s && cp -r {old}/* .etcd/s"),
+    ];
+    let mount = Mount::new(&file, &[]);
+    for line in lines {
+        mount.sh(&line);
+        mount.sh(&format!("diff -r {old} .etcd/s"));
+        // One key has one name at a time.
+        mount.sh("rm -r .etcd/s/q && echo > .etcd/s/q && test ! -e .etcd/s/q%");
+        mount.sh("cut -f 2 .boltfs/pending | grep -qx .etcd/s/q");
+        boltfs()
+            .arg("discard")
+            .arg(mount.path())
+            .run()
+            .expect_success();
+    }
+    mount.sh(&format!("cp -r {old} .etcd/"));
+    mount.umount();
+    assert_eq!(values(&file), wanted);
+}
+
+/// The text of a value does not tell its bytes.
+// Proves K9.
+#[test]
+fn moved_and_restored_keys_keep_their_bytes() {
+    let dir = TempDir::new("etcd-mount-bytes");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let styles = [
+        ("py", "{\"a\": 1, \"b\": [2, 3]}"),
+        ("go", "{\"a\":1,\"b\":[2,3]}"),
+        ("newline", "{\"a\":1,\"b\":[2,3]}\n"),
+        (
+            "shown",
+            "{\n  \"a\": 1,\n  \"b\": [\n    2,\n    3\n  ]\n}\n",
+        ),
+        ("tabs", "{\n\t\"a\": 1\n}"),
+        ("text", "one\ntwo\n"),
+    ];
+    for (name, value) in styles {
+        etcd.ask(&["put", "--", &format!("/app/cfg/{name}"), value]);
+        etcd.ask(&["put", "--", &format!("/gone/{name}"), "{\"a\": 1}"]);
+        etcd.ask(&["put", "--", &format!("/gone/{name}"), value]);
+    }
+    let file = dir.join("snapshot.db");
+    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
+    etcd.ask(&["del", "--prefix", "/gone/"]);
+    drop(save(&etcd, &file));
+    drop(etcd);
+    let mount = Mount::new(&file, &[]);
+    mount.sh("mv .etcd/app/cfg .etcd/app/cfg2");
+    mount.sh(&format!("cp -r .etcd@{revision}/gone .etcd/"));
+    let pending = mount.sh("cut -f 5- .boltfs/pending");
+    assert_eq!(pending.trim(), "", "nobody wrote anything");
+    let commit = || {
+        boltfs()
+            .arg("commit")
+            .arg(mount.path())
+            .run()
+            .expect_success()
+    };
+    commit();
+    // What is new in this mount is known as well.
+    mount.sh("printf '{\"new\": [1, 2]}' > .etcd/app/cfg2/new");
+    commit();
+    mount.sh("mv .etcd/app/cfg2 .etcd/app/cfg3");
+    mount.umount();
+    let found = values(&file);
+    for (name, value) in styles.into_iter().chain([("new", "{\"new\": [1, 2]}")]) {
+        let text = |key: &str| String::from_utf8_lossy(&found[key]).into_owned();
+        assert_eq!(text(&format!("/app/cfg3/{name}")), value, "{name}");
+        if name != "new" {
+            assert_eq!(text(&format!("/gone/{name}")), value, "{name}");
+        }
+    }
+}
+
+/// A key without its lease would stay for ever, and one with a lease that has ended, too.
+// Proves K16.
+#[test]
+fn a_moved_key_keeps_its_lease_if_that_still_exists() {
+    let dir = TempDir::new("etcd-mount-leases");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    let grant = || {
+        let said = etcd.ask(&["lease", "grant", "100000"]);
+        said.split(' ').nth(1).expect("an id").to_owned()
+    };
+    let (lease, ended) = (grant(), grant());
+    for key in ["/a", "/b", "/c", "/d/x", "/e/x", "/gone"] {
+        etcd.ask(&["put", key, "value", "--lease", &lease]);
+    }
+    etcd.ask(&["put", "/old", "value", "--lease", &ended]);
+    etcd.ask(&["put", "/live", "value"]);
+    let file = dir.join("snapshot.db");
+    let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
+    etcd.ask(&["del", "/gone"]);
+    etcd.ask(&["lease", "revoke", &ended]);
+    drop(save(&etcd, &file));
+    drop(etcd);
+    let mount = Mount::new(&file, &["--etcd"]);
+    mount.sh("mv a a2 && sed -i s/value/new/ a2 && mv b live && mv d d2 && cp c plain");
+    mount.sh("cp -a e/x e/y && sync .");
+    for pid in mount.processes() {
+        run(Command::new("kill").args(["-9", &pid.to_string()])).expect_success();
+    }
+    drop(mount);
+    let mount = Mount::new(&file, &["--etcd", "--recover"]);
+    mount.sh(&format!("cp .etcd@{revision}/gone gone"));
+    mount.sh(&format!("cp -a .etcd@{revision}/old old"));
+    let said = mount.umount();
+    for warning in [
+        "gone: is stored without its lease",
+        "old: had a lease that no longer exists",
+    ] {
+        assert!(said.contains(warning), "{warning} in {said}");
+    }
+    let etcd = start_restored(&dir, "restored", &file);
+    let told = etcd.ask(&["lease", "timetolive", &lease, "--keys"]);
+    let keys = told.split_once("attached keys(").expect("its keys").1;
+    let mut keys: Vec<_> = keys
+        .trim_end()
+        .trim_matches([')', '[', ']'])
+        .split(' ')
+        .collect();
+    keys.sort_unstable();
+    assert_eq!(keys, ["/a2", "/c", "/d2/x", "/e/x", "/e/y"], "{told}");
+    assert_eq!(etcd.ask(&["get", "/a2", "--print-value-only"]), "new\n");
+}
+
+#[test]
+fn a_directory_of_keys_is_moved_without_a_mount() {
+    let dir = TempDir::new("etcd-moved");
+    let file = unpack("k136.snap.db", &dir);
+    let before = values(&file);
+    let [from, to] = ["default", "other"].map(|name| format!(".etcd/registry/configmaps/{name}"));
+    // The objects still name their old namespace.
+    let arguments = [&from, &to, "--force"];
+    let moved = boltfs().arg("mv").arg(&file).args(&arguments).run();
+    moved.expect_success();
+    let after = values(&file);
+    assert_eq!(after.len(), before.len());
+    let new = CONFIG.replace("/default/", "/other/");
+    assert_eq!(after[&new], before[CONFIG]);
+    assert!(!after.contains_key(CONFIG));
+}

@@ -1,0 +1,162 @@
+//! `boltfs etcd restore --log` takes the WAL that continues a snapshot, up to the last committed
+//! entry, and no other WAL.
+
+use std::fs;
+use std::io::Read;
+use std::path::Path;
+use std::thread;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::recovery::{accepts, bucket, crash_back_to, database, recover, snapshot};
+use crate::common::mount::boltfs;
+use crate::common::process::{free_port, wait_until};
+use crate::common::rng::seeded;
+use crate::common::{Etcd, TempDir, etcd};
+use crate::support::gateway::{Gateway, text};
+use crate::support::traffic::Random;
+
+fn puts(etcd: &Etcd, keys: impl IntoIterator<Item = String>) {
+    let gateway = Gateway::new(etcd);
+    for key in keys {
+        assert!(accepts(&gateway, "kv/put", json!({"key": text(key)})));
+    }
+}
+
+fn numbered(prefix: &str, count: usize) -> impl Iterator<Item = String> {
+    (0..count).map(move |number| format!("{prefix}{number}"))
+}
+
+fn keys(path: &Path) -> String {
+    let keys = boltfs().args(&["etcd", "get", "-o", "keys"]).arg(path);
+    keys.run().expect_success().text()
+}
+
+/// A restore by etcdctl with the same peer URL has the old member ID, cluster ID and term.
+// Proves K31.
+#[test]
+fn the_wal_of_another_generation_is_refused() {
+    let dir = TempDir::new("etcd-wal-generations");
+    let heartbeats = |count| vec!["leader".to_owned(); count];
+    let first = Etcd::start_new(&dir.join("first"), "one");
+    puts(&first, numbered("a", 10).chain(heartbeats(2)));
+    let backup = snapshot(&dir, &first, "backup.db", &[]);
+    puts(&first, numbered("b", 30));
+    let (old, peer) = (first.data.clone(), first.peer().to_owned());
+    first.kill();
+    let assert_refused = |backup: &Path, data: &Path| {
+        // The WAL alone must tell.
+        fs::remove_file(database(data)).unwrap();
+        let told = recover(backup, data, &dir.join("x"), &[]).expect_failure();
+        assert!(told.stderr.contains("does not continue"), "{told}");
+        assert!(!dir.join("x").exists());
+    };
+
+    let mixed = heartbeats(1).into_iter().chain(numbered("c", 20)).collect();
+    let elsewhere = format!("http://127.0.0.1:{}", free_port());
+    let generations = [
+        ("mixed", &peer, mixed),
+        ("heartbeats", &peer, heartbeats(30)),
+        ("short", &peer, heartbeats(1)),
+        ("moved", &elsewhere, heartbeats(30)),
+    ];
+    for (name, peer, writes) in generations {
+        etcd::restore(&backup, &dir.join(name), "one", peer);
+        let later = Etcd::start_existing(&dir.join(name), "one", peer);
+        puts(&later, writes);
+        snapshot(&dir, &later, &format!("{name}.db"), &[]);
+        later.kill();
+        assert_refused(&backup, &dir.join(name));
+    }
+    assert_refused(&dir.join("mixed.db"), &old);
+}
+
+// Proves K31.
+#[test]
+fn a_backup_from_before_the_first_write_of_a_generation_is_continued() {
+    let dir = TempDir::new("etcd-wal-own");
+    let first = Etcd::start_new(&dir.join("first"), "one");
+    puts(&first, numbered("a", 1));
+    let backup = snapshot(&dir, &first, "backup.db", &[]);
+    let (data, peer) = (dir.join("data"), first.peer().to_owned());
+    first.kill();
+    let restore = boltfs().args(&["etcd", "restore"]).arg(&backup).arg(&data);
+    restore.run().expect_success();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let backup = snapshot(&dir, &etcd, "second.db", &[]);
+    puts(&etcd, numbered("b", 1));
+    etcd.kill();
+    recover(&backup, &data, &dir.join("new"), &[]).expect_success();
+    assert_eq!(keys(&dir.join("new")), "a0\nb0\n");
+}
+
+// Proves K31.
+#[test]
+fn every_backup_is_continued_by_its_own_wal() {
+    seeded(2, |_, rng| {
+        let dir = TempDir::new("etcd-wal-backups");
+        let etcd = Etcd::start_new(&dir.join("data"), "one");
+        let mut clients = Random::new(Gateway::new(&etcd), rng);
+        let backups = (0..10).map(|number| {
+            clients.send(number * 12).expect("etcd answers");
+            snapshot(&dir, &etcd, &format!("{number}.db"), &[])
+        });
+        let backups: Vec<_> = backups.collect();
+        puts(&etcd, numbered("last", 1));
+        let wanted = snapshot(&dir, &etcd, "wanted.db", &[]);
+        let data = crash_back_to(etcd, &wanted);
+        for backup in backups {
+            let new = backup.with_extension("new");
+            recover(&backup, &data, &new, &[]).expect_success();
+            let [found, wanted] = [&database(&new), &wanted].map(|file| bucket(file, "key"));
+            assert_eq!(found.last_key_value(), wanted.last_key_value());
+        }
+    });
+}
+
+/// The backup has one member, and the second one joins in the replayed range.
+// Proves K31.
+#[test]
+fn replay_ends_at_the_last_committed_write_of_a_grown_cluster() {
+    let dir = TempDir::new("etcd-wal-grown");
+    // The leader must outlast the loss of its follower, to append an entry without a quorum.
+    let patient = "--election-timeout=5000";
+    let first = Etcd::start_new_with(&dir.join("one"), "one", &[patient]);
+    puts(&first, numbered("a", 1));
+    let backup = snapshot(&dir, &first, "backup.db", &[]);
+    let peer = format!("http://127.0.0.1:{}", free_port());
+    first.ask(&["member", "add", "two", "--peer-urls", &peer]);
+    let cluster = format!("--initial-cluster=one={},two={peer}", first.peer());
+    let options = ["--initial-cluster-state=existing", &cluster, patient];
+    let second = Etcd::start_existing_with(&dir.join("two"), "two", &peer, &options);
+    puts(&second, numbered("b", 1));
+    let last = snapshot(&dir, &second, "last.db", &[]);
+    let follower = crash_back_to(second, &last);
+    let gateway = Gateway::new(&first);
+    let lost = thread::spawn(move || gateway.call("kv/put", &json!({"key": text("uncommitted")})));
+    let segment = first
+        .data
+        .join("member/wal/0000000000000000-0000000000000000.wal");
+    wait_until("the leader appends", Duration::from_secs(60), || {
+        let mut start = Vec::new();
+        let file = fs::File::open(&segment).unwrap();
+        file.take(1 << 16).read_to_end(&mut start).unwrap();
+        start.windows(11).any(|bytes| bytes == b"uncommitted")
+    });
+    let leader = first.data.clone();
+    first.kill();
+    assert!(!matches!(lost.join().unwrap(), Ok(Some(_))));
+
+    let recovered = |data: &Path, name: &str, options: &[&str]| {
+        let options = [&["--name", "one"], options].concat();
+        let told = recover(&backup, data, &dir.join(name), &options).expect_success();
+        (keys(&dir.join(name)), told.stderr)
+    };
+    assert_eq!(recovered(&follower, "x", &[]).0, "a0\nb0\n");
+    let (found, told) = recovered(&leader, "y", &[]);
+    assert_eq!(found, "a0\nb0\n");
+    assert!(told.contains("--include-uncommitted"), "{told}");
+    let (found, _) = recovered(&leader, "z", &["--include-uncommitted"]);
+    assert_eq!(found, "a0\nb0\nuncommitted\n");
+}

@@ -1,0 +1,198 @@
+//! A dead etcd is edited in its data directory, starts again, and has lost nothing.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::replay::{RARELY, copy_directory};
+use crate::common::mount::boltfs;
+use crate::common::process::{free_port, run};
+use crate::common::rng::seeded;
+use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::support::gateway::Gateway;
+use crate::support::keys::{Keys, served};
+use crate::support::traffic::Random;
+
+/// Kills an etcd whose database lacks the last writes. Returns its directory, its address for
+/// other members, and its keys.
+fn killed(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+    let mut requests = Random::new(Gateway::new(&etcd), rng);
+    requests.send(200).expect("etcd answers");
+    etcd.ask(&["put", "/registry/a/wrong", "1"]);
+    etcd.ask(&["put", "/registry/a/right", "2"]);
+    let (keys, _) = served(&etcd, None);
+    let found = (etcd.data.clone(), etcd.peer().to_owned(), keys);
+    etcd.kill();
+    found
+}
+
+fn others(data: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(data)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    entries.filter(|path| !path.ends_with("member")).collect()
+}
+
+// Proves K19.
+#[test]
+fn what_is_edited_in_the_directory_is_what_etcd_serves() {
+    seeded(1, |_, rng| {
+        let dir = TempDir::new("etcd-log-edited");
+        let (data, peer, mut keys) = killed(&dir, rng);
+        let mount = Mount::new(&data, &[]);
+        assert_eq!(mount.sh("cat .etcd/registry/a/wrong"), "1");
+        mount.sh("rm .etcd/registry/a/wrong; printf 3 > .etcd/registry/a/right");
+        boltfs()
+            .arg("commit")
+            .arg(mount.path())
+            .run()
+            .expect_success();
+        mount.sh("printf 4 > .etcd/registry/a/right");
+        let report = mount.umount();
+        assert!(report.contains("member.old-"), "{report}");
+        let kept = others(&data);
+        assert_eq!(kept.len(), 1, "{kept:?}");
+
+        let etcd = Etcd::start_existing(&data, "one", &peer);
+        keys.remove(&b"/registry/a/wrong"[..]);
+        let (found, revision) = served(&etcd, None);
+        assert!(found.keys().eq(keys.keys()));
+        assert_eq!(found[&b"/registry/a/right"[..]].value, b"4");
+        etcd.ask(&["put", "/registry/a/new", "5"]);
+        drop(etcd);
+        let etcd = Etcd::start_existing(&data, "one", &peer);
+        assert_eq!(served(&etcd, None).1, revision + 1);
+
+        // A member that joins gets all keys.
+        let second = format!("http://127.0.0.1:{}", free_port());
+        etcd.ask(&["member", "add", "two", "--peer-urls", &second]);
+        let cluster = format!("one={peer},two={second}");
+        let options = [
+            "--initial-cluster-state",
+            "existing",
+            "--initial-cluster",
+            &cluster,
+        ];
+        let joined = Etcd::start_existing_with(&dir.join("two"), "two", &second, &options);
+        let all = ["get", "", "--from-key", "--consistency=s"];
+        assert_eq!(joined.ask(&all), etcd.ask(&all));
+    });
+}
+
+// Proves K18.
+#[test]
+fn single_commands_take_the_directory() {
+    let (dir, mut rng) = (TempDir::new("etcd-log-commands"), Rng::new(3));
+    let (data, peer, keys) = killed(&dir, &mut rng);
+    let before = dir.join("before");
+    copy_directory(&data, &before);
+    let get = |key: &str| boltfs().args(&["etcd", "get"]).arg(&data).arg(key).run();
+    assert_eq!(
+        get("/registry/a/right").expect_success().text().trim_end(),
+        "2"
+    );
+    let listed = boltfs().arg("ls").arg(&data).run().expect_success().text();
+    assert!(listed.contains("members"), "{listed}");
+    // Whoever only looks changes nothing.
+    run(Command::new("diff").arg("-r").args([&before, &data])).expect_success();
+
+    let removed = boltfs()
+        .arg("rm")
+        .arg(&data)
+        .arg(".etcd/registry/a/wrong")
+        .run();
+    removed.expect_success();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    assert_eq!(served(&etcd, None).0.len(), keys.len() - 1);
+
+    // It is in use now.
+    let kept = others(&data);
+    let refused = boltfs()
+        .arg("rm")
+        .arg(&data)
+        .arg(".etcd/registry/a/right")
+        .run();
+    let refused = refused.expect_failure().stderr;
+    assert!(
+        refused.contains(&format!("etcd (pid {})", etcd.pid())),
+        "{refused}"
+    );
+    assert_eq!(others(&data), kept);
+}
+
+// Proves K19.
+#[test]
+fn a_kill_leaves_the_old_directory_or_the_new_one() {
+    seeded(1, |_, rng| {
+        let dir = TempDir::new("etcd-log-kill");
+        let (data, peer, keys) = killed(&dir, rng);
+        let mut seen = [0; 2];
+        for _ in 0..12 {
+            let work = dir.join("work");
+            copy_directory(&data, &work);
+            let mut command = boltfs().command();
+            command.arg("rm").arg(&work).arg(".etcd/registry/a/wrong");
+            let mut child = command.spawn().expect("it starts");
+            std::thread::sleep(Duration::from_millis(rng.below(400) as u64));
+            let _ = child.kill();
+            let _ = child.wait();
+            let found = boltfs()
+                .args(&["etcd", "get", "-o", "keys"])
+                .arg(&work)
+                .run();
+            let found = found.expect_success().text().lines().count();
+            assert!([keys.len(), keys.len() - 1].contains(&found), "{found}");
+            let is_new = found < keys.len();
+            seen[usize::from(is_new)] += 1;
+            if seen[usize::from(is_new)] == 1 {
+                let etcd = Etcd::start_existing(&work, "one", &peer);
+                assert_eq!(served(&etcd, None).0.len(), found);
+            }
+            fs::remove_dir_all(&work).unwrap();
+        }
+        println!("old {}, new {}", seen[0], seen[1]);
+    });
+}
+
+// Proves K18.
+#[test]
+fn a_log_that_is_cut_or_elsewhere_is_not_passed_over() {
+    let dir = TempDir::new("etcd-log-cut");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "/a", "1"]);
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.stop();
+    let database = data.join("member/snap/db");
+    let before = fs::read(&database).unwrap();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    etcd.ask(&["put", "/b", "the-last-write"]);
+    etcd.kill();
+    // Only the WAL has the last write.
+    fs::write(&database, before).unwrap();
+    let wal = data.join("member/wal");
+    let remove = || {
+        boltfs()
+            .args(&["rm"])
+            .arg(data.join("member/snap/db"))
+            .args(&[".etcd/a"])
+            .run()
+    };
+
+    fs::rename(&wal, dir.join("elsewhere")).unwrap();
+    let refused = remove().expect_failure().stderr;
+    assert!(refused.contains("--wal-dir"), "{refused}");
+    fs::rename(dir.join("elsewhere"), &wal).unwrap();
+
+    // Clients can have seen what the damaged end told.
+    let file = wal.join("0000000000000000-0000000000000000.wal");
+    let mut bytes = fs::read(&file).unwrap();
+    let last = bytes.windows(14).position(|text| text == b"the-last-write");
+    bytes[last.unwrap()] ^= 0xff;
+    fs::write(&file, bytes).unwrap();
+    remove().expect_success();
+    let (keys, revision) = served(&Etcd::start_existing(&data, "one", &peer), None);
+    assert!(revision > 1_000_000_000, "{revision}");
+    assert!(!keys.contains_key(&b"/a"[..]));
+}

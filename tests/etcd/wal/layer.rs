@@ -1,0 +1,114 @@
+//! What the log adds lies over the database, which is not copied for that.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use super::replay::RARELY;
+use crate::common::mount::boltfs;
+use crate::common::{Etcd, Mount, TempDir};
+use crate::support::gateway::{Gateway, text};
+
+/// Length of a large value, in bytes, and how many there are.
+const LARGE: (usize, usize) = (100_000, 240);
+
+/// Kills an etcd with large values in its database, and a few small ones that only its log has.
+/// Returns its directory and its address for other members.
+fn killed(dir: &TempDir) -> (PathBuf, String) {
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+    let gateway = Gateway::new(&etcd);
+    for number in 0..LARGE.1 {
+        let value = vec![number as u8; LARGE.0];
+        let put = json!({"key": text(format!("/large/{number}")), "value": text(value)});
+        let done = gateway.call("kv/put", &put).expect("etcd answers");
+        assert!(done.is_some(), "it takes the value");
+    }
+    etcd.ask(&["defrag"]); // commits before it copies
+    for name in ["a", "b"] {
+        etcd.ask(&["put", &format!("/small/{name}"), name]);
+    }
+    let found = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.kill();
+    found
+}
+
+/// Bytes on disks and in memory of the files without a name that the processes of a mount have.
+fn nameless(mount: &Mount) -> u64 {
+    let directories = mount
+        .processes()
+        .into_iter()
+        .map(|pid| format!("/proc/{pid}/fd"));
+    let files = directories.flat_map(|directory| fs::read_dir(directory).expect("it lives"));
+    let files = files.filter_map(|entry| fs::metadata(entry.ok()?.path()).ok());
+    let files = files.filter(|file| file.is_file() && file.nlink() == 0);
+    files.map(|file| file.blocks() * 512).sum()
+}
+
+fn cut(path: &Path, len: u64) {
+    let file = File::options().write(true).open(path).unwrap();
+    file.set_len(len).unwrap();
+}
+
+// Proves K18.
+#[test]
+fn a_database_is_not_copied_to_be_shown_with_its_log() {
+    let dir = TempDir::new("etcd-log-layered");
+    let (data, peer) = killed(&dir);
+    let database = data.join("member/snap/db");
+    let before = fs::read(&database).unwrap();
+    assert!(before.len() > LARGE.0 * LARGE.1);
+
+    let mount = Mount::new(&data, &[]);
+    assert_eq!(mount.sh("cat .etcd/small/*"), "ab");
+    let large = fs::read(mount.join(".etcd/large/7")).unwrap();
+    assert!(large == vec![7; LARGE.0]);
+    let added = nameless(&mount);
+    assert!(added < before.len() as u64 / 8, "{added} bytes");
+    mount.sh("printf c > .etcd/small/c; rm .etcd/large/1");
+    assert!(fs::read(&database).unwrap() == before);
+    mount.umount();
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let keys = etcd.ask(&["get", "", "--from-key", "--keys-only"]);
+    let keys = keys.lines().filter(|line| !line.is_empty());
+    assert_eq!(keys.count(), LARGE.1 - 1 + 3);
+}
+
+// Proves K18.
+#[test]
+fn what_is_copied_has_what_the_log_adds() {
+    let dir = TempDir::new("etcd-log-copied");
+    let (data, _) = killed(&dir);
+    let (backup, output) = (dir.join("backup"), dir.join("output"));
+    let options = ["--backup", backup.to_str().unwrap()];
+    let mount = Mount::new(&data, &options);
+    mount.sh("printf c > .etcd/small/c");
+    mount.umount();
+    let edit = boltfs().arg("rm").arg(&backup).arg(".etcd/small/b");
+    edit.arg("--output").arg(&output).run().expect_success();
+    for (file, wanted) in [(&data, "abc"), (&backup, "ab"), (&output, "a")] {
+        boltfs().arg("check").arg(file).run().expect_success();
+        let mount = Mount::new(file, &["-r"]);
+        assert_eq!(mount.sh("cat .etcd/small/*"), wanted);
+        assert_eq!(
+            mount.sh("cat .etcd/large/* | wc -c").trim(),
+            (LARGE.0 * LARGE.1).to_string()
+        );
+    }
+}
+
+// Proves K18.
+#[test]
+fn a_database_that_is_cut_below_its_log_gives_errors() {
+    let dir = TempDir::new("etcd-log-shortened");
+    let (data, _) = killed(&dir);
+    let mount = Mount::new(&data, &["-r"]);
+    assert_eq!(mount.sh("cat .etcd/small/*"), "ab");
+    cut(&data.join("member/snap/db"), 1 << 20);
+    for _ in 0..2 {
+        let e = fs::read(mount.join(".etcd/large/20")).unwrap_err();
+        assert_eq!(e.raw_os_error(), Some(nix::errno::Errno::EIO as i32));
+    }
+    assert_eq!(mount.processes().len(), 1);
+}

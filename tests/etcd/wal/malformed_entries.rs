@@ -1,0 +1,87 @@
+//! Well-formed protobuf with arbitrary content, in the place of requests, membership changes and
+//! `.snap` files, never makes a replay panic.
+
+use boltfs::codec::protobuf::{put_bytes, put_number};
+use boltfs::etcd::membership::members::raft::membership;
+use boltfs::etcd::meta::Cluster;
+use boltfs::etcd::mvcc::index::Index;
+use boltfs::etcd::wal::continuity;
+use boltfs::etcd::wal::frame::{RecordType, WalWriter};
+use boltfs::etcd::wal::read::{Segment, Wal};
+use boltfs::etcd::wal::replay::{ReplayLimit, replay};
+
+use super::recovery::snapshot;
+use crate::common::rng::seeded;
+use crate::common::{Etcd, Rng, TempDir};
+use crate::support::keys::open;
+
+/// Put, delete, transaction, leases, alarm, changes of the auth store, member attributes.
+const REQUESTS: &[u32] = &[
+    4, 5, 6, 8, 9, 10, 11, 1000, 1011, 1101, 1104, 1105, 1200, 1201, 1203, 1204, 1301,
+];
+const TEXTS: &[&str] = &["", "\0", "a", "root", "{}", r#"{"peerURLs":["a"]}"#];
+
+fn message(rng: &mut Rng, depth: usize) -> Vec<u8> {
+    let mut message = Vec::new();
+    for _ in 0..rng.below(4) {
+        let field = rng.range(1, 5) as u32;
+        match rng.below(4) {
+            0 => put_number(&mut message, field, *rng.pick(&[0, 1, 2, 3, u64::MAX])),
+            1 if depth > 0 => put_bytes(&mut message, field, &self::message(rng, depth - 1)),
+            _ => put_bytes(&mut message, field, rng.pick(TEXTS).as_bytes()),
+        }
+    }
+    message
+}
+
+fn entry(rng: &mut Rng, index: u64) -> Vec<u8> {
+    let (mut entry, mut data) = (Vec::new(), Vec::new());
+    if rng.one_in(5) {
+        put_number(&mut entry, 1, 1);
+        put_number(&mut data, 2, rng.below(4) as u64);
+        put_number(&mut data, 3, rng.range(1, 4) as u64);
+        put_bytes(&mut data, 4, rng.pick(&TEXTS[3..]).as_bytes());
+    } else {
+        let mut header = Vec::new();
+        put_bytes(&mut header, 2, rng.pick(TEXTS).as_bytes());
+        put_number(&mut header, 3, *rng.pick(&[0, u64::MAX]));
+        put_bytes(&mut data, 100, &header);
+        put_bytes(&mut data, *rng.pick(REQUESTS), &message(rng, 3));
+    }
+    put_number(&mut entry, 2, 2);
+    put_number(&mut entry, 3, index);
+    put_bytes(&mut entry, 4, &data);
+    entry
+}
+
+#[test]
+fn arbitrary_entries_are_applied_refused_or_reported() {
+    let dir = TempDir::new("etcd-wal-malformed");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "a", "root"]);
+    etcd.ask(&["user", "add", "root:pw"]);
+    etcd.ask(&["auth", "enable"]);
+    let base = open(&snapshot(&dir, &etcd, "db", &["--user", "root:pw"]));
+    let (index, cluster) = (Index::latest(&base).unwrap(), Cluster::read(&base));
+    let applied = cluster.consistent_index.unwrap();
+    let mut completed = 0;
+    seeded(3000, |_, rng| {
+        let mut writer = WalWriter::after(0);
+        let mut metadata = Vec::new();
+        put_number(&mut metadata, 1, cluster.members[0].id);
+        writer.record(RecordType::Metadata, &metadata);
+        for index in rng.range(1, 3) as u64..applied + 6 {
+            writer.record(RecordType::Entry, &entry(rng, index));
+        }
+        let (bytes, snap_file) = (&writer.into_bytes()[..], message(rng, 3));
+        let mut wal = Wal::read(vec![Segment { name: "", bytes }]);
+        wal.snap_file = Some(&snap_file);
+        let _ = continuity::check(&base, &index, &wal);
+        membership(&cluster, &wal, applied + 3);
+        if let Ok(replayed) = replay(&base, &index, &wal, ReplayLimit::default()) {
+            assert_eq!(replayed.entries, (applied, applied + 5));
+            completed += 1;
+        }
+    });
+    assert!(completed > 0);
+}

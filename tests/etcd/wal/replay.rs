@@ -1,0 +1,89 @@
+//! What this program makes of a database and its log is what etcd makes of them.
+
+use std::path::Path;
+use std::thread;
+use std::time::Duration;
+
+use crate::common::mount::boltfs;
+use crate::common::process::run;
+use crate::common::rng::seeded;
+use crate::common::{Etcd, Rng, TempDir};
+use crate::support::cluster_state::ClusterState;
+use crate::support::gateway::Gateway;
+use crate::support::traffic::{Random, kubernetes};
+
+/// etcd writes its database rarely, so that much is in the log alone.
+pub const RARELY: &[&str] = &[
+    "--backend-batch-interval=1h",
+    "--backend-batch-limit=100000",
+];
+
+// Proves K18.
+#[test]
+fn requests_of_every_kind_do_what_they_do_in_etcd() {
+    seeded(2, |_, rng| {
+        let dir = TempDir::new("etcd-log-requests");
+        let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+        Random::new(Gateway::new(&etcd), rng)
+            .send(700)
+            .expect("etcd answers");
+        killed(&dir, etcd);
+    });
+}
+
+// Proves K18.
+#[test]
+fn no_confirmed_write_is_missing_after_a_kill() {
+    seeded(1, |seed, _| {
+        let dir = TempDir::new("etcd-log-load");
+        let etcd = Etcd::start_new(&dir.join("data"), "one");
+        let gateway = Gateway::new(&etcd);
+        let clients = (0..4).map(|number| {
+            let gateway = gateway.clone();
+            thread::spawn(move || kubernetes(&gateway, number, &mut Rng::new(seed ^ number as u64)))
+        });
+        let clients: Vec<_> = clients.collect();
+        thread::sleep(Duration::from_secs(3));
+        let facts = killed(&dir, etcd);
+        let confirmed = clients
+            .into_iter()
+            .flat_map(|client| client.join().expect("it ends"));
+        let last = confirmed.map(|write| write.revision).max();
+        let last = last.expect("writes were confirmed");
+        assert!(
+            last > 100 && facts.revision >= last,
+            "{last}, {}",
+            facts.revision
+        );
+    });
+}
+
+/// Kills an etcd, and starts one on a copy of its directory, and one on what this program makes of
+/// it. Returns what both hold.
+#[track_caller]
+fn killed(dir: &TempDir, etcd: Etcd) -> ClusterState {
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.kill();
+    let copy = dir.join("copy");
+    copy_directory(&data, &copy);
+    let wanted = {
+        let etcd = Etcd::start_existing(&copy, "one", &peer);
+        ClusterState::of(&etcd)
+    };
+    let restored = dir.join("restored");
+    boltfs()
+        .args(&["etcd", "restore", "--keep-revisions"])
+        .arg(data.join("member/snap/db"))
+        .arg(&restored)
+        .arg("--log")
+        .arg(&data)
+        .run()
+        .expect_success();
+    let found = ClusterState::of(&Etcd::start_existing(&restored, "one", &peer));
+    assert_eq!(found, wanted);
+    found
+}
+
+pub fn copy_directory(from: &Path, to: &Path) {
+    run(std::process::Command::new("cp").arg("-a").arg(from).arg(to)).expect_success();
+}

@@ -1,0 +1,297 @@
+//! `boltfs etcd restore`: a real etcd starts from what it makes, and members join it.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::Duration;
+
+use super::replay::copy_directory;
+use crate::common::mount::boltfs;
+use crate::common::process::{Output, free_port};
+use crate::common::{Etcd, Rng, TempDir};
+use crate::support::cluster_state::ClusterState;
+use crate::support::keys::{change, save, served};
+
+fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
+    let restore = boltfs()
+        .args(&["etcd", "restore"])
+        .arg(source)
+        .arg(directory);
+    restore.args(arguments).run()
+}
+
+// Proves K20.
+#[test]
+fn a_snapshot_becomes_a_cluster_that_others_can_join() {
+    let (dir, mut rng) = (TempDir::new("etcd-restore"), Rng::new(5));
+    let file = dir.join("snapshot.db");
+    let (keys, revision, peer) = {
+        let etcd = Etcd::start_new(&dir.join("data"), "one");
+        change(&etcd, &mut rng, 40);
+        save(&etcd, &file);
+        let (keys, revision) = served(&etcd, None);
+        (keys, revision, etcd.peer().to_owned())
+    };
+    let data = dir.join("new");
+    let told = restore(&[], &file, &data).expect_success().stderr.clone();
+    assert!(
+        told.contains(&format!("data directory of one ({peer}), the only member")),
+        "{told}"
+    );
+    assert!(
+        told.ends_with("restart kube-apiserver: its watch cache is stale\n"),
+        "{told}"
+    );
+    let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(
+        ["", "member", "member/snap", "member/wal"].map(mode),
+        [0o700; 4]
+    );
+    assert_eq!(mode("member/snap/db"), 0o600);
+
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    let (found, raised) = served(&etcd, None);
+    assert_eq!(found, keys);
+    assert!(raised > revision + 1_000_000, "{raised}");
+    // A client that saw an old revision is told that it is gone.
+    let old = etcd.ctl(&["get", "", "--from-key", &format!("--rev={revision}")]);
+    let old = old.expect_failure().stderr;
+    assert!(old.contains("compacted"), "{old}");
+
+    // A member that joins gets the keys, and not the log alone.
+    let second = format!("http://127.0.0.1:{}", free_port());
+    etcd.ask(&["member", "add", "two", "--peer-urls", &second]);
+    let cluster = format!("one={peer},two={second}");
+    let options = [
+        "--initial-cluster-state",
+        "existing",
+        "--initial-cluster",
+        &cluster,
+    ];
+    let joined = Etcd::start_existing_with(&dir.join("two"), "two", &second, &options);
+    let serializable = joined.ask(&["get", "", "--from-key", "--consistency=s", "--keys-only"]);
+    assert_eq!(
+        serializable,
+        etcd.ask(&["get", "", "--from-key", "--keys-only"])
+    );
+    assert_eq!(served(&joined, None).0, keys);
+}
+
+// Proves K20.
+#[test]
+fn several_members_start_from_one_snapshot() {
+    let (dir, mut rng) = (TempDir::new("etcd-restore-three"), Rng::new(6));
+    let file = dir.join("snapshot.db");
+    let etcd = Etcd::start_new(&dir.join("data"), "old");
+    change(&etcd, &mut rng, 20);
+    save(&etcd, &file);
+    let (keys, _) = served(&etcd, None);
+    drop(etcd);
+    let members = ["a", "b"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
+    let cluster = members
+        .each_ref()
+        .map(|(name, url)| format!("{name}={url}"))
+        .join(",");
+    let refused = restore(&["--initial-cluster", &cluster], &file, &dir.join("x"));
+    let refused = refused.expect_failure().stderr;
+    assert!(
+        refused.contains("several members: a, b. Say whose directory this is"),
+        "{refused}"
+    );
+    assert!(!dir.join("x").exists());
+    for (name, _) in &members {
+        let options = [
+            "--initial-cluster",
+            &cluster,
+            "--name",
+            name,
+            "--token",
+            "new",
+        ];
+        restore(&options, &file, &dir.join(name)).expect_success();
+    }
+    // One alone has no leader, so both are started before either is asked.
+    let [a, b] = members;
+    let first = dir.join("a");
+    let starting = thread::spawn(move || Etcd::start_existing(&first, "a", &a.1));
+    let second = Etcd::start_existing(&dir.join("b"), "b", &b.1);
+    let first = starting.join().expect("it starts");
+    assert_eq!(served(&second, None).0, keys);
+    assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
+
+    one_of_several_shows_what_most_had(first, second);
+}
+
+/// After a crash: what its log says that most had.
+fn one_of_several_shows_what_most_had(first: Etcd, second: Etcd) {
+    first.ask(&["put", "last", "1"]);
+    let (keys, _) = served(&first, None);
+    first.ask(&["put", "last", "2"]);
+    first.ask(&["put", "last", "3"]);
+    let data = first.data.clone();
+    first.kill();
+    second.kill();
+    let shown = boltfs()
+        .args(&["etcd", "get", "-o", "keys"])
+        .arg(&data)
+        .run();
+    let shown = shown.expect_success().text();
+    let wanted = keys
+        .keys()
+        .map(|key| String::from_utf8_lossy(key).into_owned());
+    assert!(shown.lines().eq(wanted), "{shown}");
+    let status = boltfs()
+        .args(&["etcd", "status", "--json"])
+        .arg(&data)
+        .run();
+    let status: serde_json::Value = serde_json::from_str(&status.expect_success().text()).unwrap();
+    let log = &status["log"];
+    let number = |name: &str| log[name].as_u64().expect("a number");
+    let shown = number("lastEntry") - number("entriesLeftOut");
+    assert!(shown >= number("committedEntry"), "{log}");
+    assert_eq!(status["consistentIndex"], shown, "{log}");
+    let status = boltfs().args(&["etcd", "status"]).arg(&data).run().text();
+    assert!(
+        status.contains("the others are wiped, and join"),
+        "{status}"
+    );
+}
+
+// Proves K20.
+#[test]
+fn what_is_there_stays_and_what_is_in_use_is_not_touched() {
+    let dir = TempDir::new("etcd-restore-over");
+    let file = dir.join("snapshot.db");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "a", "1"]);
+    save(&etcd, &file);
+    let data = etcd.data.clone();
+    let refused = restore(&[], &file, &data);
+    let refused = refused.expect_failure().stderr;
+    assert!(
+        refused.contains(&format!("etcd (pid {})", etcd.pid())),
+        "{refused}"
+    );
+    assert_eq!(fs::read_dir(&data).unwrap().count(), 1);
+    etcd.ask(&["put", "b", "2"]);
+    let peer = etcd.peer().to_owned();
+    drop(etcd);
+
+    restore(&[], &file, &data).expect_success();
+    let kept = fs::read_dir(&data)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    let mut kept: Vec<_> = kept.map(|name| name.into_string().unwrap()).collect();
+    kept.sort();
+    assert_eq!(kept.len(), 2, "{kept:?}");
+    assert!(kept[1].starts_with("member.old-"), "{kept:?}");
+    let etcd = Etcd::start_existing(&data, "one", &peer);
+    assert_eq!(served(&etcd, None).0.len(), 1);
+    drop(etcd);
+
+    // What was there before is whole.
+    let old = dir.join("old");
+    fs::create_dir(&old).unwrap();
+    fs::rename(data.join(&kept[1]), old.join("member")).unwrap();
+    assert_eq!(
+        served(&Etcd::start_existing(&old, "one", &peer), None)
+            .0
+            .len(),
+        2
+    );
+
+    // A snapshot that was changed is refused.
+    let mut bytes = fs::read(&file).unwrap();
+    let last = bytes.len() - 1;
+    bytes[last] ^= 1;
+    fs::write(&file, bytes).unwrap();
+    let refused = restore(&[], &file, &dir.join("x"));
+    let refused = refused.expect_failure().stderr;
+    assert!(refused.contains("--skip-hash-check"), "{refused}");
+    assert!(!dir.join("x").exists());
+    restore(&["--skip-hash-check"], &file, &dir.join("x")).expect_success();
+}
+
+// Proves K20.
+#[test]
+fn a_snapshot_and_the_log_become_the_cluster_of_a_minute_before_a_mistake() {
+    let (dir, mut rng) = (TempDir::new("etcd-restore-until"), Rng::new(8));
+    let file = dir.join("yesterday.db");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    change(&etcd, &mut rng, 30);
+    save(&etcd, &file);
+    change(&etcd, &mut rng, 30);
+    let (keys, revision) = served(&etcd, None);
+    etcd.ask(&["del", "", "--from-key"]);
+    let (_, last) = served(&etcd, None);
+    etcd.ask(&["compact", &last.to_string()]);
+    let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
+    etcd.kill();
+
+    let log = data.to_str().expect("a plain path");
+    let until =
+        |revision: i64| ["--log", log, "--revision", &revision.to_string()].map(str::to_owned);
+    let refused = until(last + 1);
+    let refused = restore(
+        &refused.each_ref().map(String::as_str),
+        &file,
+        &dir.join("x"),
+    );
+    let refused = refused.expect_failure().stderr;
+    assert!(
+        refused.contains(&format!("the WAL ends at revision {last}")),
+        "{refused}"
+    );
+    assert!(!dir.join("x").exists());
+
+    // The directory itself can take the result.
+    for place in [&dir.join("new"), &data] {
+        let options = until(revision);
+        restore(&options.each_ref().map(String::as_str), &file, place).expect_success();
+        let etcd = Etcd::start_existing(place, "one", &peer);
+        assert_eq!(served(&etcd, None).0, keys);
+    }
+}
+
+// Proves K20.
+#[test]
+fn a_kill_leaves_the_old_directory_or_the_restored_one() {
+    let (dir, mut rng) = (TempDir::new("etcd-restore-kill"), Rng::new(9));
+    let file = dir.join("snapshot.db");
+    let etcd = Etcd::start_new(&dir.join("data"), "one");
+    etcd.ask(&["put", "a", "1"]);
+    save(&etcd, &file);
+    etcd.ask(&["put", "b", "1"]);
+    let data = etcd.data.clone();
+    etcd.kill();
+    for number in 0..12 {
+        let work = dir.join(&format!("work-{number}"));
+        copy_directory(&data, &work);
+        let mut killed = Command::new(env!("CARGO_BIN_EXE_boltfs"))
+            .args(["etcd", "restore"])
+            .args([&file, &work])
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("boltfs runs");
+        thread::sleep(Duration::from_millis(rng.below(250) as u64));
+        let _ = killed.kill();
+        killed.wait().expect("it ends");
+        let keys = boltfs()
+            .args(&["etcd", "get", "-o", "keys"])
+            .arg(&work)
+            .run();
+        let keys = keys.expect_success().text();
+        assert!(["a\n", "a\nb\n"].contains(&&keys[..]), "{keys}");
+        // What it left is taken away by the next one.
+        restore(&[], &file, &work).expect_success();
+        let names = fs::read_dir(&work).unwrap();
+        let mut names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        assert!(
+            names.all(|name| name.starts_with("member")),
+            "{}",
+            work.display()
+        );
+    }
+}
