@@ -97,7 +97,7 @@ pub fn replay_over_snapshot<'a>(
     let until = committed_limit(base, wal, options);
     let replayed = replay_assuming(base, index, wal, until, verified.unwrap_or_default());
     let mut replayed = replayed.map_err(|e| not_replayed(path, &e))?;
-    let to = replayed.revisions.1;
+    let to = replayed.revision;
     if let Some(asked) = options.revision.filter(|&asked| to < asked) {
         return Err(Failure::new(
             format!("the WAL ends at revision {to}, before {asked}"),
@@ -114,7 +114,7 @@ pub fn replay_over_snapshot<'a>(
         );
     }
     warn_of_ambiguities(&replayed.ambiguities);
-    let (last, committed) = (replayed.entries.1, committed_index(wal, options));
+    let (last, committed) = (replayed.applied, committed_index(wal, options));
     if options.revision.is_none() && last < committed {
         log::warn!(
             "the cluster had committed entry {committed}, but this WAL ends at entry {last}: later \
@@ -149,9 +149,9 @@ pub(super) fn settle<'a>(
         for patch in [None, Some(Patch::Latest), Some(Patch::First)] {
             let assumptions = Assumptions { patch, drops_reads };
             match replay_assuming(base, index, wal, until, assumptions) {
-                Ok(replayed) if replayed.entries.1 != entry => return Ok(None),
-                Ok(replayed) if replayed.revisions.1 == wanted => return Ok(Some(assumptions)),
-                Ok(replayed) => reached = reached.or(Some(replayed.revisions.1)),
+                Ok(replayed) if replayed.applied != entry => return Ok(None),
+                Ok(replayed) if replayed.revision == wanted => return Ok(Some(assumptions)),
+                Ok(replayed) => reached = reached.or(Some(replayed.revision)),
                 Err(ReplayError::Ambiguous(_)) => {}
                 // The replay itself reports the error, unless it stops earlier.
                 Err(_) => return Ok(None),

@@ -126,7 +126,7 @@ pub fn replay<T>(
     let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
     warn_of_ambiguities(&replayed.ambiguities);
     summary.left_out = replayed.uncommitted;
-    summary.revisions = replayed.revisions;
+    summary.revisions = (replayed.revision_before, replayed.revision);
     summary.writes = replayed.writes() as u64;
     store(&replayed).map(Some)
 }

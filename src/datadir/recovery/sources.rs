@@ -302,8 +302,8 @@ impl<'a> Sources<'a> {
         };
         // A WAL that begins at entry 1 and has every entry of the pages has not lost its end. The
         // audit then shows that their later revisions are of another history.
-        let is_whole = source == Source::WalAlone && self.rebuilder.applied() <= replayed.entries.1;
-        let is_behind = replayed.revisions.1 < self.rebuilder.last_revision();
+        let is_whole = source == Source::WalAlone && self.rebuilder.applied() <= replayed.applied;
+        let is_behind = replayed.revision < self.rebuilder.last_revision();
         if is_behind && replayed.uncommitted == 0 && !is_whole {
             return Ok(None);
         }
@@ -313,7 +313,7 @@ impl<'a> Sources<'a> {
         report
             .unproved
             .extend(open.copied().map(Unproved::Ambiguous));
-        let at_end = self.doubts_about_end(replayed.entries.1, replayed.uncommitted);
+        let at_end = self.doubts_about_end(replayed.applied, replayed.uncommitted);
         report.unproved.extend(at_end);
         let (file, snapshot) = layered((file, base), &replayed)?;
         let live = LiveKeys::read(&snapshot).ok();

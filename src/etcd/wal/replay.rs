@@ -24,10 +24,14 @@ pub struct Replayed<'a> {
     /// The new MVCC records, in revision order.
     records: Vec<(RecordKey, KeyValue<'a>)>,
     buckets: Buckets,
-    /// The revision before and after the replay.
-    pub revisions: (i64, i64),
-    /// The consistent index before and after the replay.
-    pub entries: (u64, u64),
+    /// The revision of the database.
+    pub revision_before: i64,
+    /// The revision after the replay.
+    pub revision: i64,
+    /// The consistent index of the database.
+    pub applied_before: u64,
+    /// The consistent index after the replay.
+    pub applied: u64,
     /// The number of requests that failed, as they do in etcd.
     pub refused: u64,
     /// Entries after [`ReplayLimit::entry`], skipped because they are not known to be committed.
@@ -40,7 +44,7 @@ pub struct Replayed<'a> {
 impl Replayed<'_> {
     /// Returns true if no entry was applied.
     pub fn is_empty(&self) -> bool {
-        self.entries.0 == self.entries.1
+        self.applied == self.applied_before
     }
 
     /// Returns the number of puts and deletions of keys.
@@ -150,8 +154,10 @@ pub fn replay_assuming<'a>(
         base,
         records: state.records,
         buckets: state.buckets,
-        revisions: (index.revision(), state.revision),
-        entries: (applied, last.0),
+        revision_before: index.revision(),
+        revision: state.revision,
+        applied_before: applied,
+        applied: last.0,
         refused: state.refused,
         uncommitted,
         ambiguities: state.ambiguities,

@@ -95,7 +95,7 @@ fn replayed(directory: &DataDir, base: &Snapshot) -> Option<Replay> {
     let replayed = replay::replay(base, &index, &wal, limit).ok()?;
     Some(Replay {
         writes: replayed.writes() as u64,
-        revision: replayed.revisions.1,
+        revision: replayed.revision,
     })
 }
 

@@ -276,12 +276,12 @@ impl Restore {
         let now = with_added(file, base, &replayed, |replayed, _| replayed.edits());
         let now = now.map_err(|e| copy::failed(path, &e))?;
         files.verify()?;
-        state::warn_of_damage(&files, &wal, replayed.entries.0);
+        state::warn_of_damage(&files, &wal, replayed.applied_before);
         if self.revision.is_none() {
             state::warn_of_uncommitted(replayed.uncommitted);
         }
         let writes = plural::count(replayed.writes() as u64, "write");
-        let (from, to) = replayed.revisions;
+        let (from, to) = (replayed.revision_before, replayed.revision);
         let note = format!("the WAL added {writes}: revision {from} became {to}");
         source.notes.push(note);
         source.own = Some(wal.metadata.member);

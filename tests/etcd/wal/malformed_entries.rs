@@ -79,7 +79,8 @@ fn arbitrary_entries_are_applied_refused_or_reported() {
         let _ = continuity::check(&base, &index, &wal);
         membership(&cluster, &wal, applied + 3);
         if let Ok(replayed) = replay(&base, &index, &wal, ReplayLimit::default()) {
-            assert_eq!(replayed.entries, (applied, applied + 5));
+            assert_eq!(replayed.applied_before, applied);
+            assert_eq!(replayed.applied, applied + 5);
             completed += 1;
         }
     });

@@ -64,8 +64,8 @@ fn judge(log: &Wal<'_>) {
     let after = disk.snapshot();
     let index = Index::latest(&after).expect("it still has one");
     assert_eq!(index.damaged(), 0);
-    assert_eq!(last_revision(&after).ok(), Some(replayed.revisions.1));
-    assert_eq!(index.revision(), replayed.revisions.1);
+    assert_eq!(last_revision(&after).ok(), Some(replayed.revision));
+    assert_eq!(index.revision(), replayed.revision);
     let is_sound = |kv: KeyValue<'_>| {
         kv.create_revision <= kv.mod_revision && kv.version > 0 && kv.mod_revision > 1
     };
