@@ -80,8 +80,9 @@ impl DirectoryFiles {
             return false;
         };
         let wal = wal.continuing(applied);
-        let is_continued =
-            (wal.range()).is_none_or(|(first, _)| first <= applied.saturating_add(1));
+        let is_continued = wal
+            .range()
+            .is_none_or(|run| run.first <= applied.saturating_add(1));
         size > SMALL
             && is_continued
             && wal.behind_gap().next().is_none()

@@ -94,7 +94,7 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
     let revision = last_revision(base).unwrap_or(0);
     let applied = Cluster::read(base).consistent_index.unwrap_or(0);
     Some(WalSummary {
-        entries: wal.range()?,
+        entries: wal.range().map(|run| (run.first, run.last))?,
         committed: wal.hard_state.commit,
         applied,
         revisions: (revision, revision),
@@ -184,7 +184,8 @@ pub fn warn_of_damage(files: &WalFiles, wal: &Wal<'_>, applied: u64) {
 }
 
 fn describe_gap(wal: &Wal<'_>) -> Option<String> {
-    let ((_, before), next) = (wal.range()?, wal.behind_gap().next()?.index);
+    let before = wal.range()?.last;
+    let next = wal.behind_gap().next()?.index;
     Some(format!(
         "the entries between {before} and {next} are lost, and {} readable ones follow",
         wal.behind_gap().count()

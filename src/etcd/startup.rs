@@ -6,7 +6,7 @@
 use super::membership::members::Membership;
 use super::rebuild::inspect::Defect;
 use super::wal::frame::FrameError;
-use super::wal::read::{Wal, WalDamage};
+use super::wal::read::{IndexRange, Wal, WalDamage};
 use crate::bolt::{Error, OpenError};
 use crate::view::{plural, visible};
 
@@ -275,9 +275,8 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
         let cause =
             format!("The WAL begins at raft index {begins}, and no {source} reaches that far.");
         faults.push(Fault::new(Symptom::Exits(&["wal: file not found"]), cause));
-    } else if let Some((first, _)) = wal
-        .range()
-        .filter(|&(first, _)| first > start.index.saturating_add(1))
+    } else if let Some(IndexRange { first, .. }) = wal.range()
+        && first > start.index.saturating_add(1)
     {
         let cause =
             format!("The WAL continues at raft index {first}, and no {source} reaches that far.");
@@ -304,7 +303,7 @@ pub fn wal_faults(wal: &Wal<'_>, start: StartingSnapshot, taken: u64, applied: u
 
 fn damaged_wal(wal: &Wal<'_>, damage: &WalDamage) -> Fault {
     let is_in_last = wal.files().last() == Some(&damage.file);
-    let symptom = match damage.flaw {
+    let symptom = match damage.error {
         FrameError::Empty | FrameError::Zeros if damage.at == 0 && wal.files().len() == 1 => {
             Symptom::Exits(&["cannot use none as id"])
         }

@@ -336,7 +336,7 @@ impl<'a> Sources<'a> {
         let end = end.max(wal.snapshot);
         let last_damage = wal.damage.last().filter(|damage| damage.is_last);
         // etcd preallocates a segment, so an interrupted write does not end the file.
-        let is_cut = last_damage.is_some_and(|damage| damage.flaw == FrameError::Truncated);
+        let is_cut = last_damage.is_some_and(|damage| damage.error == FrameError::Truncated);
         let has_lost_end = is_cut
             || last.max(end) < self.files.directory.last_own_snapshot()
             || match wal.unread_up_to().filter(|_| !wal.has_torn_end()) {
@@ -389,7 +389,7 @@ impl<'a> Sources<'a> {
         report.unproved.extend(at_end);
         if !report.is_exact() {
             let gaps = wal.runs().zip(wal.runs().skip(1));
-            let gaps = gaps.map(|((_, before), (after, _))| (before + 1, after - 1));
+            let gaps = gaps.map(|(before, after)| (before.last + 1, after.first - 1));
             let gaps = gaps.filter(|&(_, last)| last > applied).take(MAX_GAPS);
             let gaps = gaps.map(|(first, last)| Unproved::WalGap { first, last });
             report.unproved.extend(gaps);

@@ -16,7 +16,7 @@ use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::{Cluster, Compaction};
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::apply::auth::Auth;
-use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::read::{IndexRange, Wal};
 
 /// An etcd snapshot, or the state of another member.
 #[derive(Clone, Copy)]
@@ -178,7 +178,7 @@ impl<'a> Evidence<'a> {
         };
         comparison.with_pages();
         // Of a state that is ahead of the WAL, the last writes are unknown.
-        let reaches_state = self.wal.range().is_some_and(|(_, last)| applied <= last);
+        let reaches_state = self.wal.range().is_some_and(|run| applied <= run.last);
         let last = match self.horizon {
             Some(horizon) => Some(horizon.entry),
             None => reaches_state.then(|| applied.max(self.wal.hard_state.commit)),
@@ -195,7 +195,7 @@ impl<'a> Evidence<'a> {
     /// Returns true if the WAL can be the whole history of the state with the keys `live`, whose
     /// last entry is `applied`. etcd also starts a WAL at entry 1 beside an existing database.
     fn has_all_requests(&self, live: &LiveKeys<'_>, applied: u64) -> bool {
-        let is_whole = |(first, last)| first == 1 && applied <= last;
+        let is_whole = |run: IndexRange| run.first == 1 && applied <= run.last;
         self.wal.begins_with_cluster()
             && self.wal.range().is_some_and(is_whole)
             && live.revision <= self.requests.writes.saturating_add(1)

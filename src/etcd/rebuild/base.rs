@@ -48,7 +48,7 @@ impl<'a> Base<'a> {
     /// Returns true if `wal` begins no later than with the first entry after the snapshot.
     pub fn is_reached_by(&self, wal: &Wal<'_>) -> bool {
         let first = wal.runs().next();
-        first.is_some_and(|(first, _)| first <= self.applied.saturating_add(1))
+        first.is_some_and(|run| run.first <= self.applied.saturating_add(1))
     }
 
     /// Returns true unless `pages` have other keys at the snapshot's revisions.

@@ -229,7 +229,7 @@ impl<'a> Rebuilder<'a> {
         let read = |root: &Root<'a>| (root.applied, root.small_buckets(&self.file));
         let is_continued = |applied: u64| {
             let last = wal.runs().last();
-            last.is_none_or(|(first, _)| first <= applied.saturating_add(1))
+            last.is_none_or(|run| run.first <= applied.saturating_add(1))
         };
         let mut all = self.survey.roots.iter().map(read);
         let whole = all.find(|(applied, (_, lost))| {

@@ -20,7 +20,7 @@ use super::apply::rules::minor_version_of;
 use super::entry::EntryData;
 use super::evaluate::{Given, Lookup, evaluate};
 use super::key_state::KeyState;
-use super::read::Wal;
+use super::read::{IndexRange, Wal};
 use super::request::{
     Compare, CompareOperator, CompareTarget, KeyRange, Operation, Put, Request, Txn,
 };
@@ -103,7 +103,7 @@ impl fmt::Display for Mismatch {
 pub fn check(base: &Snapshot, index: &Index, wal: &Wal<'_>) -> Result<Continuity, Mismatch> {
     let cluster = Cluster::read(base);
     let applied = cluster.consistent_index.unwrap_or(0);
-    let (first, last) = wal.range().unwrap_or((0, 0));
+    let IndexRange { first, last } = wal.range().unwrap_or_default();
     if first > applied.saturating_add(1) {
         return Ok(Continuity::SharesMembers);
     }

@@ -49,6 +49,15 @@ pub struct Wal<'a> {
     has_unknown_start: bool,
 }
 
+/// The raft indexes from `first` up to and including `last`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct IndexRange {
+    /// The index of the first entry.
+    pub first: u64,
+    /// The index of the last entry.
+    pub last: u64,
+}
+
 /// Entries with consecutive indexes; at least one.
 #[derive(Debug, Clone)]
 struct Run {
@@ -100,7 +109,7 @@ pub struct WalDamage {
     /// The number of bytes skipped: up to the next valid record, or the last non-zero byte.
     pub lost: u64,
     /// The kind of damage.
-    pub flaw: FrameError,
+    pub error: FrameError,
     /// No valid record follows, in this segment or another.
     pub is_last: bool,
     /// etcd takes the record for an interrupted write, and truncates the last segment there.
@@ -111,8 +120,10 @@ pub struct WalDamage {
 
 impl fmt::Display for WalDamage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let WalDamage { file, at, flaw, .. } = self;
-        write!(f, "{file} is damaged at byte {at}: {flaw}")
+        let WalDamage {
+            file, at, error, ..
+        } = self;
+        write!(f, "{file} is damaged at byte {at}: {error}")
     }
 }
 
@@ -148,12 +159,12 @@ impl<'a> Wal<'a> {
         }
         let (mut at, mut committed) = (0, None);
         while at < search.end {
-            let flaw = match self.read_record(number, at, checksum) {
+            let error = match self.read_record(number, at, checksum) {
                 Ok(next) => {
                     at = next;
                     continue;
                 }
-                Err(flaw) => flaw,
+                Err(error) => error,
             };
             // The piece of another WAL in a value must not replace committed entries.
             let (committed, term) = *committed.get_or_insert_with(|| {
@@ -172,7 +183,7 @@ impl<'a> Wal<'a> {
             });
             let end = found.map_or(search.end, |(next, _)| next);
             let is_last = found.is_none() && number + 1 == self.segments.len();
-            self.add_damage(number, at..end, flaw, search.most_entries(at, end));
+            self.add_damage(number, at..end, error, search.most_entries(at, end));
             if let Some(damage) = self.damage.last_mut() {
                 damage.is_last = is_last;
                 damage.looks_torn = search.looks_torn(at);
@@ -202,13 +213,13 @@ impl<'a> Wal<'a> {
         Ok(record.next)
     }
 
-    fn add_damage(&mut self, number: usize, bytes: Range<usize>, flaw: FrameError, entries: u64) {
+    fn add_damage(&mut self, number: usize, bytes: Range<usize>, error: FrameError, entries: u64) {
         let file = self.segments.get(number).map_or("", |file| file.name);
         self.damage.push(WalDamage {
             file: file.to_owned(),
             at: bytes.start as u64,
             lost: bytes.len() as u64,
-            flaw,
+            error,
             is_last: false,
             looks_torn: false,
             is_torn: false,
@@ -341,7 +352,7 @@ impl<'a> Wal<'a> {
 
     /// Returns the indexes of the first and the last entry of the selected run; `None` if there are
     /// no entries. An undamaged WAL has one run.
-    pub fn range(&self) -> Option<(u64, u64)> {
+    pub fn range(&self) -> Option<IndexRange> {
         self.runs().nth(self.selected)
     }
 
@@ -352,8 +363,11 @@ impl<'a> Wal<'a> {
     }
 
     /// Iterates over the first and last index of each run of consecutive entries.
-    pub fn runs(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
-        self.runs.iter().map(|run| (run.first, run.last()))
+    pub fn runs(&self) -> impl Iterator<Item = IndexRange> + '_ {
+        self.runs.iter().map(|run| IndexRange {
+            first: run.first,
+            last: run.last(),
+        })
     }
 
     /// Iterates over the entries of all runs.
@@ -388,7 +402,7 @@ impl<'a> Wal<'a> {
     /// Returns true if damage may have destroyed an entry after the index `applied`.
     pub fn has_lost_after(&self, applied: u64) -> bool {
         let mut later_runs = self.runs().skip(1);
-        later_runs.any(|(first, _)| first > applied.saturating_add(1))
+        later_runs.any(|run| run.first > applied.saturating_add(1))
             || self.unread_up_to().is_some_and(|last| last > applied)
     }
 
@@ -420,7 +434,8 @@ impl<'a> Wal<'a> {
 
     /// Iterates over the entries of the selected run after `index`, in order.
     pub fn after(&self, index: u64) -> impl Iterator<Item = RaftEntry<'a>> + '_ {
-        let (first, last) = self.range().unwrap_or((1, 0));
+        let empty = IndexRange { first: 1, last: 0 };
+        let IndexRange { first, last } = self.range().unwrap_or(empty);
         let from = first.max(index.saturating_add(1));
         (from..=last).filter_map(|index| self.entry(index))
     }

@@ -115,14 +115,14 @@ pub fn replay_assuming<'a>(
     state.assumptions = assumptions;
     state.members = raft::membership(&cluster, wal, applied);
     let mut last = (applied, cluster.term.unwrap_or(0));
-    if let Some((begins, _)) = wal.range().filter(|&(_, last)| last > applied) {
+    if let Some(run) = wal.range().filter(|run| run.last > applied) {
         if index.damaged() > 0 {
             return Err(ReplayError::Damaged(index.damaged()));
         }
-        if begins > applied.saturating_add(1) {
+        if run.first > applied.saturating_add(1) {
             return Err(ReplayError::Gap {
                 ends: applied,
-                begins,
+                begins: run.first,
             });
         }
         state.find_attached(wal, applied);

@@ -1,6 +1,6 @@
 use super::entry::{EntryData, RaftEntry};
 use super::frame::{FrameError, RecordType, WalWriter};
-use super::read::{Segment, Wal};
+use super::read::{IndexRange, Segment, Wal};
 use crate::codec::protobuf::{put_bytes, put_number};
 use crate::etcd::membership::members::{cluster_id, go_json, member_id};
 use crate::etcd::membership::new_cluster::NewCluster;
@@ -33,6 +33,10 @@ fn read(files: &[Vec<u8>]) -> Wal<'_> {
     Wal::read(segments.collect())
 }
 
+fn run(first: u64, last: u64) -> IndexRange {
+    IndexRange { first, last }
+}
+
 /// Returns the index and the sequence number of each entry.
 fn entries(wal: &Wal<'_>) -> Vec<(u64, u64)> {
     let number = |entry: RaftEntry<'_>| match entry.content {
@@ -49,7 +53,7 @@ fn an_entry_replaces_those_from_its_index_on() {
     let files = segments(&[&[5, 6, 7], &[7, 8, 9, 8]]);
     let wal = read(&files);
     assert_eq!(entries(&wal), [(5, 1), (6, 2), (7, 4), (8, 7)]);
-    assert_eq!((wal.range(), wal.damage.len()), (Some((5, 8)), 0));
+    assert_eq!((wal.range(), wal.damage.len()), (Some(run(5, 8)), 0));
     assert_eq!((wal.metadata.member, wal.metadata.cluster), (7, 9));
     assert_eq!(wal.after(6).count(), 2);
     // After a snapshot from the leader, the WAL continues at another index.
@@ -103,7 +107,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
     damaged[0][last] ^= 1;
     let wal = read(&damaged);
     assert_eq!(
-        (wal.damage[0].flaw, wal.damage[0].is_last),
+        (wal.damage[0].error, wal.damage[0].is_last),
         (FrameError::Checksum, false)
     );
     // The CRC reveals a missing segment.
@@ -111,7 +115,7 @@ fn damage_never_yields_a_wrong_entry_or_costs_a_later_segment() {
     let rest = [files[0].clone(), files[2].clone()];
     let wal = read(&rest);
     assert_eq!(entries(&wal), [(3, 3)]);
-    assert_eq!(wal.damage[0].flaw, FrameError::Missing);
+    assert_eq!(wal.damage[0].error, FrameError::Missing);
 }
 
 #[test]
@@ -124,20 +128,26 @@ fn reading_continues_after_a_damaged_record() {
     let mut changed = files.clone();
     changed[0][third + 4] = 1;
     let mut wal = read(&changed);
-    assert_eq!(Vec::from_iter(wal.runs()), [(1, 2), (4, 7)]);
+    assert_eq!(Vec::from_iter(wal.runs()), [run(1, 2), run(4, 7)]);
     assert!(wal.has_lost_after(2) && !wal.has_lost_after(3));
     wal = wal.continuing(1);
-    assert_eq!((wal.range(), wal.behind_gap().count()), (Some((1, 2)), 4));
+    assert_eq!(
+        (wal.range(), wal.behind_gap().count()),
+        (Some(run(1, 2)), 4)
+    );
     wal = wal.continuing(3);
-    assert_eq!((wal.range(), wal.behind_gap().count()), (Some((4, 7)), 0));
+    assert_eq!(
+        (wal.range(), wal.behind_gap().count()),
+        (Some(run(4, 7)), 0)
+    );
 
     // Zeros destroy the stored CRC too, so the next record only serves to verify the one after it.
     let mut zeroed = files.clone();
     let start = (0..third).rfind(|&at| super::frame::read_canonical(&files[0], at).is_some());
     zeroed[0][start.unwrap()..third + 10].fill(0);
     let wal = read(&zeroed);
-    assert_eq!(Vec::from_iter(wal.runs()), [(1, 2), (5, 7)]);
-    assert_eq!(wal.damage[0].flaw, FrameError::Zeros);
+    assert_eq!(Vec::from_iter(wal.runs()), [run(1, 2), run(5, 7)]);
+    assert_eq!(wal.damage[0].error, FrameError::Zeros);
 }
 
 #[test]
@@ -158,7 +168,7 @@ fn a_new_cluster_has_a_readable_wal() {
     let wal = read(&files);
     assert_eq!(
         (wal.range(), wal.hard_state.commit, wal.snapshot),
-        (Some((1, 3)), 3, 3)
+        (Some(run(1, 3)), 3, 3)
     );
     assert_eq!(wal.metadata.member, cluster.own().unwrap().id);
     assert!(wal.damage.is_empty());

@@ -69,7 +69,7 @@ impl<'a> Verifier<'a> {
     pub fn first_unreflected(&self, wal: &Wal<'a>, applied: &Applied) -> Option<u64> {
         // Entries before a snapshot from the leader may never have been committed.
         let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
-        let (first, _) = wal.range().filter(|&(_, last)| applied.index <= last)?;
+        let first = wal.range().filter(|run| applied.index <= run.last)?.first;
         let indexes = (first.max(superseded.saturating_add(1))..=applied.index).rev();
         let requests = indexes.filter_map(|index| request_of(wal.entry(index)?));
         // Before a change of alarms or permissions, etcd may have refused any request.

@@ -213,7 +213,7 @@ fn append_checkpoint(data: &Path, lease: u64, remaining: u64) {
     put_bytes(&mut checkpoints, 1, &numbers(&[lease, remaining]));
     put_bytes(&mut request, 11, &checkpoints);
     let last = RaftEntry {
-        index: wal.range().unwrap().1 + 1,
+        index: wal.range().unwrap().last + 1,
         term: wal.hard_state.term,
         content: EntryData::Request(&request),
     };

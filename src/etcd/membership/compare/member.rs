@@ -51,7 +51,8 @@ impl<'a> MemberState<'a> {
     pub fn new(wal: Option<Wal<'a>>, database: Option<&'a Snapshot>, health: Health) -> Self {
         let wal = wal.filter(|wal| wal.metadata.member != 0);
         let superseded = wal.as_ref().and_then(|wal| {
-            let (valid, (_, last)) = (wal.superseded_after(0)?, wal.range()?);
+            let valid = wal.superseded_after(0)?;
+            let last = wal.range()?.last;
             let is_continued = wal.term(last) >= wal.term(wal.snapshot);
             Some((valid, if is_continued { wal.snapshot } else { last }))
         });
@@ -98,7 +99,7 @@ impl<'a> MemberState<'a> {
     /// Returns the last entry or raft snapshot of the WAL.
     pub(super) fn last_in_wal(&self) -> Option<Position> {
         let wal = self.wal.as_ref()?;
-        let last = wal.range().map(|(_, last)| last);
+        let last = wal.range().map(|run| run.last);
         // etcd ignores a snapshot record that no HardState has committed.
         let snapshot = Some(wal.snapshot).filter(|&index| index <= wal.hard_state.commit);
         let ends = last.into_iter().chain(snapshot).map(|index| Position {

@@ -11,14 +11,14 @@ use super::{Membership, added_member};
 use crate::etcd::meta::{Cluster, Member};
 use crate::etcd::wal::apply::rules::minor_version_of;
 use crate::etcd::wal::entry::EntryData;
-use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::Request;
 use crate::etcd::wal::snap::RaftSnapshot;
 
 /// Returns the membership after the entry `index`, from the WAL and its `.snap` file alone. `None`
 /// if they do not reach back far enough.
 pub fn from_wal(wal: &Wal<'_>, index: u64, minor: Option<u32>) -> Option<Membership> {
-    let (first, last) = wal.range()?;
+    let IndexRange { first, last } = wal.range()?;
     let snapshot = wal.snap_file.and_then(RaftSnapshot::read);
     let snapshot =
         snapshot.filter(|snapshot| (first.saturating_sub(1)..=index).contains(&snapshot.index));
@@ -69,7 +69,7 @@ fn added_after(wal: &Wal<'_>, index: u64) -> impl Iterator<Item = u64> {
 /// Returns the IDs that raft can have after the entry `index`: those of the last snapshot record,
 /// and those that were added since. Returns `None` if entries in between are missing.
 fn possible_ids(wal: &Wal<'_>, index: u64) -> Option<BTreeSet<u64>> {
-    let (first, last) = wal.range()?;
+    let IndexRange { first, last } = wal.range()?;
     let bootstrap = || wal.begins_with_cluster().then(|| (0, Vec::new()));
     let (start, ids) = wal.members_at_snapshot(index).or_else(bootstrap)?;
     let is_continuous = first <= start.saturating_add(1) && index <= last;

@@ -7,7 +7,7 @@ use crate::etcd::buckets::{KEY_BUCKET, LEASE_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::record::{KeyValue, Record};
 use crate::etcd::wal::entry::EntryData;
-use crate::etcd::wal::read::Wal;
+use crate::etcd::wal::read::{IndexRange, Wal};
 use crate::etcd::wal::request::{
     AuthChange, CompareOperator, CompareTarget, Message, Operation, Request, Txn,
 };
@@ -78,7 +78,7 @@ impl<'a> Requests<'a> {
             EntryData::Request(data) => Some(data),
             EntryData::ConfChange(_) => None,
         });
-        let (first, last) = wal.range().unwrap_or_default();
+        let IndexRange { first, last } = wal.range().unwrap_or_default();
         Requests {
             encoded: encoded.collect(),
             starts_empty: first == 1 && superseded == 0 && !wal.is_restored(),

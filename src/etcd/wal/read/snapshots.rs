@@ -59,7 +59,7 @@ impl Wal<'_> {
     /// Returns the last valid entry after `applied`, if a snapshot from the leader has superseded
     /// the later ones. The committed index then covers entries that were never committed.
     pub fn superseded_after(&self, applied: u64) -> Option<u64> {
-        let first = self.range().map_or(0, |(first, _)| first);
+        let first = self.range().map_or(0, |run| run.first);
         // An entry that is missing between two runs was damaged, not superseded.
         let is_lost = |index| self.behind_gap().next().is_some() && self.entry(index).is_none();
         let mut records = self

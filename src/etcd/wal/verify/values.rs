@@ -138,7 +138,7 @@ impl<'a> Attempts<'a> {
     fn read(wal: &Wal<'a>) -> Attempts<'a> {
         // Entries before a snapshot from the leader may never have been committed.
         let superseded = wal.superseded_after(0).map_or(0, |_| wal.snapshot);
-        let is_first_run = wal.range().is_some_and(|(first, _)| first == 1);
+        let is_first_run = wal.range().is_some_and(|run| run.first == 1);
         let mut all = Attempts {
             starts_empty: wal.begins_with_cluster() && is_first_run && superseded == 0,
             ..Attempts::default()
