@@ -5,6 +5,7 @@
 //!
 //! | module | content |
 //! | --- | --- |
+//! | `ranges` | sets of revisions |
 //! | `leaf`, `root`, `tree` | one leaf, one root bucket, and the B+tree of bucket `key` |
 //! | [`inspect`] | whether a B+tree is undamaged and has the writes of the WAL |
 //! | `scan`, `records` | the records of all pages, used or free |
@@ -29,6 +30,7 @@ mod joined_keys;
 mod leaf;
 mod leases;
 mod passes;
+mod ranges;
 mod records;
 mod recreated;
 pub mod report;

@@ -113,15 +113,15 @@ fn losses(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool) -> Sa
         None if records.has_lost_root => "the root bucket is lost".to_owned(),
         None => "a page is stale".to_owned(),
     };
-    let missing = records.gaps.iter().map(|&((first, last), found)| Missing {
+    let missing = records.gaps.iter().map(|gap| Missing {
         bucket: vec![KEY_BUCKET.to_vec()],
-        from: Some(key_of(first)),
-        to: last.checked_add(1).map(key_of),
+        from: Some(key_of(gap.revisions.first)),
+        to: gap.revisions.last.checked_add(1).map(key_of),
         page: page.unwrap_or(0),
         keys: None,
         why: why.clone(),
         found: None,
-        records: found,
+        records: gap.restored,
     });
     let strays = &records.content.strays;
     let stray = strays
@@ -164,7 +164,11 @@ fn older_values(records: &SalvagedRecords<'_>, written: &Snapshot, likely: bool)
         lines.push("members, leases, users and the authentication setting are lost".to_owned());
     }
     lines.extend(records.report.unproved.iter().map(ToString::to_string));
-    if records.gaps.iter().any(|&((_, last), _)| last == i64::MAX) {
+    if records
+        .gaps
+        .iter()
+        .any(|gap| gap.revisions.last == i64::MAX)
+    {
         lines.push(
             "the latest revisions may be missing: keys that were changed there have their previous \
              value, and deleted keys are back"

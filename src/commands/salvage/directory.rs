@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::report_file;
 use crate::datadir::recovered::{Recovered, save};
 use crate::etcd::mvcc::record::Revision;
+use crate::etcd::rebuild::report::RevisionRange;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
 use crate::host::terminal::stdout::print;
@@ -76,7 +77,8 @@ fn report_of(recovered: &Recovered, database: &Path, output: &Path) -> Value {
         let key = Revision::first_of(main).to_bytes();
         String::from_utf8_lossy(&name::encode(&key, false)).into_owned()
     };
-    let missing = plan.report.missing.iter().map(|&(first, last)| {
+    let missing = plan.report.missing.iter().map(|range| {
+        let RevisionRange { first, last } = *range;
         json!({
             "bucket": ["key"],
             "from": first_of(first),

@@ -29,7 +29,7 @@ impl Plan {
             json!({"key": key(name), "lacks": lacks, "why": self.why(loss)})
         });
         let missing = self.report.missing.iter();
-        let missing = missing.map(|(first, last)| json!({"first": first, "last": last}));
+        let missing = missing.map(|range| json!({"first": range.first, "last": range.last}));
         let doubtful = self.report.doubtful.iter();
         let doubtful =
             doubtful.map(|(name, why)| json!({"key": key(name), "why": why.to_string()}));
@@ -58,7 +58,7 @@ impl Plan {
 
 fn later_writes(cut: &Cut) -> Value {
     let holes = cut.holes.iter();
-    let holes = holes.map(|(first, last)| json!({"first": first, "last": last}));
+    let holes = holes.map(|range| json!({"first": range.first, "last": range.last}));
     let fragments = cut.fragments.iter();
     let fragments = fragments.map(|one| json!({"key": key(&one.key), "revision": one.revision}));
     json!({

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use os_display::Quotable;
 
 use super::{Plan, Refusal, Source};
-use crate::etcd::rebuild::report::Unproved;
+use crate::etcd::rebuild::report::{RevisionRange, Unproved};
 use crate::keyspace::wal::WalOptions;
 
 const SEVERAL_MEMBERS: &str = "If the other members have quorum, replace this one: `etcdctl member \
@@ -114,7 +114,9 @@ impl Plan {
     /// Says that a backup helps, and how recent it must be.
     pub fn use_of_backup(&self) -> String {
         match self.report.missing.first() {
-            Some((first, _)) => format!("A backup of revision {first} or later can fill the gaps"),
+            Some(RevisionRange { first, .. }) => {
+                format!("A backup of revision {first} or later can fill the gaps")
+            }
             None => "A backup can fill the gaps".to_owned(),
         }
     }

@@ -7,7 +7,7 @@ use os_display::Quotable;
 use super::Plan;
 use super::text::quoted;
 use crate::etcd::audit::Lack;
-use crate::etcd::rebuild::report::{Doubt, Unproved};
+use crate::etcd::rebuild::report::{Doubt, RevisionRange, Unproved};
 use crate::view::plural::{count, subject};
 
 /// The number of lines that `check` and `repair` print about a data directory, at most.
@@ -120,8 +120,7 @@ impl Plan {
     }
 
     fn missing_revisions(&self) -> u64 {
-        let ranges = self.report.missing.iter();
-        let lengths = ranges.map(|&(first, last)| last.abs_diff(first).saturating_add(1));
+        let lengths = self.report.missing.iter().map(|range| range.count());
         lengths.fold(0, u64::saturating_add)
     }
 
@@ -134,7 +133,7 @@ impl Plan {
             .filter(|(_, doubt)| *doubt == Doubt::LeftOut);
         let lost = self.audit.losses.keys().chain(left_out.map(|(key, _)| key));
         let lost = BTreeSet::from_iter(lost).into_iter().map(|key| short(key));
-        let missing = report.missing.iter().map(|&(first, last)| {
+        let missing = report.missing.iter().map(|&RevisionRange { first, last }| {
             if first == last {
                 first.to_string()
             } else {

@@ -6,6 +6,7 @@ use os_display::Quotable;
 
 use super::{NotReplayed, Plan, Source};
 use crate::etcd::audit::{Lack, Loss, Witness};
+use crate::etcd::rebuild::report::RevisionRange;
 use crate::view::{plural, visible};
 
 /// Formats a key as one word for bash, so that no two keys look the same, and none forges a line.
@@ -77,7 +78,8 @@ impl Plan {
         };
         let losses = self.audit.losses.iter();
         list(&mut losses.map(|(name, loss)| format!("lost: {}: {}", quoted(name), self.why(loss))));
-        list(&mut report.missing.iter().map(|(first, last)| {
+        list(&mut report.missing.iter().map(|range| {
+            let RevisionRange { first, last } = range;
             format!(
                 "missing: revisions {first} to {last}: a key last written there is lost or has an \
                  older value, and a key deleted there may be back"
@@ -88,7 +90,8 @@ impl Plan {
         let offered = self.offered_keys().into_iter();
         list(&mut offered.map(|name| format!("only in the snapshot: {}", quoted(name))));
         if let Some(cut) = &report.cut {
-            list(&mut cut.holes.iter().map(|(first, last)| {
+            list(&mut cut.holes.iter().map(|range| {
+                let RevisionRange { first, last } = range;
                 format!("later, and in no file: revisions {first} to {last}")
             }));
             list(&mut cut.fragments.iter().map(|fragment| {

@@ -8,10 +8,10 @@ use super::holes::Hole;
 use super::join::{Inputs, Joined};
 use super::joined_key::JoinedKey;
 use super::leases::Leases;
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{Origin, PageRecord, Removal};
 use super::report::{Doubt, Report, Unproved};
 use super::steps::Start;
-use super::tree::Ranges;
 use crate::etcd::mvcc::record::{KeyValue, Record, RecordKey, Revision};
 
 /// With more live keys, a gap of the B+tree is taken for a lost branch page, not for lost leaves.
@@ -86,7 +86,7 @@ impl<'a> Account<'_, '_, 'a> {
             let key = self.joined.keys.get(&name[..]);
             let last = key.filter(|_| *doubt == Doubt::FreePage)?.last_record?;
             let (gaps, revision) = (&self.inputs.pages.gaps.0, last.record.key.revision.main);
-            Some(gaps.partition_point(|gap| gap.1 < revision))
+            Some(gaps.partition_point(|gap| gap.last < revision))
         };
         let mut counts: HashMap<usize, usize> = HashMap::new();
         for gap in report.doubtful.iter().filter_map(gap_of) {
@@ -159,13 +159,17 @@ impl<'a> Account<'_, '_, 'a> {
         } else {
             self.joined.revision
         };
-        let missing = unknown.without(&pages.covered);
-        let mut missing = missing.without(&Ranges(vec![(end.saturating_add(1), i64::MAX)]));
-        if !unknown.0.is_empty() && missing.0.is_empty() {
+        let after_end = Ranges::between(end.saturating_add(1), i64::MAX);
+        let Ranges(mut missing) = unknown.without(&pages.covered).without(&after_end);
+        if !unknown.is_empty() && missing.is_empty() {
             report.unproved.push(Unproved::FreePagesOnly);
         }
-        (missing.0).extend(holes.iter().map(|hole| (hole.first, hole.last)));
-        report.missing = Ranges::new(missing.0).0;
+        missing.extend(
+            holes
+                .iter()
+                .map(|hole| RevisionRange::new(hole.first, hole.last)),
+        );
+        report.missing = Ranges::new(missing).0;
     }
 
     /// Returns true if nothing shows at which revision the WAL begins.
@@ -190,7 +194,10 @@ impl<'a> Account<'_, '_, 'a> {
 
     /// Returns true if most revisions before the WAL are missing.
     pub fn lacks_most(&self, report: &Report) -> bool {
-        let lengths = report.missing.iter().map(|(first, last)| last - first + 1);
+        let lengths = report
+            .missing
+            .iter()
+            .map(|range| range.last - range.first + 1);
         let missing = lengths.fold(0, i64::saturating_add);
         let first = self.anchors.anchors.first();
         self.inputs.start == Start::Unknown

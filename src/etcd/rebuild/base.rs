@@ -4,10 +4,11 @@
 //! has, corrects damaged values, and shows that every other old record was dead by then. It does
 //! not show later deletions: those need a tombstone, a request, or a leaf that lacks the record.
 
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{Origin, PageRecord, PageRecords, Removal};
 use super::root::SmallBuckets;
 use super::steps::Steps;
-use super::tree::{FIRST_REVISION, Ranges};
+use super::tree::FIRST_REVISION;
 use crate::bolt::Snapshot;
 use crate::etcd::buckets::{KEY_BUCKET, bucket};
 use crate::etcd::meta::Cluster;
@@ -95,10 +96,10 @@ impl<'a> Base<'a> {
         records.extend(later.filter(|one| one.record.key.revision.main > self.revision));
         pages.records = records;
 
-        let own = (FIRST_REVISION, self.revision);
+        let own = RevisionRange::new(FIRST_REVISION, self.revision);
         pages.covered = pages.covered.with(own);
         if is_tree {
-            let erased = (self.revision.saturating_add(1), compacted);
+            let erased = RevisionRange::new(self.revision.saturating_add(1), compacted);
             pages.gaps = pages.gaps.without(&Ranges::new(vec![own])).with(erased);
             pages.compacted = self.compacted;
         }

@@ -4,8 +4,8 @@
 //! did, and its records are all there unless a compaction has gone beyond it.
 
 use super::join::Unseen;
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords};
-use super::tree::Ranges;
 
 /// Revisions without records or requests.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +38,7 @@ pub fn find(
         return Vec::new();
     }
     // Up to the last compaction a revision may have no record, so only the leaves can vouch for it.
-    let old = Ranges::new(vec![(0, compacted)]);
+    let old = Ranges::between(0, compacted);
     let old = old.without(&pages.gaps.without(&pages.covered));
     let mut accounted = whole_revisions(pages, compacted, suspects);
     accounted.extend(old.0);
@@ -46,11 +46,11 @@ pub fn find(
 
     let mut holes = Vec::new();
     for period in unseen {
-        let revisions = (period.revisions.min, period.revisions.max.min(end));
-        let lost = Ranges::new(vec![revisions]).without(&accounted);
-        holes.extend(lost.0.into_iter().map(|(first, last)| Hole {
-            first,
-            last,
+        let revisions = Ranges::between(period.revisions.min, period.revisions.max.min(end));
+        let lost = revisions.without(&accounted);
+        holes.extend(lost.0.into_iter().map(|range| Hole {
+            first: range.first,
+            last: range.last,
             after_entry: period.after_entry,
         }));
     }
@@ -58,7 +58,11 @@ pub fn find(
 }
 
 /// Returns the revisions after `compacted` of which the pages have all records, undamaged.
-fn whole_revisions(pages: &PageRecords<'_>, compacted: i64, suspects: Suspects) -> Vec<(i64, i64)> {
+fn whole_revisions(
+    pages: &PageRecords<'_>,
+    compacted: i64,
+    suspects: Suspects,
+) -> Vec<RevisionRange> {
     let revision = |one: &PageRecord<'_>| one.record.key.revision;
     let start = (pages.records).partition_point(|one| revision(one).main <= compacted);
     let later = pages.records.get(start..).unwrap_or_default();
@@ -77,11 +81,11 @@ fn whole_revisions(pages: &PageRecords<'_>, compacted: i64, suspects: Suspects) 
         let next = groups.peek().and_then(|next| next.first());
         let is_likely_end = next.is_some_and(|next| revision(next).main - 1 == main)
             || sub == 0 && !last.record.key.is_tombstone;
-        let has_end = pages.closed.overlaps(main, main)
-            || is_likely_end && !pages.is_continued(revision(last));
+        let has_end =
+            pages.closed.contains(main) || is_likely_end && !pages.is_continued(revision(last));
         let is_intact = suspects == Suspects::AreKept || group.iter().all(|one| !one.is_suspect);
         if has_all_so_far && has_end && is_intact {
-            whole.push((main, main));
+            whole.push(RevisionRange::only(main));
         }
     }
     whole

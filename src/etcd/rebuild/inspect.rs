@@ -119,7 +119,8 @@ fn has_stale_top<'a>(
     verifier: &Verifier<'a>,
 ) -> bool {
     let first_gap = tree.gaps.first();
-    let first_gap = first_gap.filter(|gap| tree.first.is_some_and(|key| gap.1 < key.revision.main));
+    let first_gap =
+        first_gap.filter(|gap| tree.first.is_some_and(|key| gap.last < key.revision.main));
     // A search of all pages is slow, and a B+tree that has one of the last puts does not need it.
     let is_stored = |put: &Put<'_>| verifier.values(put.key).any(|value| value == put.value);
     let last_puts = last_puts(wal, root.applied);
@@ -135,7 +136,7 @@ fn has_stale_top<'a>(
     pages.records.iter().any(|PageRecord { record, .. }| {
         let revision = record.key.revision.main;
         let puts = steps.puts_of(record.kv.key, Some(record.kv.value));
-        first_gap.is_some_and(|&(first, last)| (first..=last).contains(&revision))
+        first_gap.is_some_and(|gap| gap.contains(revision))
             || revision > tree.revision(root)
                 && revision == record.kv.mod_revision
                 && !puts.is_empty()

@@ -22,9 +22,9 @@ use super::anchors::Anchor;
 use super::joined_key::{Change, JoinedKey, Moment};
 use super::joined_keys::{JoinedKeys, KeyMap};
 use super::leases::{LeaseChange, LeaseRequest};
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords};
 use super::steps::{Start, Step, Steps};
-use super::tree::Ranges;
 use crate::etcd::wal::alarms::Alarms;
 use crate::etcd::wal::answer::Answer;
 use crate::etcd::wal::apply::leases::is_valid_grant;
@@ -79,7 +79,7 @@ pub struct Joined<'p, 'a> {
     pub unseen: Vec<Unseen>,
     pub timeline: Timeline,
     /// The revisions that neither the WAL nor the B+tree accounts for.
-    pub unknown: Vec<(i64, i64)>,
+    pub unknown: Vec<RevisionRange>,
     /// The requests on leases that etcd may have executed, in raft order.
     pub lease_requests: Vec<LeaseRequest>,
     /// A record has a revision that no entry of the WAL can have created.
@@ -152,7 +152,7 @@ struct Round<'i, 'p, 'a> {
     lease_requests: Vec<LeaseRequest>,
     /// The alarms that the WAL has raised.
     alarms: Alarms,
-    unknown: Vec<(i64, i64)>,
+    unknown: Vec<RevisionRange>,
     unseen: Vec<Unseen>,
 }
 
@@ -238,12 +238,12 @@ impl<'i, 'p, 'a> Round<'i, 'p, 'a> {
 
     /// Accounts for requests that the WAL lacks, which created no revision outside `revisions`.
     fn note_unseen(&mut self, revisions: Interval) {
-        let all = Ranges::new(vec![(revisions.min, revisions.max)]);
-        let unknown = all.without(&all.without(&self.inputs.pages.gaps)).0;
+        let all = Ranges::between(revisions.min, revisions.max);
+        let Ranges(unknown) = all.intersection(&self.inputs.pages.gaps);
         let now = &mut self.now;
         now.unseen_periods += 1;
         now.last_unseen = revisions.max;
-        now.last_unknown = unknown.last().map_or(now.last_unknown, |range| range.1);
+        now.last_unknown = unknown.last().map_or(now.last_unknown, |range| range.last);
         self.unknown.extend(unknown);
     }
 

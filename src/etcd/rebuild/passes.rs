@@ -12,12 +12,12 @@ use super::base::Base;
 use super::holes::{self, Hole, Suspects};
 use super::join::{Inputs, Unseen, join};
 use super::leases::Leases;
+use super::ranges::{Ranges, RevisionRange};
 use super::records::PageRecords;
 use super::report::{Cut, Doubt, Fragment, Report, Unproved};
 use super::root::Root;
 use super::state::{Content, Rebuilder};
 use super::steps::{Start, Steps};
-use super::tree::Ranges;
 use crate::bolt::Snapshot;
 use crate::etcd::mvcc::record::Record;
 use crate::etcd::wal::read::Wal;
@@ -224,7 +224,7 @@ impl<'a> Rebuilder<'a> {
         }
         (pages.records).retain(|one| one.record.key.revision.main <= pass.until);
         if let Some(after) = pass.until.checked_add(1) {
-            pages.gaps = pages.gaps.with((after, i64::MAX));
+            pages.gaps = pages.gaps.with(RevisionRange::starting_at(after));
         }
         pages
     }
@@ -288,7 +288,8 @@ fn with_cut<'a>(mut before: Rebuilt<'a>, all: &Outcome<'a>) -> Rebuilt<'a> {
         revision,
     });
     let holes = all.holes.iter().filter(|hole| hole.last > before.revision);
-    let holes = holes.map(|hole| (hole.first.max(before.revision + 1), hole.last));
+    let holes =
+        holes.map(|hole| RevisionRange::new(hole.first.max(before.revision + 1), hole.last));
     before.report.cut = Some(Cut {
         lost_writes: all.highest.saturating_sub(before.revision).max(1) as u64,
         holes: Ranges::new(holes.collect()).0,
@@ -319,7 +320,9 @@ fn drop_corrupted<'a>(
             .is_ok();
         let is_corrupted = is_changed || anchors.rule_out(one.record, steps).is_some();
         let revision = one.record.key.revision.main;
-        gaps.extend(is_corrupted.then_some((revision, revision)));
+        if is_corrupted {
+            gaps.push(RevisionRange::only(revision));
+        }
         !is_corrupted
     });
     pages.gaps = Ranges::new(gaps);

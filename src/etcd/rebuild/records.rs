@@ -1,6 +1,6 @@
 //! The MVCC records that the pages of a file have, and the evidence of their removal.
 
-use super::tree::Ranges;
+use super::ranges::Ranges;
 use crate::etcd::mvcc::record::{Record, RecordKey, Revision};
 
 /// The files that have a record.
@@ -67,8 +67,7 @@ impl<'a> PageRecords<'a> {
     pub fn is_removed(&self, key: RecordKey) -> bool {
         let after = self.leaves.partition_point(|&(first, _)| first <= key);
         let leaf = after.checked_sub(1).and_then(|at| self.leaves.get(at));
-        leaf.is_some_and(|&(_, last)| key <= last)
-            || !self.gaps.overlaps(key.revision.main, key.revision.main)
+        leaf.is_some_and(|&(_, last)| key <= last) || !self.gaps.contains(key.revision.main)
     }
 
     /// Returns true if a branch page names a later record of the same main revision.

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+pub use super::ranges::RevisionRange;
 pub use super::unproved::Unproved;
 
 /// The reason why a key may be wrong.
@@ -41,8 +42,8 @@ pub struct Fragment {
 pub struct Cut {
     /// The number of later revisions that are known to have existed.
     pub lost_writes: u64,
-    /// The inclusive ranges of later revisions that no file has.
-    pub holes: Vec<(i64, i64)>,
+    /// The later revisions that no file has.
+    pub holes: Vec<RevisionRange>,
     /// The later writes that survive, in key order.
     pub fragments: Vec<Fragment>,
 }
@@ -57,7 +58,7 @@ pub struct Report {
     /// The keys that may be wrong, in key order.
     pub doubtful: Vec<(Vec<u8>, Doubt)>,
     /// The revisions that neither a page nor the WAL covers.
-    pub missing: Vec<(i64, i64)>,
+    pub missing: Vec<RevisionRange>,
     /// The later writes, if the state stops before a hole.
     pub cut: Option<Cut>,
     /// The snapshot that has supplied old records.

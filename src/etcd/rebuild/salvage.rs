@@ -6,12 +6,13 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{PageRecord, PageRecords, Removal};
 use super::report::Report;
 use super::root::Root;
 use super::state::{Content, Rebuilder};
 use super::steps::Steps;
-use super::tree::{self, Ranges, Tree};
+use super::tree::{self, Tree};
 use crate::bolt::raw::RawFile;
 use crate::bolt::{Map, OpenOptions, Snapshot};
 use crate::etcd::mvcc::record::RecordKey;
@@ -23,9 +24,8 @@ pub struct SalvagedRecords<'a> {
     pub content: Content<'a>,
     /// The damaged or stale pages of bucket `key`, as far as they are known.
     pub damaged_pages: Vec<u64>,
-    /// The inclusive ranges of revisions that the B+tree has lost, each with the number of its
-    /// records that were restored from other pages. A range up to `i64::MAX` has no known end.
-    pub gaps: Vec<((i64, i64), usize)>,
+    /// The revisions that the B+tree has lost, in order.
+    pub gaps: Vec<Gap>,
     /// The number of records from before the last compaction that were probably still live.
     pub probable: usize,
     /// The keys whose restored values may have a stale overflow page.
@@ -34,6 +34,14 @@ pub struct SalvagedRecords<'a> {
     pub has_lost_root: bool,
     /// The losses of the buckets other than `key`.
     pub report: Report,
+}
+
+/// Consecutive revisions that the B+tree has lost.
+pub struct Gap {
+    /// The revisions.
+    pub revisions: RevisionRange,
+    /// The number of their records that were restored from other pages.
+    pub restored: usize,
 }
 
 /// The decision about a record.
@@ -80,13 +88,17 @@ pub fn salvage<'a>(map: &'a Map, likely: bool, tick: &dyn Fn()) -> Option<Salvag
             content.strays.push(one.record);
         }
     }
-    let count = |(first, last): (i64, i64)| {
+    let count = |RevisionRange { first, last }| {
         found.partition_point(|&at| at <= last) - found.partition_point(|&at| at < first)
     };
     // The scan counts the time after an undamaged last leaf as a gap, since that leaf may be stale.
     let Ranges(gaps) = &pages.gaps;
-    let gaps = gaps.iter().map(|&gap| (gap, count(gap)));
-    let gaps = gaps.filter(|&((_, last), found)| last < i64::MAX || found > 0 || !tree.has_end);
+    let gaps = gaps.iter().map(|&revisions| Gap {
+        revisions,
+        restored: count(revisions),
+    });
+    let gaps =
+        gaps.filter(|gap| gap.revisions.last < i64::MAX || gap.restored > 0 || !tree.has_end);
     Some(SalvagedRecords {
         gaps: gaps.collect(),
         probable: judged().filter(|(_, is)| *is == Verdict::Probable).count(),
@@ -141,7 +153,7 @@ fn judge(pages: &PageRecords<'_>, compacted: i64) -> Vec<Verdict> {
     let in_tree: HashSet<_> = in_tree.collect();
     let verdict = |one: &PageRecord<'_>| {
         let (revision, key) = (revision_of(one), one.record.kv.key);
-        let is_lost = one.removal == Removal::None && pages.gaps.overlaps(revision, revision);
+        let is_lost = one.removal == Removal::None && pages.gaps.contains(revision);
         if one.is_in_tree && one.removal != Removal::ByLeaf || is_lost && revision > compacted {
             Verdict::Restore
         } else if !is_lost || last_old.get(key) != Some(&one.record.key) {

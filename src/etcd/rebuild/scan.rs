@@ -9,9 +9,10 @@ use std::collections::{HashMap, HashSet};
 
 use super::graft::{Branches, Grafts, MAX_LEVELS};
 use super::leaf::{self, Found, Trust};
+use super::ranges::{Ranges, RevisionRange};
 use super::records::{Origin, PageRecord, PageRecords, Removal};
 use super::root::Root;
-use super::tree::{self, FIRST_REVISION, Leaf, Ranges, Tree};
+use super::tree::{self, FIRST_REVISION, Leaf, Tree};
 use crate::bolt::page::Page;
 use crate::bolt::raw::{RawFile, children};
 use crate::etcd::mvcc::record::{Record, RecordKey};
@@ -238,9 +239,9 @@ impl Span {
         })
     }
 
-    fn revisions(&self) -> (i64, i64) {
+    fn revisions(&self) -> RevisionRange {
         let before_next = self.next.map_or(0, |next| next.revision.main - 1);
-        (
+        RevisionRange::new(
             self.first.revision.main,
             self.last.revision.main.max(before_next),
         )
@@ -268,10 +269,10 @@ fn with_coverage<'a>(
         last
     };
     let mut gaps = tree.gaps.clone();
-    gaps.push((end.saturating_add(1), i64::MAX));
+    gaps.push(RevisionRange::starting_at(end.saturating_add(1)));
     let mut covered: Vec<_> = spans.values().map(Span::revisions).collect();
     if let Some(start) = start {
-        let before = (FIRST_REVISION, start.key.revision.main - 1);
+        let before = RevisionRange::new(FIRST_REVISION, start.key.revision.main - 1);
         let earlier = records.partition_point(|one| one.record.key < start.key);
         let is_current = records.last().map(|last| last.record.key) == tree.last && tree.has_end;
         let firsts = spans.values().map(|span| span.first);
@@ -279,7 +280,10 @@ fn with_coverage<'a>(
         // A stale top page looks like a whole B+tree of fewer records.
         let is_top = earlier < start.records
             && (is_current || leaves_before.len() <= MAX_LEAVES_BEFORE)
-            && tree.gaps.iter().all(|gap| gap.0 >= start.key.revision.main);
+            && tree
+                .gaps
+                .iter()
+                .all(|gap| gap.first >= start.key.revision.main);
         if is_top {
             let earlier = records.iter_mut().take(earlier);
             for record in earlier.filter(|record| record.removal == Removal::None) {
@@ -289,13 +293,13 @@ fn with_coverage<'a>(
         }
         gaps.extend((!is_top || earlier > 0 && !is_current).then_some(before));
     } else if !records.is_empty() {
-        gaps.push((FIRST_REVISION, i64::MAX));
+        gaps.push(RevisionRange::starting_at(FIRST_REVISION));
     }
     let closed = spans.values().map(|span| {
         let after = span.next.unwrap_or(span.last);
-        (span.first.revision.main, after.revision.main - 1)
+        RevisionRange::new(span.first.revision.main, after.revision.main - 1)
     });
-    let closed = closed.chain(tree.has_end.then_some((last, last)));
+    let closed = closed.chain(tree.has_end.then_some(RevisionRange::only(last)));
     let mut leaves = Vec::from_iter(spans.values().map(|span| (span.first, span.last)));
     leaves.sort_unstable();
     let mut highest = None;

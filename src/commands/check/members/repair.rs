@@ -194,8 +194,7 @@ fn worth(plan: &Plan) -> u64 {
     if report.lacks_database || report.has_lost_auth || plan.audit.lacks_users {
         return 0;
     }
-    let missing = report.missing.iter();
-    let missing = missing.map(|&(first, last)| last.abs_diff(first).saturating_add(1));
+    let missing = report.missing.iter().map(|range| range.count());
     let unread = report.unproved.iter().map(|doubt| match doubt {
         Unproved::WalGap { first, last } => last.abs_diff(*first).saturating_add(1),
         _ => 0,
