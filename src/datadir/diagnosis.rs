@@ -113,11 +113,12 @@ impl DirectoryFiles {
             (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
             // A failed start leaves a new, empty database in place of a missing one.
             (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
-                Err(Fault::no_database(true, snapshot, wal))
+                Err(Fault::empty_database(snapshot, wal))
             }
             (None, Some(file), Ok(state)) => Ok((file.clone(), state)),
             (None, Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
-            _ => Err(Fault::no_database(self.database.is_some(), snapshot, wal)),
+            (None, Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
+            (None, None, _) => Err(Fault::missing_database(snapshot, wal)),
         }
     }
 

@@ -126,14 +126,22 @@ impl Fault {
         }
     }
 
-    /// Describes a database that is missing or empty.
-    pub fn no_database(exists: bool, snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
+    /// Describes a database file that does not exist.
+    pub fn missing_database(snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
+        Fault::no_database("missing", snapshot, wal)
+    }
+
+    /// Describes a database file that has no content.
+    pub fn empty_database(snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
+        Fault::no_database("empty", snapshot, wal)
+    }
+
+    fn no_database(state: &str, snapshot: StartingSnapshot, wal: &Wal<'_>) -> Fault {
         let symptom = match snapshot.index {
             0 if wal.range().is_some() && !wal.is_restored() => Symptom::Rebuilds,
             0 => Symptom::WrongKeys,
             _ => snapshot.without_database(),
         };
-        let state = if exists { "empty" } else { "missing" };
         Fault::new(
             symptom,
             format!("The database, member/snap/db, is {state}."),

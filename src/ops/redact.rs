@@ -258,11 +258,11 @@ impl Redaction<'_> {
             return Some(redact::all(element.value));
         };
         let wanted = self.is_named(&String::from_utf8_lossy(kv.key));
-        let Some(redacted) = self.context.redact(kv.key, kv.value, wanted) else {
+        if !wanted && !redact::is_sensitive(kv.key, kv.value) {
             self.remaining.borrow_mut().add(kv.key, kv.value);
             return None;
-        };
-        let value = match redacted {
+        }
+        let value = match self.context.redact(kv.key, kv.value) {
             Redacted::Object(value) => value,
             Redacted::Bytes(value) => {
                 if kv.value.starts_with(MAGIC) {

@@ -47,33 +47,28 @@ pub struct RedactionContext {
 }
 
 impl RedactionContext {
-    /// Returns the replacement for the value of an etcd key, or `None` if the value is kept.
-    /// Secrets, encrypted values and `wanted` values are redacted.
-    pub fn redact(&self, key: &[u8], value: &[u8], wanted: bool) -> Option<Redacted> {
-        if !wanted && !value.starts_with(ENCRYPTED) && !may_be_secret(key, value) {
-            return None;
-        }
+    /// Returns the replacement for the value of an etcd key.
+    pub fn redact(&self, key: &[u8], value: &[u8]) -> Redacted {
         let plaintext = match self.keys.decrypt(key, value) {
             Ok(plaintext) => plaintext,
             Err(error) => {
                 let placeholder = locate(key).and_then(|(_, found)| self.placeholder(&found));
-                return Some(Redacted::Undecryptable(
-                    placeholder.unwrap_or_else(|| all(value)),
-                    error,
-                ));
+                let replacement = placeholder.unwrap_or_else(|| all(value));
+                return Redacted::Undecryptable(replacement, error);
             }
         };
         let redacted = object::read(&plaintext).and_then(|mut node| {
-            match object::built_in_kind(&node) == "Secret" {
-                true => replace_secret(&mut node),
-                false => replace_content(&mut node),
+            if object::built_in_kind(&node) == "Secret" {
+                replace_secret(&mut node);
+            } else {
+                replace_content(&mut node);
             }
             object::encode(Schema::get(), &node, Some(&plaintext)).ok()
         });
-        Some(match redacted {
+        match redacted {
             Some(object) => Redacted::Object(object),
             None => Redacted::Bytes(all(value)),
-        })
+        }
     }
 
     /// Builds a placeholder object from an etcd key alone.
@@ -97,6 +92,11 @@ impl RedactionContext {
         object.set("metadata", metadata);
         object::encode(Schema::get(), &object, None).ok()
     }
+}
+
+/// Returns true if the value of an etcd key is encrypted, or may be a Secret.
+pub fn is_sensitive(key: &[u8], value: &[u8]) -> bool {
+    value.starts_with(ENCRYPTED) || may_be_secret(key, value)
 }
 
 /// Returns true if the value is an object of kind Secret, or could be a damaged one. The key alone

@@ -35,7 +35,7 @@ fn every_object_stays_readable_and_keeps_its_names_alone() {
             let Some(before) = object::read(&value) else {
                 continue;
             };
-            let Some(Redacted::Object(after)) = known.redact(key.as_bytes(), &value, true) else {
+            let Redacted::Object(after) = known.redact(key.as_bytes(), &value) else {
                 panic!("{key} is no object any more");
             };
             assert_eq!(verify(Schema::get(), &after), Ok(()), "{key}");
