@@ -74,17 +74,20 @@ impl Drop for SeedGuard {
 /// Runs `case` with `cases` seeds, each with its own generator. A test has its own seeds, the same
 /// in each run: what passed passes again. `BOLTFS_SEED=random` looks for faults with other ones,
 /// `BOLTFS_SEED=n` runs that one alone, and `BOLTFS_CASES=n` changes how many there are.
-pub fn seeded(cases: usize, mut case: impl FnMut(u64, &mut Rng)) {
+pub fn seeded(cases: usize, case: impl FnMut(u64, &mut Rng)) {
+    let mix = |seed, byte: u8| Rng::new(seed ^ u64::from(byte)).next();
+    let name = thread::current().name().unwrap_or_default().to_owned();
+    seeded_from(name.bytes().fold(0, mix) >> 16, cases, case);
+}
+
+/// Like [`seeded`], but counts from `first_seed`, so the cases are independent of the test's name.
+pub fn seeded_from(first_seed: u64, cases: usize, mut case: impl FnMut(u64, &mut Rng)) {
     let mut run = |seed| {
         let _guard = SeedGuard(seed);
         case(seed, &mut Rng::new(seed));
     };
-    let stirred = |seed, byte: u8| Rng::new(seed ^ u64::from(byte)).next();
     let base = match std::env::var("BOLTFS_SEED").as_deref() {
-        Err(_) => {
-            let name = thread::current().name().unwrap_or_default().to_owned();
-            name.bytes().fold(0, stirred) >> 16
-        }
+        Err(_) => first_seed,
         Ok("random") => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let now = now.expect("the clock is past 1970").as_nanos() as u64;
