@@ -29,7 +29,7 @@ use out::{MAX_DEPTH, MAX_INPUT, Out, hex};
 /// Renders `value`: text as in a mount, binary data as its possible readings.
 pub fn decoded(value: &[u8]) -> Cow<'_, [u8]> {
     if is_passed_through(value) {
-        return text::shown(value, false);
+        return text::shown(value);
     }
     let mut out = Out::default();
     readings(&mut out, value, 0);
@@ -85,7 +85,7 @@ fn readings(out: &mut Out, value: &[u8], depth: usize) {
             content.len()
         ));
         out.inside(|out| match text::is_text(&content) {
-            true => out.text(&text::shown(&content, false)),
+            true => out.text(&text::shown(&content)),
             false => readings(out, &content, depth + 1),
         });
         return;

@@ -33,7 +33,7 @@ mod search;
 mod writer;
 
 pub use content_reader::{ContentReader, Piece, ReadError};
-pub use movable::Mover;
+pub use movable::{Mover, NewName};
 pub use name::{SUFFIX, database_of, path_of};
 pub use reader::{Reader, without_header};
 pub use record::{DirKey, MARKED, MAX_BUMP, Op, Origin, ROOT, is_begun, mark};

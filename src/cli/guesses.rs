@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use crate::open;
 use crate::view::dump::parse::verify_start;
-use crate::view::name::{self, Decoded};
+use crate::view::name::{self, Decoded, Parent};
 
 /// One form of a guessed command.
 #[derive(Debug, Clone, Copy)]
@@ -209,7 +209,7 @@ fn is_key(database: &Path, path: &[u8]) -> Option<bool> {
     let names = path.split(|&byte| byte == b'/');
     let mut keys = Vec::new();
     for name in names.filter(|name| !name.is_empty()) {
-        let Decoded::Key(key) = name::decode(name, keys.is_empty()).ok()? else {
+        let Decoded::Key(key) = name::decode(name, Parent::root_if(keys.is_empty())).ok()? else {
             return None;
         };
         keys.push(key);
@@ -245,5 +245,6 @@ fn quoted(name: &str, argument: &OsStr) -> String {
 /// Returns the name in a mount for a `KEY`, unless it is such a name. Other programs take a key as
 /// it is stored.
 fn key_name(typed: &[u8]) -> Vec<u8> {
-    name::decode(typed, false).map_or_else(|_| name::encode(typed, false), |_| typed.to_vec())
+    name::decode(typed, Parent::Other)
+        .map_or_else(|_| name::encode(typed, Parent::Other), |_| typed.to_vec())
 }

@@ -20,7 +20,7 @@ use crate::ops::direct::refused;
 use crate::ops::direct::value::{PIECE, content, each_piece};
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
-use crate::view::name::Decoded;
+use crate::view::name::{Decoded, Parent};
 use crate::view::text::is_text;
 use crate::view::visible::line;
 
@@ -231,7 +231,7 @@ impl Cat<'_> {
 /// Returns the decoded form of a binary key, unless the decoded value already ends with it. Text
 /// and JSON values never do, since they are printed unchanged.
 fn note_on_key(vfs: &Vfs, entry: &PathEntry) -> Option<String> {
-    let Ok(Decoded::Key(key)) = vfs.options().view.names.decode(&entry.name, false) else {
+    let Ok(Decoded::Key(key)) = vfs.options().view.names.decode(&entry.name, Parent::Other) else {
         return None;
     };
     let (line, text) = (key_line(&key)?, content(vfs, entry).ok()??);

@@ -12,7 +12,7 @@ use crate::commands::exit::SUCCESS;
 use crate::decoded::decoded_key;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::printed;
-use crate::view::name::Decoded;
+use crate::view::name::{Decoded, Parent};
 use crate::view::plural::count;
 use crate::view::text::is_text;
 use crate::view::visible::{self, line};
@@ -152,7 +152,7 @@ impl NameArgs {
             let key = self.form.form().parse(&typed)?;
             match key.is_empty() {
                 true => Err(Failure::new("a key has at least one byte", "Give a key.")),
-                false => Ok(self.style.style().encode(&key, false)),
+                false => Ok(self.style.style().encode(&key, Parent::Other)),
             }
         });
         print_lines(&names.collect::<Result<Vec<_>>>()?)?;
@@ -208,7 +208,7 @@ impl KeyArgs {
     pub fn run(self) -> Result<u8> {
         let keys = inputs(&self.names)?.into_iter().map(|name| {
             let shown = visible::key(&name);
-            match self.style.style().decode(file_name(&name), false) {
+            match self.style.style().decode(file_name(&name), Parent::Other) {
                 Ok(Decoded::Key(key)) => self.shown(&shown, key),
                 Ok(Decoded::Hashed { .. }) if self.decoded => Ok(name),
                 Ok(Decoded::Hashed { .. }) => Err(Failure::new(

@@ -26,7 +26,7 @@ use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::recovery::warn_of_edits;
 use crate::store::{copy, database, lost_writes};
-use crate::view::name;
+use crate::view::name::{self, Parent};
 use crate::view::plural::count;
 
 /// Exit status: the new file has all content.
@@ -255,7 +255,7 @@ fn add<T>(lines: &mut Vec<String>, all: &[T], line: impl Fn(&T) -> String) {
 
 /// Returns the file name of `key`.
 fn named(key: &[u8]) -> Value {
-    String::from_utf8_lossy(&name::encode(key, false)).into()
+    String::from_utf8_lossy(&name::encode(key, Parent::Other)).into()
 }
 
 fn named_path(path: &salvage::Path) -> Value {

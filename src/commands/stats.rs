@@ -21,7 +21,7 @@ use crate::open::{self, Access, WalMode};
 use crate::store::copy::snapshot_hash;
 use crate::store::database;
 use crate::store::recovery::warn_of_edits;
-use crate::view::name::{self, Decoded};
+use crate::view::name::{self, Decoded, Parent};
 use crate::view::plural::count;
 use crate::view::table::right_aligned;
 use crate::view::visible::line;
@@ -134,12 +134,13 @@ fn find<'a>(
 
 /// Returns the key in `bucket` whose file name is `name`.
 fn key_of(bucket: Bucket<'_>, name: &[u8], at_root: bool) -> Option<Vec<u8>> {
-    match name::decode(name, at_root).ok()? {
+    match name::decode(name, Parent::root_if(at_root)).ok()? {
         Decoded::Key(key) => Some(key),
         Decoded::Hashed { prefix, .. } => {
             let elements = bucket.iter_from(&prefix).flatten();
             let mut elements = elements.take_while(|element| element.key.starts_with(&prefix));
-            let found = elements.find(|element| name::encode(element.key, at_root) == name);
+            let found = elements
+                .find(|element| name::encode(element.key, Parent::root_if(at_root)) == name);
             found.map(|element| element.key.to_vec())
         }
     }

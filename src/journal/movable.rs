@@ -104,6 +104,15 @@ pub(super) fn copy(from: &dyn Disk, to: &dyn Disk, len: u64) -> io::Result<()> {
     }
 }
 
+/// The state of the directory entry of the file that a journal moves to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NewName {
+    /// The file is found after a crash.
+    Durable,
+    /// A crash may lose the file, so every later sync of the journal fails.
+    NotDurable,
+}
+
 /// A handle for moving a journal to another file.
 pub struct Mover {
     disk: Arc<Movable>,
@@ -124,11 +133,13 @@ impl Mover {
     }
 
     /// Continues the journal in `new`, to which it was [copied](Self::copy_to). Earlier content
-    /// stays readable. Unless `durable`, every later sync fails.
-    pub fn switch(self, new: Box<dyn Disk>, durable: bool) {
+    /// stays readable.
+    pub fn switch(self, new: Box<dyn Disk>, name: NewName) {
         let mut disk = self.disk.disk.write();
         *disk = Arc::from(new);
-        self.disk.failed.store(!durable, Ordering::Release);
+        self.disk
+            .failed
+            .store(name == NewName::NotDurable, Ordering::Release);
         self.disk.room.store(0, Ordering::Release);
     }
 }

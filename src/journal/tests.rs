@@ -397,7 +397,7 @@ fn a_journal_moves_to_another_disk() {
     let disk = || Box::new(DbFile::from_file(file.try_clone().unwrap(), &path));
     let mover = journal.mover();
     mover.copy_to(&*disk()).unwrap();
-    mover.switch(disk(), true);
+    mover.switch(disk(), NewName::Durable);
 
     after
         .iter()

@@ -11,7 +11,7 @@
 //! 4. A key that is also a prefix of other keys, such as `/a` with `/a/b`, is the file `a%` next to
 //!    the directory `a`. If that name would be too long, the file is [`INSIDE`] the directory.
 
-use crate::view::name::{Decoded, MAX_NAME, NameError, Style};
+use crate::view::name::{Decoded, MAX_NAME, NameError, Parent, Style};
 
 /// The directory of the keys without a leading `/`.
 pub const NO_SLASH: &[u8] = b"%noslash";
@@ -19,6 +19,26 @@ pub const NO_SLASH: &[u8] = b"%noslash";
 const MARK: u8 = b'%';
 /// The file of a directory's own key, inside a directory whose name is too long for a `%` suffix.
 pub const INSIDE: &[u8] = b"%key";
+
+/// The relation of a key to the other live keys, on which its file name depends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyKind {
+    /// No key is below this one.
+    Leaf,
+    /// The key is also a directory, such as `/a` with `/a/b`.
+    Prefix,
+}
+
+impl KeyKind {
+    /// Returns [`Prefix`](Self::Prefix) if `is_directory`, and otherwise [`Leaf`](Self::Leaf).
+    pub fn prefix_if(is_directory: bool) -> KeyKind {
+        if is_directory {
+            KeyKind::Prefix
+        } else {
+            KeyKind::Leaf
+        }
+    }
+}
 
 /// The location of the file of a key that is also a prefix of other keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +60,7 @@ pub fn segment(segment: &[u8], is_first: bool, style: Style) -> Vec<u8> {
 pub fn segment_into(out: &mut Vec<u8>, segment: &[u8], is_first: bool, style: Style) {
     match segment {
         [] => out.push(MARK),
-        _ => style.encode_into(out, segment, is_first),
+        _ => style.encode_into(out, segment, Parent::root_if(is_first)),
     }
 }
 
@@ -108,16 +128,15 @@ fn decode_segment(name: &[u8], is_first: bool, style: Style) -> Result<Segment, 
     if name == [MARK] {
         return Ok(Segment::Whole(Vec::new()));
     }
-    Ok(match style.decode(name, is_first)? {
+    Ok(match style.decode(name, Parent::root_if(is_first))? {
         Decoded::Key(segment) if segment.contains(&b'/') => return Err(NameError::NotCanonical),
         Decoded::Key(segment) => Segment::Whole(segment),
         Decoded::Hashed { prefix, .. } => Segment::Cut { prefix },
     })
 }
 
-/// Returns the path of `key` in the default style. `is_directory` is true if the key is also a
-/// prefix of other live keys, such as `/a` with `/a/b`.
-pub fn path(key: &[u8], is_directory: bool) -> Vec<u8> {
+/// Returns the path of `key` in the default style.
+pub fn path(key: &[u8], kind: KeyKind) -> Vec<u8> {
     let (mut path, rest) = match key.strip_prefix(b"/") {
         Some(rest) => (Vec::new(), rest),
         None => ([NO_SLASH, b"/"].concat(), key),
@@ -128,7 +147,7 @@ pub fn path(key: &[u8], is_directory: bool) -> Vec<u8> {
         if segments.peek().is_some() {
             path.extend_from_slice(&name);
             path.push(b'/');
-        } else if !is_directory {
+        } else if kind == KeyKind::Leaf {
             path.extend_from_slice(&name);
         } else {
             match beside(&name) {

@@ -12,8 +12,8 @@
 //! determines the file name. All but the last three forms are part of the key itself: concatenating
 //! the steps to a file gives its key ([`key`]).
 
-use super::names::{self, Beside, INSIDE, NO_SLASH, Name, Segment};
-use crate::view::name::{NameError, Style};
+use super::names::{self, Beside, INSIDE, KeyKind, NO_SLASH, Name, Segment};
+use crate::view::name::{NameError, Parent, Style};
 
 /// The step from the root to the keys without a leading slash.
 pub const TO_NO_SLASH: &[u8] = b"%noslash/";
@@ -113,7 +113,7 @@ pub fn name_into(out: &mut Vec<u8>, step: &[u8], level: Level, style: Style) {
         }
         Some(Step::KeyInside) => out.extend_from_slice(INSIDE),
         Some(Step::NoSlash) => out.extend_from_slice(NO_SLASH),
-        None => style.encode_into(out, step, false),
+        None => style.encode_into(out, step, Parent::Other),
     }
 }
 
@@ -219,9 +219,8 @@ pub fn other(step: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Returns the steps from the root to `key`. `is_directory` is true if the key is also a prefix of
-/// other keys.
-pub fn to_key(key: &[u8], is_directory: bool, style: Style) -> Vec<Vec<u8>> {
+/// Returns the steps from the root to `key`.
+pub fn to_key(key: &[u8], kind: KeyKind, style: Style) -> Vec<Vec<u8>> {
     let (mut steps, mut level) = (Vec::new(), Level::Root);
     let rest = key.strip_prefix(b"/").unwrap_or_else(|| {
         steps.push(TO_NO_SLASH.to_vec());
@@ -233,9 +232,9 @@ pub fn to_key(key: &[u8], is_directory: bool, style: Style) -> Vec<Vec<u8>> {
         let is_last = segments.peek().is_none();
         let inside =
             || names::beside(&names::segment(segment, level.is_first(), style)) == Beside::Inside;
-        let step = match (is_last, is_directory) {
-            (true, false) => Step::Key(segment),
-            (true, true) if !inside() => Step::KeyBeside(segment),
+        let step = match kind {
+            KeyKind::Leaf if is_last => Step::Key(segment),
+            KeyKind::Prefix if is_last && !inside() => Step::KeyBeside(segment),
             _ => Step::Directory(segment),
         };
         steps.push(step.to_bytes(level));
@@ -284,7 +283,10 @@ mod tests {
             assert_eq!(path(steps.iter().copied(), Style::Mostly), wanted_path);
             let is_directory = steps.last().is_some_and(|step| step.ends_with(b"//"));
             if !steps.contains(&TO_INSIDE) {
-                assert_eq!(to_key(wanted, is_directory, Style::Mostly), steps);
+                assert_eq!(
+                    to_key(wanted, KeyKind::prefix_if(is_directory), Style::Mostly),
+                    steps
+                );
             }
         }
     }

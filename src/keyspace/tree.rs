@@ -212,9 +212,11 @@ pub struct KeyStats {
     pub changed: u64,
     /// The number of deleted keys.
     pub deleted: u64,
-    /// The first and the last revision that the commit created.
-    pub revisions: (i64, i64),
-    /// True if the application compacts up to the last of these revisions when it starts.
+    /// The first revision that the commit created.
+    pub first_revision: i64,
+    /// The last revision that the commit created.
+    pub last_revision: i64,
+    /// True if the application compacts up to `last_revision` when it starts.
     pub compacts: bool,
     /// The number of bucket elements that were added to store these changes.
     pub elements_added: u64,

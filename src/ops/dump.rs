@@ -14,6 +14,7 @@ use crate::open::Opened;
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::lost_writes;
 use crate::view::dump::{path, write};
+use crate::view::name::Parent;
 
 /// A reason why a state that is readable in full may not be the one that was last written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,7 +97,7 @@ pub fn dump(state: &Snapshot, out: &mut impl Write) -> std::result::Result<(), D
         if !at_root {
             path.push(b'/');
         }
-        path::push_name(&mut path, element.key, at_root);
+        path::push_name(&mut path, element.key, Parent::root_if(at_root));
         if element.is_bucket() {
             let bucket = state.bucket(state.bucket_ref(&element)?);
             write::bucket(out, &path, bucket.sequence())?;

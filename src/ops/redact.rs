@@ -28,7 +28,7 @@ use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
 use crate::store::copy::{self, snapshot_hash};
 use crate::store::proof::{Proved, any};
-use crate::view::name;
+use crate::view::name::{self, Parent};
 
 /// The values to redact in addition to the secrets of etcd and Kubernetes.
 #[derive(Debug, Clone, Copy)]
@@ -146,7 +146,7 @@ impl<'a> Place<'a> {
     /// Returns the place of `key` in this bucket.
     fn below(&self, key: &'a [u8]) -> Place<'a> {
         let is_root = self.depth == 0;
-        let name = LazyCell::new(|| name::encode(key, is_root));
+        let name = LazyCell::new(|| name::encode(key, Parent::root_if(is_root)));
         let follow = |&(index, rest): &(usize, Option<&'a str>)| {
             let Some(rest) = rest else {
                 return Some((index, None));

@@ -21,7 +21,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::etcd::program::Etcd;
 use crate::host::failure::{Failure, Result};
 use crate::k8s::object::ENCRYPTED;
-use crate::keyspace::names::{self, Beside};
+use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::{HistorySource, OpenError, Program};
 use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::overlay::{Ino, Kind, ViewOptions};
@@ -360,7 +360,7 @@ impl Undelete<'_> {
 fn stage_key(vfs: &Vfs, key: &[u8], put: &Put) -> vfs::Result<()> {
     let well_known = Etcd.names();
     let mut dir = vfs.lookup(Ino::ROOT, well_known.tree.as_bytes())?.ino;
-    let path = names::path(key, false);
+    let path = names::path(key, KeyKind::Leaf);
     let mut segments: Vec<_> = path.split(|&byte| byte == b'/').collect();
     let mut name = segments.pop().unwrap_or_default().to_vec();
     // A key that is also a directory has another file name.

@@ -14,6 +14,7 @@ use super::options::ViewOptions;
 use crate::bolt::{Bucket, Damage, Element, Error, Result, Snapshot};
 use crate::keyspace::{HistorySource, Program};
 use crate::programs;
+use crate::view::name::Parent;
 use parking_lot::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -270,7 +271,7 @@ impl Base {
         let first = index.keys.partition_point(|&(h, _)| h < hash);
         for &(_, offset) in index.keys[first..].iter().take_while(|&&(h, _)| h == hash) {
             let key = self.snapshot.element_at(offset)?.key;
-            if self.view.names.encode(key, false) == name {
+            if self.view.names.encode(key, Parent::Other) == name {
                 return Ok(Some(key.to_owned()));
             }
         }

@@ -83,7 +83,7 @@ impl Form {
     ) -> Stored<'a> {
         let saved = match self {
             Form::Raw | Form::Decoded | Form::Objects(ObjectFormat::Raw) => {
-                return text::stored_of(content, previous, true);
+                return text::stored_raw(content, previous);
             }
             Form::Text | Form::Json(None) => Some(Saved::AsWritten),
             Form::Objects(_) | Form::Json(Some(_)) => {
@@ -98,7 +98,7 @@ impl Form {
             (Some(_), previous) if matches!(self, Form::Json(_)) => {
                 stored_of_json(content, previous, search)
             }
-            (Some(_), previous) => text::stored_of(content, previous, false),
+            (Some(_), previous) => text::stored_of(content, previous),
         }
     }
 
@@ -113,14 +113,14 @@ impl Form {
                 .and_then(|objects| programs::shown(value, objects))
                 .or_else(|| editable::shown(value)),
         };
-        rendered.map_or_else(|| text::shown(value, false), Cow::Owned)
+        rendered.map_or_else(|| text::shown(value), Cow::Owned)
     }
 
     /// Returns the rendered length of `value` in bytes.
     pub fn shown_len(self, value: &[u8]) -> u64 {
         match self {
             Form::Raw => value.len() as u64,
-            Form::Text => text::shown_len(value, false),
+            Form::Text => text::shown_len(value),
             Form::Objects(_) | Form::Json(_) | Form::Decoded => self.shown(value).len() as u64,
         }
     }
@@ -138,7 +138,7 @@ fn stored_of_json<'a>(
     search: &Search<'_>,
 ) -> Stored<'a> {
     let (bytes, binary) = match editable::save(&content, previous.as_deref(), search) {
-        Outcome::Other => return text::stored_of(content, previous, false),
+        Outcome::Other => return text::stored_of(content, previous),
         Outcome::Encoded(bytes) => (Cow::Owned(bytes), Binary::Encoded),
         Outcome::EncodedAlike(bytes) => (Cow::Owned(bytes), Binary::EncodedAlike),
         Outcome::Refused(why) => (content, Binary::Refused(why)),
@@ -152,5 +152,18 @@ fn stored_of_json<'a>(
         bytes,
         note,
         binary: Some(binary),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // Proves V2.
+    #[test]
+    fn raw_json_is_not_indented() {
+        let compact: &[u8] = br#"{"id":10501334649042878790,"isLearner":true}"#;
+        assert_eq!(Form::Raw.shown(compact), Cow::Borrowed(compact));
+        assert_eq!(Form::Raw.shown_len(compact), compact.len() as u64);
     }
 }

@@ -4,7 +4,7 @@
 use super::options::ViewOptions;
 use crate::keyspace::step::{self, Level, Step};
 use crate::programs;
-use crate::view::name::{MAX_PATH, NameError, Style};
+use crate::view::name::{MAX_PATH, NameError, Parent, Style};
 
 /// The naming rules for the entries of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,8 +21,8 @@ impl Naming {
     /// Appends the name of `key` to `out`.
     pub fn name_into(self, out: &mut Vec<u8>, key: &[u8]) {
         match self {
-            Naming::Root(style) => style.encode_into(out, key, true),
-            Naming::Bucket(style) => style.encode_into(out, key, false),
+            Naming::Root(style) => style.encode_into(out, key, Parent::Root),
+            Naming::Bucket(style) => style.encode_into(out, key, Parent::Other),
             Naming::Steps(level, style) => step::name_into(out, key, level, style),
         }
     }

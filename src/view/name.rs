@@ -76,6 +76,27 @@ pub enum Style {
     Text,
 }
 
+/// The directory that a name is in. Only the root reserves a name, for the control directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Parent {
+    /// The root directory.
+    Root,
+    /// Any other directory.
+    Other,
+}
+
+impl Parent {
+    /// Returns [`Root`](Self::Root) if `is_root`, and otherwise [`Other`](Self::Other).
+    pub fn root_if(is_root: bool) -> Parent {
+        if is_root { Parent::Root } else { Parent::Other }
+    }
+
+    /// Returns the parent of the name at index `depth` of a path.
+    pub fn at_depth(depth: usize) -> Parent {
+        Parent::root_if(depth == 0)
+    }
+}
+
 /// A decoded file name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decoded {
@@ -134,15 +155,14 @@ impl Style {
         }
     }
 
-    /// Returns the name of `key`; `at_root` if the key is in the root bucket. See the module for
-    /// the rules.
+    /// Returns the name of `key` in `parent`. See the module for the rules.
     ///
     /// Never empty, `.` or `..`, never longer than [`MAX_NAME`], and without `/`, NUL and control
     /// characters, whatever the key. The empty key, which bbolt does not allow, gets the name `0x`,
     /// which [`decode`](Self::decode) refuses.
-    pub fn encode(self, key: &[u8], at_root: bool) -> Vec<u8> {
+    pub fn encode(self, key: &[u8], parent: Parent) -> Vec<u8> {
         let mut name = Vec::new();
-        self.encode_into(&mut name, key, at_root);
+        self.encode_into(&mut name, key, parent);
         name
     }
 
@@ -150,7 +170,7 @@ impl Style {
     /// [`MAX_NAME`] and is therefore shortened, with a hash at its end.
     pub fn is_cut(self, key: &[u8]) -> bool {
         // An escape takes at most three bytes for one.
-        key.len() > MAX_NAME / 3 && split_hash(&self.encode(key, false)).is_some()
+        key.len() > MAX_NAME / 3 && split_hash(&self.encode(key, Parent::Other)).is_some()
     }
 
     /// Returns the path of a bucket or key for a message: the names of its keys from the root down.
@@ -167,7 +187,8 @@ impl Style {
         // Finds how many of the last names fit. Names are encoded only if the bounds leave it open.
         let last = |mut room: usize| {
             let names = keys.clone().enumerate().rev();
-            let lengths = names.map(|(depth, key)| 1 + self.encode(key, depth == 0).len());
+            let lengths =
+                names.map(|(depth, key)| 1 + self.encode(key, Parent::at_depth(depth)).len());
             let fit = lengths.take_while(|&length| {
                 let left = room.checked_sub(length);
                 room = left.unwrap_or(0);
@@ -187,35 +208,35 @@ impl Style {
             if depth > first {
                 path.push(b'/');
             }
-            self.encode_into(&mut path, key, depth == 0);
+            self.encode_into(&mut path, key, Parent::at_depth(depth));
         }
         String::from_utf8_lossy(&path).into_owned()
     }
 
     /// Appends [`encode`](Self::encode)'s name of `key` to `out`.
-    pub fn encode_into(self, out: &mut Vec<u8>, key: &[u8], at_root: bool) {
-        if is_its_own_name(key, at_root) {
+    pub fn encode_into(self, out: &mut Vec<u8>, key: &[u8], parent: Parent) {
+        if is_its_own_name(key, parent) {
             out.extend_from_slice(key);
         } else {
-            encode_odd(out, key, at_root, self);
+            encode_odd(out, key, parent, self);
         }
     }
 
-    /// Returns the key that `name` stands for; `at_root` if it is a name in the root directory.
+    /// Returns the key that `name` stands for in `parent`.
     ///
     /// Success guarantees that [`encode`](Self::encode) gives the key exactly this name. For a
     /// [hashed](Decoded::Hashed) name only the form is verified.
     ///
     /// # Errors
     /// [`NameError`] when no key has this name.
-    pub fn decode(self, name: &[u8], at_root: bool) -> Result<Decoded, NameError> {
+    pub fn decode(self, name: &[u8], parent: Parent) -> Result<Decoded, NameError> {
         if name.len() > MAX_NAME {
             return Err(NameError::TooLong);
         }
-        if is_its_own_name(name, at_root) {
+        if is_its_own_name(name, parent) {
             return Ok(Decoded::Key(name.to_vec()));
         }
-        decode_odd(name, at_root, self)
+        decode_odd(name, parent, self)
     }
 
     /// Returns true if the name of `key` is in hex.
@@ -226,21 +247,21 @@ impl Style {
     /// Returns true if `key` only exists because a tool appended a suffix to another key's name, as
     /// in `0x00ff.bak`.
     pub fn is_derived(self, key: &[u8]) -> bool {
-        derived_name(key, false, self).is_some()
+        derived_name(key, Parent::Other, self).is_some()
     }
 }
 
 /// [`Style::encode`] by the default style.
-pub fn encode(key: &[u8], at_root: bool) -> Vec<u8> {
-    Style::default().encode(key, at_root)
+pub fn encode(key: &[u8], parent: Parent) -> Vec<u8> {
+    Style::default().encode(key, parent)
 }
 
 /// [`Style::decode`] by the default style.
 ///
 /// # Errors
 /// [`NameError`] when no key has this name.
-pub fn decode(name: &[u8], at_root: bool) -> Result<Decoded, NameError> {
-    Style::default().decode(name, at_root)
+pub fn decode(name: &[u8], parent: Parent) -> Result<Decoded, NameError> {
+    Style::default().decode(name, parent)
 }
 
 /// [`Style::path`] by the default style.
@@ -251,63 +272,63 @@ pub fn path<'a>(
 }
 
 /// As [`Style::encode_into`], for a key that is not its own name.
-fn encode_odd(out: &mut Vec<u8>, key: &[u8], at_root: bool, style: Style) {
-    match derived_name(key, at_root, style) {
+fn encode_odd(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
+    match derived_name(key, parent, style) {
         Some(name) => out.extend_from_slice(name),
-        None => encode_escaped(out, key, at_root, style),
+        None => encode_escaped(out, key, parent, style),
     }
 }
 
 /// As [`Style::decode`], for a name that is not its own key.
-fn decode_odd(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameError> {
-    match decode_escaped(name, at_root, style) {
-        Ok(Decoded::Key(key)) if derived_name(&key, at_root, style).is_some() => {
+fn decode_odd(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
+    match decode_escaped(name, parent, style) {
+        Ok(Decoded::Key(key)) if derived_name(&key, parent, style).is_some() => {
             Err(NameError::NotCanonical)
         }
-        Err(e) => derived_key(name, at_root, style).map(Decoded::Key).ok_or(e),
+        Err(e) => derived_key(name, parent, style).map(Decoded::Key).ok_or(e),
         decoded => decoded,
     }
 }
 
 /// Returns the key that `name` stands for if it is a derived name.
-fn derived_key(name: &[u8], at_root: bool, style: Style) -> Option<Vec<u8>> {
-    is_derived(name, at_root, style).then(|| [name, DERIVED_MARK].concat())
+fn derived_key(name: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> {
+    is_derived(name, parent, style).then(|| [name, DERIVED_MARK].concat())
 }
 
 /// Returns the derived name that `key` has, if any.
-fn derived_name(key: &[u8], at_root: bool, style: Style) -> Option<&[u8]> {
+fn derived_name(key: &[u8], parent: Parent, style: Style) -> Option<&[u8]> {
     key.strip_suffix(DERIVED_MARK)
-        .filter(|name| is_derived(name, at_root, style))
+        .filter(|name| is_derived(name, parent, style))
 }
 
-fn is_derived(name: &[u8], at_root: bool, style: Style) -> bool {
+fn is_derived(name: &[u8], parent: Parent, style: Style) -> bool {
     if name.len() > MAX_NAME
-        || is_its_own_name(name, at_root)
-        || decode_escaped(name, at_root, style).is_ok()
+        || is_its_own_name(name, parent)
+        || decode_escaped(name, parent, style).is_ok()
     {
         return false;
     }
     let mut splits = (1..name.len()).filter_map(|at| name.split_at_checked(at));
     splits.any(|(stem, suffix)| {
         matches!(suffix, [b'~', ..] | [b'.', _, ..])
-            && is_its_own_name(suffix, false)
-            && matches!(decode_escaped(stem, at_root, style), Ok(Decoded::Key(_)))
+            && is_its_own_name(suffix, Parent::Other)
+            && matches!(decode_escaped(stem, parent, style), Ok(Decoded::Key(_)))
     })
 }
 
 /// Appends the name that rules 1 to 3 give to `key`.
-fn encode_escaped(out: &mut Vec<u8>, key: &[u8], at_root: bool, style: Style) {
+fn encode_escaped(out: &mut Vec<u8>, key: &[u8], parent: Parent, style: Style) {
     if is_shown_as_text(key, style) {
-        encode_text(out, key, at_root);
+        encode_text(out, key, parent);
     } else {
         encode_hex(out, key);
     }
 }
 
 /// Reverses [`encode_escaped`].
-fn decode_escaped(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, NameError> {
+fn decode_escaped(name: &[u8], parent: Parent, style: Style) -> Result<Decoded, NameError> {
     if let Some((shown, hash)) = split_hash(name) {
-        let prefix = decode_prefix(shown, at_root, style).ok_or(NameError::NotCanonical)?;
+        let prefix = decode_prefix(shown, parent, style).ok_or(NameError::NotCanonical)?;
         return Ok(Decoded::Hashed { prefix, hash });
     }
     let key = match name.strip_prefix(HEX_PREFIX) {
@@ -316,10 +337,10 @@ fn decode_escaped(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, N
     };
     // Encoding the key again is the whole test. It refuses text in hex, needless escapes, control
     // characters and all other names that no key has.
-    let key = key.filter(|key| !key.is_empty() && !is_its_own_name(key, at_root));
+    let key = key.filter(|key| !key.is_empty() && !is_its_own_name(key, parent));
     let key = key.ok_or(NameError::NotCanonical)?;
     let mut again = Vec::with_capacity(name.len());
-    encode_escaped(&mut again, &key, at_root, style);
+    encode_escaped(&mut again, &key, parent, style);
     match again == name {
         true => Ok(Decoded::Key(key)),
         false => Err(NameError::NotCanonical),
@@ -327,18 +348,18 @@ fn decode_escaped(name: &[u8], at_root: bool, style: Style) -> Result<Decoded, N
 }
 
 /// Returns true for printable ASCII that needs no escape: the fast path of both directions.
-fn is_its_own_name(key: &[u8], at_root: bool) -> bool {
+fn is_its_own_name(key: &[u8], parent: Parent) -> bool {
     // There is no branch for each byte, so that the compiler can use vector instructions.
     let plain = key.iter().fold(true, |plain, &b| {
         plain & (0x20..0x7f).contains(&b) & (b != b'/') & (b != b'%')
     });
-    plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, at_root) == 0
+    plain && key.len() <= MAX_NAME && !key.is_empty() && escaped_head(key, parent) == 0
 }
 
 /// Counts the leading bytes of a text key that are escaped only because of their position.
-fn escaped_head(key: &[u8], at_root: bool) -> usize {
+fn escaped_head(key: &[u8], parent: Parent) -> usize {
     match key {
-        CONTROL_DIR if at_root => 1,
+        CONTROL_DIR if parent == Parent::Root => 1,
         _ => text::escaped_head(key),
     }
 }
@@ -352,8 +373,8 @@ fn is_shown_as_text(key: &[u8], style: Style) -> bool {
     }
 }
 
-fn encode_text(out: &mut Vec<u8>, key: &[u8], at_root: bool) {
-    let (start, head) = (out.len(), escaped_head(key, at_root));
+fn encode_text(out: &mut Vec<u8>, key: &[u8], parent: Parent) {
+    let (start, head) = (out.len(), escaped_head(key, parent));
     out.reserve((key.len() + 2 * head).min(MAX_NAME));
     if !push_escaped(out, key, head, MAX_NAME) {
         out.truncate(start);
@@ -390,7 +411,7 @@ fn split_hash(name: &[u8]) -> Option<(&[u8], u64)> {
 }
 
 /// Decodes the shown part of a shortened name. Returns `None` if no long key is shown this way.
-fn decode_prefix(shown: &[u8], at_root: bool, style: Style) -> Option<Vec<u8>> {
+fn decode_prefix(shown: &[u8], parent: Parent, style: Style) -> Option<Vec<u8>> {
     if let Some(digits) = shown.strip_prefix(HEX_PREFIX) {
         // Any bytes are right: the part that makes the key binary may come after the cut.
         return if shown.len() == HEX_CUT {
@@ -404,7 +425,7 @@ fn decode_prefix(shown: &[u8], at_root: bool, style: Style) -> Option<Vec<u8>> {
     }
     let prefix = unescape(shown)?;
     let mut again = Vec::with_capacity(shown.len());
-    push_escaped(&mut again, &prefix, escaped_head(&prefix, at_root), MAX_CUT);
+    push_escaped(&mut again, &prefix, escaped_head(&prefix, parent), MAX_CUT);
     // The part that makes the key text may come after the cut too.
     let can_be = style != Style::Hex || is_text(&prefix);
     (again == shown && can_be).then_some(prefix)

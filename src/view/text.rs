@@ -8,7 +8,6 @@
 //! | previous value | content | stored | [`Note`] |
 //! | --- | --- | --- | --- |
 //! | any | equal to it | as before | `Unchanged` |
-//! | any, with `raw` | other | the content | `AsWritten` |
 //! | text | text as UTF-16, or with a byte order mark | as for plain text | `EncodingKept` |
 //! | text with line feeds alone | text with `\r\n` alone | as for line feeds | `LineEndsKept` |
 //! | none: a new key | what is shown of a compact JSON value | that value | `JsonCompacted` |
@@ -98,21 +97,17 @@ pub enum Note {
 /// Returns the value to store for a key whose value was `previous` (`None` for a new key) and whose
 /// file now holds `content`.
 ///
-/// See the module for the rules. With `raw` nothing is translated.
-pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>, raw: bool) -> Stored<'a> {
-    let as_written = |note| Stored::new(Cow::Borrowed(content), note);
+/// See the module for the rules.
+pub fn stored<'a>(content: &'a [u8], previous: Option<&'a [u8]>) -> Stored<'a> {
     let Some(previous) = previous else {
         return match compacted(content) {
-            Some(value) if !raw => Stored::new(Cow::Owned(value), Note::JsonCompacted),
-            _ => as_written(Note::AsWritten),
+            Some(value) => Stored::new(Cow::Owned(value), Note::JsonCompacted),
+            None => Stored::new(Cow::Borrowed(content), Note::AsWritten),
         };
     };
     let unchanged = Stored::new(Cow::Borrowed(previous), Note::Unchanged);
     if content == previous {
         return unchanged;
-    }
-    if raw {
-        return as_written(Note::AsWritten);
     }
     match in_form_of(previous, content) {
         None => stored_plain(content, previous),
@@ -170,12 +165,8 @@ fn stored_plain<'a>(content: &'a [u8], previous: &'a [u8]) -> Stored<'a> {
 }
 
 /// Like [`stored`], but reuses owned buffers instead of copying them.
-pub fn stored_of<'a>(
-    content: Cow<'a, [u8]>,
-    previous: Option<Cow<'a, [u8]>>,
-    raw: bool,
-) -> Stored<'a> {
-    let Stored { bytes, note, .. } = stored(&content, previous.as_deref(), raw);
+pub fn stored_of<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) -> Stored<'a> {
+    let Stored { bytes, note, .. } = stored(&content, previous.as_deref());
     let len = bytes.len();
     let made = match bytes {
         Cow::Owned(made) => Some(made),
@@ -195,20 +186,25 @@ pub fn stored_of<'a>(
     Stored::new(bytes, note)
 }
 
-/// Returns the length of [`shown`] in bytes, without allocating.
-pub fn shown_len(value: &[u8], raw: bool) -> u64 {
-    match json::inspect(value) {
-        Some(shown) if !raw => shown.len,
-        _ => value.len() as u64,
+/// Like [`stored_of`], but converts nothing: the value is the content.
+pub fn stored_raw<'a>(content: Cow<'a, [u8]>, previous: Option<Cow<'a, [u8]>>) -> Stored<'a> {
+    match previous {
+        Some(previous) if previous == content => Stored::new(previous, Note::Unchanged),
+        _ => Stored::new(content, Note::AsWritten),
     }
 }
 
+/// Returns the length of [`shown`] in bytes, without allocating.
+pub fn shown_len(value: &[u8]) -> u64 {
+    json::inspect(value).map_or(value.len() as u64, |shown| shown.len)
+}
+
 /// Returns the file content for `value`; borrowed if that is the value itself.
-pub fn shown(value: &[u8], raw: bool) -> Cow<'_, [u8]> {
+pub fn shown(value: &[u8]) -> Cow<'_, [u8]> {
     let mut text = Vec::new();
-    match raw {
-        false if json::render(value, &mut text).is_some() => Cow::Owned(text),
-        _ => Cow::Borrowed(value),
+    match json::render(value, &mut text) {
+        Some(_) => Cow::Owned(text),
+        None => Cow::Borrowed(value),
     }
 }
 
@@ -223,7 +219,7 @@ fn compacted(content: &[u8]) -> Option<Vec<u8>> {
         newline: false,
     };
     let value = json::collapse(content, style)?;
-    (*shown(&value, false) == *content).then_some(value)
+    (*shown(&value) == *content).then_some(value)
 }
 
 /// Returns true if `previous` has no final newline, and `content` is `previous` plus one.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use boltfs::view::name::{Decoded, decode};
+use boltfs::view::name::{Decoded, Parent, decode};
 use serde_json::Value;
 
 use crate::common::case::while_in_use;
@@ -65,7 +65,7 @@ fn each_bucket_has_what_bbolt_counts() {
         assert_eq!(buckets.len(), each.len(), "{}", fixture.name());
         for bucket in buckets {
             let name = bucket["name"].as_str().expect("a name");
-            let Ok(Decoded::Key(key)) = decode(name.as_bytes(), true) else {
+            let Ok(Decoded::Key(key)) = decode(name.as_bytes(), Parent::Root) else {
                 continue; // Too long for a name.
             };
             let theirs = &each[&to_hex(&key)];

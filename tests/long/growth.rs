@@ -9,7 +9,7 @@ use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::process::PATIENCE;
 use crate::common::tree::{Node, Tree};
 use boltfs::overlay::Ino;
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 const MANY: usize = 100_000;
 
@@ -131,7 +131,7 @@ fn long_names_that_share_a_prefix() {
         let mut fs = Fs::new(&full(key));
         let dir = fs.at("b").expect("it is there");
         for n in 0..MANY {
-            let name = name::encode(&key(n), false);
+            let name = name::encode(&key(n), Parent::Other);
             assert!(name.len() <= 255);
             let found = fs.vfs.lookup(dir, &name).expect("it is there");
             if n % 2 == 0 {

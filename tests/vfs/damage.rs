@@ -4,7 +4,7 @@
 use boltfs::bolt::Damage;
 use boltfs::overlay::Selection;
 use boltfs::vfs::Error;
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use crate::common::Fixture;
 use crate::common::build::{Build, paged, plain};
@@ -116,7 +116,7 @@ fn a_long_name_beside_damage_is_found() {
     let shown = |key: &[u8]| {
         format!(
             "bad/{}",
-            String::from_utf8(name::encode(key, false)).unwrap()
+            String::from_utf8(name::encode(key, Parent::Other)).unwrap()
         )
     };
     assert_eq!(fs.text(&shown(&long)), "long");

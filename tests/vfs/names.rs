@@ -1,7 +1,7 @@
 //! Names that the tables of src/view/name/tests.rs do not try: those of a directory's entries.
 
 use boltfs::vfs::Error;
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use crate::common::fs::{Fs, bucket, tree, value};
 use crate::common::tree::{Node, Tree};
@@ -39,7 +39,7 @@ fn every_key_is_found_by_the_name_it_is_listed_with() {
     let names = fs.list(fs.at("b").unwrap(), 3).0;
     assert_eq!(names.len(), keys.len());
     for key in keys {
-        let shown = String::from_utf8(name::encode(key, false)).unwrap();
+        let shown = String::from_utf8(name::encode(key, Parent::Other)).unwrap();
         assert!(names.contains(&shown.clone().into_bytes()), "{shown}");
         let path = format!("b/{shown}");
         assert_eq!(fs.text(&path), "v");
@@ -89,7 +89,12 @@ fn a_long_name_works_for_a_key_that_is_there() {
     let key = "long ".repeat(100).into_bytes();
     let binary = vec![1; 500];
     let mut fs = Fs::new(&with(&[&key, &binary, b"k"]));
-    let path = |key: &[u8]| format!("b/{}", String::from_utf8(name::encode(key, false)).unwrap());
+    let path = |key: &[u8]| {
+        format!(
+            "b/{}",
+            String::from_utf8(name::encode(key, Parent::Other)).unwrap()
+        )
+    };
     for key in [&key, &binary] {
         let path = path(key);
         assert_eq!((path.len() > 240, fs.text(&path)), (true, "v".to_owned()));
@@ -124,7 +129,7 @@ fn a_long_name_works_for_a_key_that_is_there() {
 fn a_long_name_that_is_cut_elsewhere_is_not_found() {
     let key = [b'x'; 300];
     let fs = Fs::new(&with(&[&key]));
-    let shown = String::from_utf8(name::encode(&key, false)).unwrap();
+    let shown = String::from_utf8(name::encode(&key, Parent::Other)).unwrap();
     fs.at(&format!("b/{shown}")).unwrap();
     refused!(fs.at(&format!("b/{}", &shown[1..])), Error::NotFound);
     refused!(fs.create(&format!("b/{}", &shown[1..])), Error::NameTooLong);

@@ -193,7 +193,7 @@ fn shown(
     Ok(match Shown::of(&text, form) {
         Shown::Object(text) => text,
         Shown::AsStored => {
-            let mut text = text::shown(&text, false).into_owned();
+            let mut text = text::shown(&text).into_owned();
             if !text.ends_with(b"\n") {
                 text.push(b'\n');
             }

@@ -15,7 +15,7 @@ use crate::host::terminal::stdout::print;
 use crate::open::{self, Diagnosed, Options};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
-use crate::view::name;
+use crate::view::name::{self, Parent};
 
 /// The arguments of `boltfs salvage`.
 pub struct Request<'a> {
@@ -75,7 +75,7 @@ fn report_of(recovered: &Recovered, database: &Path, output: &Path) -> Value {
     let plan = &recovered.plan;
     let first_of = |main: i64| {
         let key = Revision::first_of(main).to_bytes();
-        String::from_utf8_lossy(&name::encode(&key, false)).into_owned()
+        String::from_utf8_lossy(&name::encode(&key, Parent::Other)).into_owned()
     };
     let missing = plan.report.missing.iter().map(|range| {
         let RevisionRange { first, last } = *range;

@@ -82,7 +82,8 @@ impl keyspace::tree::Appended for Appended {
         let compacts = self.records.compact_at.is_some();
         let mut stats = KeyStats {
             program: "etcd",
-            revisions: (revision(new.first()?), revision(new.last()?)),
+            first_revision: revision(new.first()?),
+            last_revision: revision(new.last()?),
             compacts,
             elements_added: new.len() as u64 + u64::from(compacts && !self.has_mark),
             elements_changed: u64::from(compacts && self.has_mark),

@@ -16,7 +16,7 @@ use crate::k8s::object_key::ObjectKey;
 use crate::k8s::resources::ROOTS;
 use crate::k8s::server_defaults::finish;
 use crate::keyspace;
-use crate::keyspace::names::{self, Beside};
+use crate::keyspace::names::{self, Beside, KeyKind};
 use crate::keyspace::step::{self, Step, TO_INSIDE, TO_NO_SLASH};
 use crate::keyspace::tree::{Earlier, Entries, Finished, NewValues, Original, Record, Tree};
 use crate::view::name::Style;
@@ -216,7 +216,7 @@ impl Tree for EtcdTree {
     fn steps(&self, snapshot: &Snapshot, key: &[u8]) -> Vec<Vec<u8>> {
         let below = [key, b"/"].concat();
         let is_directory = !self.index.range(snapshot, &below).is_empty();
-        step::to_key(key, is_directory, self.style)
+        step::to_key(key, KeyKind::prefix_if(is_directory), self.style)
     }
 
     fn attributes(&self, snapshot: &Snapshot, offset: u64) -> Vec<(&'static str, String)> {

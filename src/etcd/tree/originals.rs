@@ -97,8 +97,8 @@ impl<'a> Search<'a> {
         }
         // Only these values can render with a trailing newline.
         let has_newline = matches!(kv.value, [b'{' | b'[', ..] | [.., b'\n']);
-        if has_newline && self.lengths.contains(&text::shown_len(kv.value, false)) {
-            let shown = text::shown(kv.value, false);
+        if has_newline && self.lengths.contains(&text::shown_len(kv.value)) {
+            let shown = text::shown(kv.value);
             for key in self.by_text.get(&*shown).cloned().unwrap_or_default() {
                 if key != kv.key {
                     self.note(key, place, likeness(key, kv.key), false);
@@ -117,7 +117,7 @@ impl<'a> Search<'a> {
 }
 
 fn is_shown_as(value: &[u8], text: &[u8]) -> bool {
-    text::shown_len(value, false) == text.len() as u64 && *text::shown(value, false) == *text
+    text::shown_len(value) == text.len() as u64 && *text::shown(value) == *text
 }
 
 /// Returns true if two values encode the same Kubernetes object, perhaps in different bytes.

@@ -21,21 +21,24 @@ fn table_of_paths() {
         (b"/a/%key", "a/%25key"),
     ];
     for (bytes, expected) in table {
-        assert_eq!(String::from_utf8(path(bytes, false)).unwrap(), expected);
+        assert_eq!(
+            String::from_utf8(path(bytes, KeyKind::Leaf)).unwrap(),
+            expected
+        );
         assert_eq!(key(expected.as_bytes()).as_deref(), Ok(bytes), "{expected}");
     }
 }
 
 #[test]
 fn a_key_that_is_also_a_directory_is_next_to_it() {
-    assert_eq!(path(b"/a", true), b"a%");
-    assert_eq!(path(b"/a/", true), b"a/%%");
-    assert_eq!(path(b"a/b", true), b"%noslash/a/b%");
+    assert_eq!(path(b"/a", KeyKind::Prefix), b"a%");
+    assert_eq!(path(b"/a/", KeyKind::Prefix), b"a/%%");
+    assert_eq!(path(b"a/b", KeyKind::Prefix), b"%noslash/a/b%");
     assert_eq!(key(b"a%").as_deref(), Ok(&b"/a"[..]));
     assert_eq!(key(b"a/%%").as_deref(), Ok(&b"/a/"[..]));
     let long = [b"/", &[b'x'; MAX_NAME][..]].concat();
     let inside = [&long[1..], b"/%key"].concat();
-    assert_eq!(path(&long, true), inside);
+    assert_eq!(path(&long, KeyKind::Prefix), inside);
     assert_eq!(key(&inside).as_deref(), Ok(&long[..]));
 }
 
@@ -67,8 +70,8 @@ fn random_keys_round_trip_through_their_paths() {
     for _ in 0..200_000 {
         let len = 1 + rng.below(12);
         let bytes: Vec<u8> = (0..len).map(|_| rng.pick(b"/%/a0x.\xff\0k")).collect();
-        for is_directory in [false, true] {
-            let path = path(&bytes, is_directory);
+        for kind in [KeyKind::Leaf, KeyKind::Prefix] {
+            let path = path(&bytes, kind);
             let found = key(&path);
             assert_eq!(
                 found.as_ref(),
@@ -89,7 +92,7 @@ fn random_paths_stand_for_one_key_or_none() {
         let name: Vec<u8> = (0..len).map(|_| rng.pick(b"/%/%a2F5x")).collect();
         if let Ok(key) = key(&name) {
             keys += 1;
-            let names = [path(&key, false), path(&key, true)];
+            let names = [path(&key, KeyKind::Leaf), path(&key, KeyKind::Prefix)];
             assert!(names.contains(&name), "{}", String::from_utf8_lossy(&name));
         }
     }

@@ -17,7 +17,7 @@ use crate::k8s::placement::{self, Identity};
 use crate::k8s::resources::ROOTS;
 use crate::k8s::schema::Schema;
 use crate::k8s::{documents, object};
-use crate::keyspace::names;
+use crate::keyspace::names::{self, KeyKind};
 use crate::open::verify_etcd;
 use crate::store::open_store::Store;
 use crate::view::visible::line;
@@ -110,7 +110,7 @@ pub fn put_objects(
             return Err(manifest.refuse(&why, "Remove one of the two objects."));
         }
         let tree = tree_name(store).unwrap_or_default().as_bytes();
-        let path = [tree, b"/", &names::path(key.as_bytes(), false)].concat();
+        let path = [tree, b"/", &names::path(key.as_bytes(), KeyKind::Leaf)].concat();
         let text = display::write(&manifest.object, Form::Yaml);
         put(store, OsStr::from_bytes(&path), text, true)?;
     }

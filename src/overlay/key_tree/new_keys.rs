@@ -81,5 +81,9 @@ pub(in crate::overlay) fn complete<'a>(
 /// Returns the file content that was saved for a new key.
 fn saved_text<'v>(value: &'v NewValue<'_>) -> Cow<'v, [u8]> {
     let NewValue { stored, .. } = value;
-    text::shown(&stored.bytes, stored.note != Note::JsonCompacted)
+    if stored.note == Note::JsonCompacted {
+        text::shown(&stored.bytes)
+    } else {
+        Cow::Borrowed(&stored.bytes)
+    }
 }

@@ -286,7 +286,7 @@ fn counts(mut noun: Option<&str>, counts: [(u64, &str); 3]) -> Option<String> {
 /// Describes the changes to an application's own key space.
 fn describe_key_space(keys: &KeyStats) -> String {
     let program = keys.program;
-    let revisions = match keys.revisions {
+    let revisions = match (keys.first_revision, keys.last_revision) {
         (first, last) if first == last => format!("revision {first}"),
         (first, last) => format!("revisions {first} to {last}"),
     };

@@ -16,7 +16,7 @@ use crate::keyspace::keyring::Keyring;
 use crate::keyspace::step;
 use crate::programs;
 use crate::store::recovery::operations::OperationPrinter;
-use crate::view::name::Style;
+use crate::view::name::{Parent, Style};
 
 /// The directory for files of which the journal has only the changed bytes. No bucket is shown
 /// under the name `.boltfs`.
@@ -122,7 +122,7 @@ fn path_in_mount(keys: &[Vec<u8>]) -> PathBuf {
         }
         _ => (0..)
             .zip(keys)
-            .map(|(depth, key)| style.encode(key, depth == 0))
+            .map(|(depth, key)| style.encode(key, Parent::at_depth(depth)))
             .collect(),
     };
     OsString::from_vec(names.join(&b'/')).into()

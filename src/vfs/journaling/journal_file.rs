@@ -3,7 +3,7 @@
 use os_display::Quotable;
 
 use crate::bolt::Disk;
-use crate::journal::{Journal, Mover, Origin};
+use crate::journal::{Journal, Mover, NewName, Origin};
 use crate::overlay::Ino;
 use crate::sync::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -90,7 +90,7 @@ impl JournalFile {
         let begun = match moved {
             None => Journal::start(disk, origin).map(Some),
             Some(mover) => mover.copy_to(&*disk).map(|()| {
-                mover.switch(disk, true);
+                mover.switch(disk, NewName::Durable);
                 None
             }),
         };
@@ -104,7 +104,11 @@ impl JournalFile {
     pub fn renew(&self, mover: Mover) -> io::Result<()> {
         let replaced = self.place.lock().replace(&mut |disk| mover.copy_to(disk))?;
         // The old file is unlinked: records appended to it would be lost in a crash.
-        mover.switch(replaced.disk, replaced.named.is_ok());
+        let name = match replaced.named {
+            Ok(()) => NewName::Durable,
+            Err(_) => NewName::NotDurable,
+        };
+        mover.switch(replaced.disk, name);
         replaced.named
     }
 }

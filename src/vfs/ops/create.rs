@@ -4,7 +4,7 @@ use super::dir::EntryRef;
 use crate::journal::Op;
 use crate::overlay::{Attrs, Ino, Key, Kind, Node, Staged};
 use crate::vfs::{Attr, Error, Result, Vfs};
-use crate::view::name::Decoded;
+use crate::view::name::{Decoded, Parent};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -118,7 +118,10 @@ impl Vfs {
         let cut = match entry_ref {
             EntryRef::Name(name) => {
                 let names = self.options.view.names;
-                matches!(names.decode(name, dir.is_root())?, Decoded::Hashed { .. })
+                matches!(
+                    names.decode(name, Parent::root_if(dir.is_root()))?,
+                    Decoded::Hashed { .. }
+                )
             }
             EntryRef::Key(_) => false,
         };

@@ -10,7 +10,7 @@ use crate::programs;
 use crate::vfs::control_dir::nodes;
 use crate::vfs::copy_up::is_displaced;
 use crate::vfs::{Attr, Error, Result, Vfs};
-use crate::view::name::{self, Decoded};
+use crate::view::name::{self, Decoded, Parent};
 
 /// One entry of a listing, as it is handed to the kernel.
 pub struct DirEntry<'a> {
@@ -152,7 +152,7 @@ impl Vfs {
             return self.step(staged, dir, name);
         }
         let names = self.options.view.names;
-        let (prefix, hash) = match names.decode(name, dir.is_root()) {
+        let (prefix, hash) = match names.decode(name, Parent::root_if(dir.is_root())) {
             Ok(Decoded::Key(key)) if self.is_elsewhere(dir, &key) => return Ok(None),
             Ok(Decoded::Key(key)) => return Ok(Some(key)),
             Ok(Decoded::Hashed { prefix, hash }) => (prefix, hash),
@@ -170,7 +170,8 @@ impl Vfs {
         }
         let entries = staged.entries(dir, std::ops::Bound::Included(&prefix));
         let mut with_prefix = entries.take_while(|(key, _)| key.starts_with(&prefix));
-        match with_prefix.find(|(key, _)| names.encode(key, dir.is_root()) == name) {
+        match with_prefix.find(|(key, _)| names.encode(key, Parent::root_if(dir.is_root())) == name)
+        {
             Some((key, _)) => Ok(Some(key.to_vec())),
             None => Ok(in_base?),
         }

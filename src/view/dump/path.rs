@@ -2,7 +2,7 @@
 
 use crate::bolt::text::{escaped_head, push_escaped};
 use crate::codec::hex;
-use crate::view::name::{self, Decoded, Style};
+use crate::view::name::{self, Decoded, Parent, Style};
 
 /// The reason why a path stands for no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -24,11 +24,11 @@ pub enum PathError {
     Shortened,
 }
 
-/// Appends the name of `key` to `path`. `at_root`: the key is in the root bucket.
-pub fn push_name(path: &mut Vec<u8>, key: &[u8], at_root: bool) {
+/// Appends the name of `key` in `parent` to `path`.
+pub fn push_name(path: &mut Vec<u8>, key: &[u8], parent: Parent) {
     let style = Style::default();
     if !style.is_cut(key) {
-        style.encode_into(path, key, at_root);
+        style.encode_into(path, key, parent);
     } else if style.is_hex(key) {
         path.extend_from_slice(b"0x");
         hex::encode_into(path, key);
@@ -43,13 +43,15 @@ pub fn push_name(path: &mut Vec<u8>, key: &[u8], at_root: bool) {
 /// A name stands for no key.
 pub fn keys(path: &str) -> Result<Vec<Vec<u8>>, PathError> {
     let names = path.split('/').enumerate();
-    names.map(|(depth, name)| key(name, depth == 0)).collect()
+    names
+        .map(|(depth, name)| key(name, Parent::at_depth(depth)))
+        .collect()
 }
 
 /// Returns the key that `name` stands for. Unlike a mount, accepts any key in hex or with escapes:
 /// a script that writes lines need not know which form a mount would choose.
-fn key(name: &str, at_root: bool) -> Result<Vec<u8>, PathError> {
-    match name::decode(name.as_bytes(), at_root) {
+fn key(name: &str, parent: Parent) -> Result<Vec<u8>, PathError> {
+    match name::decode(name.as_bytes(), parent) {
         Ok(Decoded::Key(key)) => Ok(key),
         Ok(Decoded::Hashed { .. }) => Err(PathError::Shortened),
         Err(_) if name.is_empty() => Err(PathError::EmptyName),

@@ -5,7 +5,7 @@ use super::*;
 use crate::view::testing::Rng;
 
 fn name(key: impl AsRef<[u8]>) -> String {
-    String::from_utf8(encode(key.as_ref(), false)).expect("names are UTF-8")
+    String::from_utf8(encode(key.as_ref(), Parent::Other)).expect("names are UTF-8")
 }
 
 #[track_caller]
@@ -13,7 +13,7 @@ fn check_table(table: &[(&[u8], &str)]) {
     for (key, want) in table {
         assert_eq!(name(key), *want, "{key:?}");
         assert_eq!(
-            decode(want.as_bytes(), false),
+            decode(want.as_bytes(), Parent::Other),
             Ok(Decoded::Key(key.to_vec())),
             "{want}"
         );
@@ -95,14 +95,20 @@ fn table_of_names_of_keys_that_are_not_all_text() {
 
 #[test]
 fn the_control_directory_is_reserved_at_the_root_alone() {
-    assert_eq!(encode(b".boltfs", true), b"%2Eboltfs");
+    assert_eq!(encode(b".boltfs", Parent::Root), b"%2Eboltfs");
     assert_eq!(
-        decode(b"%2Eboltfs", true),
+        decode(b"%2Eboltfs", Parent::Root),
         Ok(Decoded::Key(b".boltfs".to_vec()))
     );
-    assert_eq!(decode(b".boltfs", true), Err(NameError::NotCanonical));
-    assert_eq!(decode(b"%2Eboltfs", false), Err(NameError::NotCanonical));
-    assert_eq!(encode(b".boltfsx", true), b".boltfsx");
+    assert_eq!(
+        decode(b".boltfs", Parent::Root),
+        Err(NameError::NotCanonical)
+    );
+    assert_eq!(
+        decode(b"%2Eboltfs", Parent::Other),
+        Err(NameError::NotCanonical)
+    );
+    assert_eq!(encode(b".boltfsx", Parent::Root), b".boltfsx");
 }
 
 #[test]
@@ -118,23 +124,23 @@ fn names_of_no_key() {
     ];
     for &n in table {
         assert_eq!(
-            decode(n, false),
+            decode(n, Parent::Other),
             Err(NameError::NotCanonical),
             "{:?}",
             String::from_utf8_lossy(n)
         );
         assert_eq!(
-            decode(n, true),
+            decode(n, Parent::Root),
             Err(NameError::NotCanonical),
             "{:?}",
             String::from_utf8_lossy(n)
         );
     }
-    assert_eq!(decode(&[b'a'; 256], false), Err(NameError::TooLong));
-    assert_eq!(decode(&[0xff; 256], false), Err(NameError::TooLong));
-    assert!(decode(&[b'a'; 255], false).is_ok());
-    assert_eq!(encode(b"", false), b"0x");
-    assert_eq!(encode(b"", true), b"0x");
+    assert_eq!(decode(&[b'a'; 256], Parent::Other), Err(NameError::TooLong));
+    assert_eq!(decode(&[0xff; 256], Parent::Other), Err(NameError::TooLong));
+    assert!(decode(&[b'a'; 255], Parent::Other).is_ok());
+    assert_eq!(encode(b"", Parent::Other), b"0x");
+    assert_eq!(encode(b"", Parent::Root), b"0x");
 }
 
 #[test]
@@ -151,7 +157,7 @@ fn check(key: Vec<u8>, shown: String, prefix: &[u8]) {
     let want = format!("{shown}%~{hash:016x}");
     assert_eq!(name(&key), want);
     assert!(want.len() <= MAX_NAME);
-    let decoded = decode(want.as_bytes(), false);
+    let decoded = decode(want.as_bytes(), Parent::Other);
     let prefix = prefix.to_vec();
     assert!(key.starts_with(&prefix) && key.len() > prefix.len());
     assert_eq!(decoded, Ok(Decoded::Hashed { prefix, hash }));
@@ -239,7 +245,7 @@ fn long_keys_with_escapes_and_in_hex_are_cut_too() {
 #[test]
 fn hashed_names_of_a_wrong_form() {
     let hash = "%~0123456789abcdef";
-    let ok = |shown: String| decode(format!("{shown}{hash}").as_bytes(), false).is_ok();
+    let ok = |shown: String| decode(format!("{shown}{hash}").as_bytes(), Parent::Other).is_ok();
     assert!(ok("k".repeat(237)) && ok("k".repeat(234)) && ok(format!("0x{}", "61".repeat(117))));
     assert!(!ok("k".repeat(233)));
     assert!(!ok(format!("0x{}", "61".repeat(116))));
@@ -255,7 +261,7 @@ fn hashed_names_of_a_wrong_form() {
     ] {
         let n = format!("{}{tail}", "k".repeat(236));
         assert_eq!(
-            decode(n.as_bytes(), false),
+            decode(n.as_bytes(), Parent::Other),
             Err(NameError::NotCanonical),
             "{n}"
         );
@@ -263,8 +269,8 @@ fn hashed_names_of_a_wrong_form() {
 }
 
 /// Asserts that the name of `key` is a valid file name and decodes back to the key.
-fn check_law(key: &[u8], at_root: bool) -> Vec<u8> {
-    let n = encode(key, at_root);
+fn check_law(key: &[u8], parent: Parent) -> Vec<u8> {
+    let n = encode(key, parent);
     assert!(!n.is_empty() && n.len() <= MAX_NAME && n != b"." && n != b"..");
     assert!(!n.contains(&b'/') && !n.contains(&0));
     assert!(
@@ -273,11 +279,11 @@ fn check_law(key: &[u8], at_root: bool) -> Vec<u8> {
             .chars()
             .any(char::is_control)
     );
-    assert!(!(at_root && n == CONTROL_DIR));
+    assert!(!(parent == Parent::Root && n == CONTROL_DIR));
     let mut appended = b"before".to_vec();
-    Style::Mostly.encode_into(&mut appended, key, at_root);
+    Style::Mostly.encode_into(&mut appended, key, parent);
     assert_eq!(appended.strip_prefix(b"before"), Some(&n[..]));
-    match decode(&n, at_root) {
+    match decode(&n, parent) {
         Ok(Decoded::Key(k)) => assert_eq!(k, key),
         Ok(Decoded::Hashed { prefix, hash }) => {
             assert!(key.starts_with(&prefix) && key.len() > prefix.len());
@@ -295,8 +301,8 @@ fn every_short_key_has_a_name_of_its_own() {
     let mut keys: Vec<Vec<u8>> = (0..=255).map(|b| vec![b]).collect();
     keys.extend((0..=65535_u16).map(|n| n.to_be_bytes().to_vec()));
     for key in keys {
-        for at_root in [false, true] {
-            let n = check_law(&key, at_root);
+        for parent in [Parent::Other, Parent::Root] {
+            let n = check_law(&key, parent);
             assert_eq!(seen.entry(n).or_insert_with(|| key.clone()), &key);
         }
     }
@@ -309,12 +315,12 @@ fn law_in_each_style() {
     for _ in 0..10_000 {
         let key = random_key(&mut rng);
         for style in [Style::Mostly, Style::Hex, Style::Text] {
-            if is_its_own_name(&key, false) {
+            if is_its_own_name(&key, Parent::Other) {
                 continue;
             }
             let mut name = Vec::new();
-            encode_odd(&mut name, &key, false, style);
-            let is_whole = match decode_odd(&name, false, style) {
+            encode_odd(&mut name, &key, Parent::Other, style);
+            let is_whole = match decode_odd(&name, Parent::Other, style) {
                 Ok(Decoded::Key(found)) => found == key,
                 Ok(Decoded::Hashed { prefix, hash }) => {
                     key.starts_with(&prefix) && hash == fnv1a(&key)
@@ -346,11 +352,11 @@ fn every_short_name_is_canonical_or_refused() {
         names = longer;
         let mut accepted = 0;
         for n in &names {
-            if let Ok(decoded) = decode(n, false) {
+            if let Ok(decoded) = decode(n, Parent::Other) {
                 let Decoded::Key(key) = decoded else {
                     panic!("{n:?}")
                 };
-                assert_eq!(&encode(&key, false), n);
+                assert_eq!(&encode(&key, Parent::Other), n);
                 accepted += 1;
             }
         }
@@ -415,8 +421,8 @@ fn law_on_random_keys() {
     let (mut whole, mut hashed) = (0, 0);
     for _ in 0..30_000 {
         let key = random_key(&mut rng);
-        let at_root = rng.below(2) == 0;
-        match decode(&check_law(&key, at_root), at_root) {
+        let parent = Parent::root_if(rng.below(2) == 0);
+        match decode(&check_law(&key, parent), parent) {
             Ok(Decoded::Key(_)) => whole += 1,
             _ => hashed += 1,
         }
@@ -431,7 +437,7 @@ fn law_on_random_names() {
     let mut accepted = 0;
     for _ in 0..30_000 {
         let key = random_key(&mut rng);
-        let mut n = encode(&key, false);
+        let mut n = encode(&key, Parent::Other);
         // One random change in most of them: what is still accepted must still be the one name of
         // its key.
         let at = rng.below(n.len());
@@ -441,9 +447,9 @@ fn law_on_random_names() {
             2 => n.insert(at, rng.pick(b"%0123456789abcdef~x./")),
             _ => {}
         }
-        match decode(&n, false) {
+        match decode(&n, Parent::Other) {
             Ok(Decoded::Key(k)) => {
-                assert_eq!(encode(&k, false), n);
+                assert_eq!(encode(&k, Parent::Other), n);
                 accepted += 1;
             }
             Ok(Decoded::Hashed { prefix, .. }) => {

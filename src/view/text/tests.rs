@@ -225,14 +225,14 @@ fn every_rule() {
     for &(content, previous, want, note) in ROWS {
         let text = String::from_utf8_lossy;
         let row = format!("{:?} over {:?}", text(content), previous.map(text));
-        let got = stored(content, previous, false);
+        let got = stored(content, previous);
         assert_eq!(
             (&*text(&got.bytes), got.note),
             (&*text(want), note),
             "{row}"
         );
 
-        let raw = stored(content, previous, true);
+        let raw = stored_raw(Cow::Borrowed(content), previous.map(Cow::Borrowed));
         let unchanged = previous == Some(content);
         assert_eq!(&*raw.bytes, content, "{row}");
         assert_eq!(
@@ -246,11 +246,9 @@ fn every_rule() {
 // Proves V2.
 #[test]
 fn what_is_shown() {
-    assert_eq!(*shown(COMPACT, false), *INDENTED);
-    assert_eq!(*shown(SPACED, false), *INDENTED);
-    assert_eq!(shown(COMPACT, true), Cow::Borrowed(COMPACT));
-    assert_eq!(shown_len(COMPACT, false), INDENTED.len() as u64);
-    assert_eq!(shown_len(COMPACT, true), COMPACT.len() as u64);
+    assert_eq!(*shown(COMPACT), *INDENTED);
+    assert_eq!(*shown(SPACED), *INDENTED);
+    assert_eq!(shown_len(COMPACT), INDENTED.len() as u64);
     for value in [
         &b""[..],
         b"text",
@@ -261,8 +259,8 @@ fn what_is_shown() {
         b"{",
         b"[1, 2,3]",
     ] {
-        assert!(matches!(shown(value, false), Cow::Borrowed(v) if v == value));
-        assert_eq!(shown_len(value, false), value.len() as u64);
+        assert!(matches!(shown(value), Cow::Borrowed(v) if v == value));
+        assert_eq!(shown_len(value), value.len() as u64);
     }
 }
 
@@ -273,9 +271,9 @@ fn a_value_too_deep_is_no_json_to_us() {
         vec![b']'; json::MAX_DEPTH + 1],
     ]
     .concat();
-    assert!(*shown(&deep, false) == *deep);
-    assert_eq!(stored(&deep, Some(b"[]"), false).note, Note::NoLongerJson);
-    assert!(*stored(&deep, Some(b"[]"), false).bytes == *deep);
+    assert!(*shown(&deep) == *deep);
+    assert_eq!(stored(&deep, Some(b"[]")).note, Note::NoLongerJson);
+    assert!(*stored(&deep, Some(b"[]")).bytes == *deep);
 }
 
 /// Values of every kind that there is a rule for.
@@ -315,27 +313,24 @@ fn laws_on_random_values() {
     let mut notes = std::collections::HashMap::new();
     for _ in 0..200_000 {
         let (previous, content) = (random_value(&mut rng), random_value(&mut rng));
-        let text = shown(&previous, false);
-        assert_eq!(shown_len(&previous, false), text.len() as u64);
+        let text = shown(&previous);
+        assert_eq!(shown_len(&previous), text.len() as u64);
         for read in [&*text, &*previous] {
-            let back = stored(read, Some(&previous), false);
+            let back = stored(read, Some(&previous));
             assert_eq!((&*back.bytes, back.note), (&*previous, Note::Unchanged));
         }
         if !previous.ends_with(b"\n") {
             let with_newline = [&*previous, b"\n"].concat();
-            assert_eq!(
-                stored(&with_newline, Some(&previous), false).note,
-                Note::Unchanged
-            );
+            assert_eq!(stored(&with_newline, Some(&previous)).note, Note::Unchanged);
         }
         for before in [None, Some(&*previous)] {
-            let got = stored(&content, before, false);
+            let got = stored(&content, before);
             *notes.entry(format!("{:?}", got.note)).or_insert(0) += 1;
             match got.note {
                 Note::AsWritten => assert_eq!(*got.bytes, *content),
                 Note::NoLongerJson => assert!(content.ends_with(&got.bytes)),
                 Note::Unchanged => assert_eq!(Some(&*got.bytes), before),
-                Note::JsonCompacted => assert_eq!(*shown(&got.bytes, false), *content),
+                Note::JsonCompacted => assert_eq!(*shown(&got.bytes), *content),
                 Note::NewlineLeftOff => {
                     assert!(content.starts_with(&got.bytes) && content.len() - got.bytes.len() <= 2)
                 }
@@ -351,7 +346,7 @@ fn laws_on_random_values() {
             }
             // Saving it again changes nothing.
             assert_eq!(
-                stored(&shown(&got.bytes, false), Some(&got.bytes), false).note,
+                stored(&shown(&got.bytes), Some(&got.bytes)).note,
                 Note::Unchanged
             );
         }

@@ -8,7 +8,7 @@ use boltfs::etcd::is_etcd;
 use boltfs::etcd::meta::Cluster;
 use boltfs::etcd::mvcc::index::{Index, IndexError};
 use boltfs::etcd::tree::directories::{self, Directory, NodeKind};
-use boltfs::keyspace::names;
+use boltfs::keyspace::names::{self, KeyKind};
 use boltfs::view::name::Style;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
@@ -48,7 +48,7 @@ fn assert_tree(snapshot: &Snapshot, index: &Index) {
     for (path, position) in files {
         let kv = index.get(snapshot, position).expect("the key is there");
         let is_directory = directories::has_directory(index, snapshot, position, kv.key);
-        assert_eq!(path, names::path(kv.key, is_directory));
+        assert_eq!(path, names::path(kv.key, KeyKind::prefix_if(is_directory)));
         assert_eq!(names::key(&path).as_deref(), Ok(kv.key));
     }
 }

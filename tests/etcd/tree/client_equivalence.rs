@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use boltfs::keyspace::names;
+use boltfs::keyspace::names::{self, KeyKind};
 use serde_json::Value;
 
 use crate::common::etcd::etcdctl;
@@ -18,7 +18,7 @@ use crate::support::keys::{Keys, change, save, served, start_restored};
 fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
     let below = [key, b"/"].concat();
     let is_directory = keys.keys().any(|other| other.starts_with(&below));
-    let path = names::path(key, is_directory);
+    let path = names::path(key, KeyKind::prefix_if(is_directory));
     mount.join_bytes(&path)
 }
 

@@ -3,6 +3,7 @@
 
 use boltfs::view::dump::parse::{Content, Entry, Line, parse};
 use boltfs::view::dump::{path, write};
+use boltfs::view::name::Parent;
 
 pub fn run(input: &[u8]) {
     as_line(input);
@@ -40,7 +41,7 @@ pub fn round_trip(entry: &Entry) {
     let (mut names, mut line) = (Vec::new(), Vec::new());
     for (depth, key) in entry.path.iter().enumerate() {
         names.extend((depth > 0).then_some(b'/'));
-        path::push_name(&mut names, key, depth == 0);
+        path::push_name(&mut names, key, Parent::at_depth(depth));
     }
     let written = match &entry.content {
         Content::Bucket { sequence: None } => return,

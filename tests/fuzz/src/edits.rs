@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use boltfs::bolt::Snapshot;
 use boltfs::overlay::{Ino, Kind, Selection};
 use boltfs::vfs::{Error, RenameMode, Result, SetAttr, SetXattr, Vfs, VfsOptions};
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use super::common::read::{Reading, show};
 use super::common::tree::{Node, Tree};
@@ -93,7 +93,10 @@ impl Mounted {
     fn resolve(&self, path: &Path) -> Result<Ino> {
         let (mut dir, mut at_root) = (Ino::ROOT, true);
         for key in path {
-            dir = self.vfs.lookup(dir, &name::encode(key, at_root))?.ino;
+            dir = self
+                .vfs
+                .lookup(dir, &name::encode(key, Parent::root_if(at_root)))?
+                .ino;
             at_root = false;
         }
         Ok(dir)
@@ -145,7 +148,10 @@ impl Mounted {
 
     /// Look-up answers as the model does, but for what damage has put where it does not belong.
     fn lookup(&self, path: &Path, dir: Ino, key: &[u8]) -> Result<Option<(Ino, Kind)>> {
-        let found = match self.vfs.lookup(dir, &name::encode(key, path.is_empty())) {
+        let found = match self
+            .vfs
+            .lookup(dir, &name::encode(key, Parent::at_depth(path.len())))
+        {
             Ok(attr) => Some((attr.ino, attr.kind)),
             Err(Error::NotFound) => None,
             Err(e) => return Err(e),
@@ -178,7 +184,13 @@ impl Mounted {
             }
             None => {
                 self.vfs
-                    .create(dir, &name::encode(key, path.is_empty()), 0o600, 0, 0)?
+                    .create(
+                        dir,
+                        &name::encode(key, Parent::at_depth(path.len())),
+                        0o600,
+                        0,
+                        0,
+                    )?
                     .ino
             }
         };
@@ -251,7 +263,8 @@ impl Mounted {
 
     fn unlink(&mut self, path: &Path, dir: Ino, key: &[u8]) -> Result<()> {
         self.lookup(path, dir, key)?;
-        self.vfs.unlink(dir, &name::encode(key, path.is_empty()))?;
+        self.vfs
+            .unlink(dir, &name::encode(key, Parent::at_depth(path.len())))?;
         self.set(path, key, None);
         Ok(())
     }
@@ -260,8 +273,13 @@ impl Mounted {
         let Some(key) = self.key(input, path) else {
             return Ok(());
         };
-        self.vfs
-            .mkdir(dir, &name::encode(&key, path.is_empty()), 0o700, 0, 0)?;
+        self.vfs.mkdir(
+            dir,
+            &name::encode(&key, Parent::at_depth(path.len())),
+            0o700,
+            0,
+            0,
+        )?;
         assert!(self.get(path, &key).is_none() || self.is_displaced(path, &key));
         self.set(path, &key, Some(Node::Bucket(Tree::default())));
         Ok(())
@@ -295,7 +313,7 @@ impl Mounted {
         }
         self.vfs.rmdir(
             self.resolve(&parent)?,
-            &name::encode(last, parent.is_empty()),
+            &name::encode(last, Parent::at_depth(parent.len())),
         )?;
         let bucket = self.tree.bucket(path);
         let mut left = bucket.into_iter().flat_map(|bucket| bucket.nodes.keys());
@@ -324,8 +342,8 @@ impl Mounted {
         self.lookup(path, dir, &key)?;
         self.lookup(&to, new_dir, &new_key)?;
         let (name, new_name) = (
-            name::encode(&key, path.is_empty()),
-            name::encode(&new_key, to.is_empty()),
+            name::encode(&key, Parent::at_depth(path.len())),
+            name::encode(&new_key, Parent::at_depth(to.len())),
         );
         self.vfs.rename(dir, &name, new_dir, &new_name, mode)?;
         if (path, &key) == (&to, &new_key) {

@@ -9,7 +9,7 @@ use boltfs::k8s::format::{cbor, json};
 use boltfs::k8s::node::Node;
 use boltfs::k8s::object::{self, MAGIC};
 use boltfs::k8s::schema::Schema;
-use boltfs::keyspace::names;
+use boltfs::keyspace::names::{self, KeyKind};
 
 pub fn run(input: &[u8]) {
     let Some((mode, rest)) = input.split_first() else {
@@ -71,11 +71,14 @@ fn written(text: &[u8]) {
 
 fn path(bytes: &[u8]) {
     if let Ok(key) = names::key(bytes) {
-        let paths = [names::path(&key, false), names::path(&key, true)];
+        let paths = [
+            names::path(&key, KeyKind::Leaf),
+            names::path(&key, KeyKind::Prefix),
+        ];
         assert!(paths.iter().any(|path| path == bytes));
     }
     for is_directory in [false, true] {
-        let path = names::path(bytes, is_directory);
+        let path = names::path(bytes, KeyKind::prefix_if(is_directory));
         let is_cut = path.windows(2).any(|pair| pair == b"%~");
         if !is_cut && !bytes.is_empty() {
             assert_eq!(names::key(&path).as_deref(), Ok(bytes));

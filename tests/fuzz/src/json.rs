@@ -7,12 +7,12 @@ use std::borrow::Cow;
 use std::time::UNIX_EPOCH;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
-use boltfs::overlay::Ino;
+use boltfs::overlay::{Form, Ino};
 use boltfs::vfs::{Vfs, VfsOptions};
 use boltfs::view::encoding::plain as plain_text;
 use boltfs::view::json::{MAX_SHOWN, Separators, Style, collapse, inspect, render};
 use boltfs::view::number::rounded;
-use boltfs::view::text::{Note, is_text, shown, shown_len, stored};
+use boltfs::view::text::{Note, is_text, shown, shown_len, stored, stored_raw};
 
 use super::common::build::{Build, paged, plain};
 use super::input::Input;
@@ -27,18 +27,18 @@ pub fn run(input: &[u8]) {
     let content = match mode & 0b110_0000 {
         // What an editor does: the shown text with something else in a place of it.
         0b010_0000 => {
-            let mut text = shown(value, false).into_owned();
+            let mut text = shown(value).into_owned();
             let at = n % (text.len() + 1);
             let end = (at + n % 7).min(text.len());
             text.splice(at..end, content.iter().copied());
             text
         }
-        0b100_0000 => shown(content, false).into_owned(),
+        0b100_0000 => shown(content).into_owned(),
         _ => content.to_vec(),
     };
     saves(&content, Some(value));
     saves(&content, None);
-    saves(&shown(value, false), Some(value));
+    saves(&shown(value), Some(value));
     if let Some(number) = std::str::from_utf8(value)
         .ok()
         .and_then(|_| rounded(value, &content))
@@ -84,8 +84,8 @@ fn renders(value: &[u8]) {
     assert_eq!(known, inspect(value));
     assert_eq!(&text[..6], b"before");
     let text = &text[6..];
-    assert_eq!(shown_len(value, false), shown(value, false).len() as u64);
-    assert_eq!(*shown(value, true), *value);
+    assert_eq!(shown_len(value), shown(value).len() as u64);
+    assert_eq!(*Form::Raw.shown(value), *value);
     let parsed = serde_json::from_slice::<serde_json::Value>(value).ok();
     let Some(known) = known else {
         assert!(text.is_empty());
@@ -100,7 +100,7 @@ fn renders(value: &[u8]) {
     };
     assert!(known.len == text.len() as u64 && known.len <= MAX_SHOWN);
     assert_eq!(collapse(text, known.style).as_deref(), Some(value));
-    assert_eq!(*shown(value, false), *text);
+    assert_eq!(*shown(value), *text);
     assert!(text.ends_with(b"\n"));
     if let Some(parsed) = parsed {
         let again: serde_json::Value = serde_json::from_slice(text).expect("still JSON");
@@ -115,9 +115,9 @@ const COMPACT: Style = Style {
 
 /// The value that a saved content becomes.
 fn saves(content: &[u8], previous: Option<&[u8]>) {
-    let raw = stored(content, previous, true);
+    let raw = stored_raw(Cow::Borrowed(content), previous.map(Cow::Borrowed));
     assert_eq!(*raw.bytes, *content);
-    let now = stored(content, previous, false);
+    let now = stored(content, previous);
     let value = &*now.bytes;
     match now.note {
         Note::AsWritten => assert_eq!(value, content),
@@ -129,7 +129,7 @@ fn saves(content: &[u8], previous: Option<&[u8]>) {
             assert_eq!(collapse(value, COMPACT), collapse(content, COMPACT));
             assert_eq!(collapse(value, style).as_deref(), Some(value));
         }
-        Note::JsonCompacted => assert_eq!(*shown(value, false), *content),
+        Note::JsonCompacted => assert_eq!(*shown(value), *content),
         Note::NoLongerJson => {
             assert!(value == content || plain_text(content).as_deref() == Some(value));
             assert!(collapse(value, COMPACT).is_none());
@@ -143,7 +143,7 @@ fn saves(content: &[u8], previous: Option<&[u8]>) {
         }
     }
     // Saving what is shown of it changes nothing any more.
-    let again = stored(&shown(value, false), Some(value), false).note;
+    let again = stored(&shown(value), Some(value)).note;
     assert_eq!(again, Note::Unchanged);
 }
 
@@ -159,7 +159,7 @@ fn in_a_mount(value: &[u8], piece: usize) {
     );
     let bucket = vfs.lookup(Ino::ROOT, b"b").expect("the bucket").ino;
     let file = vfs.lookup(bucket, b"v").expect("the value");
-    let whole = shown(value, false);
+    let whole = shown(value);
     assert_eq!(file.size, whole.len() as u64);
     let piece = (piece % 5000).max(whole.len() / 16 + 1);
     let mut offset = 0;

@@ -4,7 +4,7 @@
 //! in the root.
 
 use boltfs::bolt::meta::fnv1a;
-use boltfs::view::name::{Decoded, MAX_NAME, NameError, Style, decode, encode, path};
+use boltfs::view::name::{Decoded, MAX_NAME, NameError, Parent, Style, decode, encode, path};
 
 use super::input::Input;
 
@@ -14,34 +14,34 @@ const MAX_KEY: usize = 32_768;
 pub fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let mode = input.byte();
-    let at_root = mode & 1 != 0;
+    let parent = Parent::root_if(mode & 1 != 0);
     let repeat = if mode & 2 != 0 { input.u16() } else { 1 };
     let bytes = input.rest();
     let mut key = bytes.repeat(repeat.min(MAX_KEY / bytes.len().max(1)).max(1));
     key.truncate(MAX_KEY);
-    as_key(&key, at_root);
-    as_name(bytes, at_root);
+    as_key(&key, parent);
+    as_name(bytes, parent);
     // Any two keys that share no hash have two names.
     let (one, other) = key.split_at(key.len() / 2);
-    let same = encode(one, at_root) == encode(other, at_root);
+    let same = encode(one, parent) == encode(other, parent);
     assert!(!same || one == other || (Style::default().is_cut(one) && fnv1a(one) == fnv1a(other)));
-    let name = encode(&key, at_root);
+    let name = encode(&key, parent);
     if let Some(last) = key.last_mut() {
         *last ^= 1 << (mode >> 5);
-        assert_ne!(name, encode(&key, at_root), "{key:?}");
+        assert_ne!(name, encode(&key, parent), "{key:?}");
     }
 }
 
-fn as_key(key: &[u8], at_root: bool) {
-    let name = encode(key, at_root);
+fn as_key(key: &[u8], parent: Parent) {
+    let name = encode(key, parent);
     is_file_name(&name);
     assert_eq!(
         Style::default().is_cut(key),
-        encode(key, false).len() > 237 && is_hashed(&encode(key, false))
+        encode(key, Parent::Other).len() > 237 && is_hashed(&encode(key, Parent::Other))
     );
     let text = path([key, key].into_iter());
     assert!(!text.chars().any(char::is_control), "{text:?}");
-    match decode(&name, at_root) {
+    match decode(&name, parent) {
         Ok(Decoded::Key(found)) => assert_eq!(found, key),
         Ok(Decoded::Hashed { prefix, hash }) => {
             assert!(
@@ -55,11 +55,11 @@ fn as_key(key: &[u8], at_root: bool) {
 }
 
 /// Whatever the kernel asks for: a name that is taken for a key is the one name of that key.
-fn as_name(name: &[u8], at_root: bool) {
-    match decode(name, at_root) {
+fn as_name(name: &[u8], parent: Parent) {
+    match decode(name, parent) {
         Ok(Decoded::Key(key)) => {
             assert!(!key.is_empty());
-            assert_eq!(encode(&key, at_root), name, "{key:?}");
+            assert_eq!(encode(&key, parent), name, "{key:?}");
             is_file_name(name);
         }
         Ok(Decoded::Hashed { prefix, .. }) => {

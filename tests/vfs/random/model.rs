@@ -220,7 +220,7 @@ impl Model {
                 content: Some(content),
                 ..
             } => content.clone(),
-            Body::File { own: Some(own), .. } => text::shown(own, self.raw).into_owned(),
+            Body::File { own: Some(own), .. } => self.content_of(own),
             _ => Vec::new(),
         }
     }
@@ -291,7 +291,7 @@ impl Model {
             _ => None,
         };
         if let Some(value) = at_mounting
-            && *text::shown(value, self.raw) == **content
+            && *self.content_of(value) == **content
         {
             return value.to_vec();
         }
@@ -301,9 +301,21 @@ impl Model {
         let previous = there
             .or_else(|| self.reference(base, dir, key))
             .or_else(|| own.cloned());
-        text::stored(content, previous.as_deref(), self.raw)
+        if self.raw {
+            return content.to_vec();
+        }
+        text::stored(content, previous.as_deref())
             .bytes
             .into_owned()
+    }
+
+    /// Returns the file content for `value`.
+    fn content_of(&self, value: &[u8]) -> Vec<u8> {
+        if self.raw {
+            value.to_vec()
+        } else {
+            text::shown(value).into_owned()
+        }
     }
 
     /// Takes note of a commit.

@@ -89,7 +89,7 @@ fn print_one(out: &mut dyn Write, kv: &KeyValue<'_>, output: Output) -> Result<i
         Output::Raw => kv.value.to_vec(),
         _ => match Shown::of(kv.value, output.form()) {
             Shown::Object(text) => text,
-            Shown::AsStored => text::shown(kv.value, false).into_owned(),
+            Shown::AsStored => text::shown(kv.value).into_owned(),
         },
     };
     if !is_text(&shown) && io::stdout().is_terminal() {
@@ -116,7 +116,7 @@ fn print_all(out: &mut dyn Write, found: &[KeyValue<'_>], output: Output) -> io:
             Shown::AsStored => {
                 let text = std::str::from_utf8(kv.value);
                 let is_json = text.is_ok_and(|text| json::read(text).is_ok());
-                (text::shown(kv.value, false).into_owned(), is_json)
+                (text::shown(kv.value).into_owned(), is_json)
             }
         };
         if output == Output::Json && !is_json {

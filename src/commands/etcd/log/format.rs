@@ -104,7 +104,7 @@ impl Change<'_> {
             let value = keys.decrypt(self.kv.key, value)?;
             let text = match apply_form::read(&value) {
                 Some(object) => write(&object, Form::Yaml),
-                None => text::shown(&value, false).into_owned(),
+                None => text::shown(&value).into_owned(),
             };
             Ok(String::from_utf8_lossy(&text).into_owned())
         };

@@ -9,7 +9,7 @@ use glob::Pattern;
 
 use crate::bolt::text::is_text;
 use crate::codec::hex;
-use crate::view::name::Style;
+use crate::view::name::{Parent, Style};
 
 /// A pattern for one component of a path.
 pub struct KeyPattern {
@@ -114,8 +114,10 @@ impl KeyPattern {
 
     /// Returns true if `name` is more than a spelling of `key`, as `0x00ff.bak` is.
     fn has_suffix(&self, name: &[u8], key: &[u8]) -> bool {
-        let is_name = |at_root| self.style.encode(key, at_root) == name;
-        self.style.is_derived(key) || !(name.starts_with(b"0x") || is_name(false) || is_name(true))
+        let is_name = |parent| self.style.encode(key, parent) == name;
+        let is_spelling =
+            name.starts_with(b"0x") || is_name(Parent::Other) || is_name(Parent::Root);
+        self.style.is_derived(key) || !is_spelling
     }
 
     fn matches_key(&self, key: &[u8]) -> bool {

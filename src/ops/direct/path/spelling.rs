@@ -5,7 +5,7 @@ use crate::codec::hex;
 use crate::overlay::{Ino, Kind};
 use crate::vfs::Vfs;
 use crate::view::ids;
-use crate::view::name::Style;
+use crate::view::name::{Parent, Style};
 
 /// Maximum number of lookups in one search: a database can match a path in very many ways.
 const MAX_LOOKUPS: usize = 10_000;
@@ -46,7 +46,9 @@ fn spellings(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
     // Hex in upper case, without its prefix, or with the dashes of a UUID.
     let digits = lower.strip_prefix(b"0x").unwrap_or(&lower).iter().copied();
     keys.extend(hex::decode(Vec::from_iter(digits.filter(|&b| b != b'-'))));
-    let names = keys.iter().map(|key| style.encode(key, at_root));
+    let names = keys
+        .iter()
+        .map(|key| style.encode(key, Parent::root_if(at_root)));
     let mut names: Vec<_> = [typed.to_vec()].into_iter().chain(names).collect();
     names.dedup();
     names
@@ -56,8 +58,8 @@ fn spellings(typed: &[u8], style: Style, at_root: bool) -> Vec<Vec<u8>> {
 /// Returns `None` if all names are valid.
 pub fn escaped(typed: &str, style: Style) -> Option<String> {
     let names = typed.split('/').map(|typed| match typed.as_bytes() {
-        key @ [_, ..] if key != b"." && style.decode(key, false).is_err() => {
-            String::from_utf8_lossy(&style.encode(key, false)).into_owned()
+        key @ [_, ..] if key != b"." && style.decode(key, Parent::Other).is_err() => {
+            String::from_utf8_lossy(&style.encode(key, Parent::Other)).into_owned()
         }
         _ => typed.to_owned(),
     });

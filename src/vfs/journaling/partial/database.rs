@@ -2,6 +2,7 @@
 
 use super::net::{NetResult, NodeId, ROOT, SlotId};
 use super::skipped::Reason;
+use crate::keyspace::names::KeyKind;
 use crate::keyspace::step;
 use crate::overlay::{Found, Ino, Kind, Merged, Position, Staged};
 use crate::vfs::{Result, Vfs};
@@ -162,7 +163,7 @@ impl<'m> Database<'m> {
             Bucket::At(root) => steps_to(self.vfs.merged(&self.unedited), root, key).ok(),
             _ => None,
         };
-        current.unwrap_or_else(|| step::to_key(key, false, self.vfs.options.view.names))
+        current.unwrap_or_else(|| step::to_key(key, KeyKind::Leaf, self.vfs.options.view.names))
     }
 }
 
@@ -172,11 +173,11 @@ impl<'m> Database<'m> {
 /// Damage on the way.
 pub fn steps_to(tree: Merged<'_>, root: Ino, key: &[u8]) -> Result<Vec<Vec<u8>>> {
     let style = tree.base.view().names;
-    let alone = step::to_key(key, false, style);
+    let alone = step::to_key(key, KeyKind::Leaf, style);
     if walk(tree, root, &alone)?.is_some() {
         return Ok(alone);
     }
-    let beside = step::to_key(key, true, style);
+    let beside = step::to_key(key, KeyKind::Prefix, style);
     let mut directory = alone.clone();
     if let Some(last) = directory.last_mut() {
         last.push(b'/');

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use boltfs::overlay::Ino;
 use boltfs::vfs::{Error, RenameMode};
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use super::{Body, Id, Model, ROOT, Refusal, key, word};
 use crate::common::fs::Fs;
@@ -49,7 +49,10 @@ impl Driver {
         let mut at = Ino::ROOT;
         let mut node = ROOT;
         for key in self.model.path(id) {
-            let found = self.fs.vfs.lookup(at, &name::encode(&key, node == ROOT));
+            let found = self
+                .fs
+                .vfs
+                .lookup(at, &name::encode(&key, Parent::root_if(node == ROOT)));
             at = found
                 .unwrap_or_else(|e| panic!("look-up of {}: {e:?}", key.escape_ascii()))
                 .ino;
@@ -115,7 +118,7 @@ impl Driver {
 
     /// The name of `key` in `dir`, and whether a new entry can have it.
     fn name(&self, dir: Id, key: &[u8]) -> (Vec<u8>, bool) {
-        let name = name::encode(key, dir == ROOT);
+        let name = name::encode(key, Parent::root_if(dir == ROOT));
         // The name of a long key is cut, and stands for a key that is there, or in the base, alone.
         let in_base = match &self.model.nodes[dir] {
             Body::Dir {
@@ -248,7 +251,7 @@ impl Driver {
             Some(id) if !dirs && self.model.is_dir(id) => Err("is a directory"),
             Some(_) => Ok(()),
         };
-        let name = name::encode(key, dir == ROOT);
+        let name = name::encode(key, Parent::root_if(dir == ROOT));
         let found = if dirs {
             self.fs.vfs.rmdir(at, &name)
         } else {
@@ -322,7 +325,7 @@ impl Driver {
             }
         };
         let expected = expected();
-        let name = name::encode(key, dir == ROOT);
+        let name = name::encode(key, Parent::root_if(dir == ROOT));
         let found = self.fs.vfs.rename(at, &name, new_at, &new_name, mode);
         if Driver::agree(found, expected).is_none() || target == source {
             return;

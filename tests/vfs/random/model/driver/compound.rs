@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use boltfs::overlay::Kind;
 use boltfs::vfs::{Error, RenameMode};
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use super::super::{Body, Id, ROOT};
 use super::Driver;
@@ -49,7 +49,7 @@ impl Driver {
                 let entries = self.model.entries(dir);
                 let (key, &id) = entries
                     .iter()
-                    .find(|(key, _)| name::encode(key, dir == ROOT) == name)
+                    .find(|(key, _)| name::encode(key, Parent::root_if(dir == ROOT)) == name)
                     .unwrap_or_else(|| panic!("{} is not there", name.escape_ascii()));
                 let known = *self.inos.entry(id).or_insert(attr.ino);
                 assert_eq!((known, attr.nlink), (attr.ino, 1));

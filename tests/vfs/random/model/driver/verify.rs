@@ -1,7 +1,7 @@
 //! What the file system shows, holds and commits, beside what the model says.
 
 use boltfs::overlay::{Ino, Selection};
-use boltfs::view::name;
+use boltfs::view::name::{self, Parent};
 
 use super::super::{Model, ROOT, Told};
 use super::Driver;
@@ -19,7 +19,7 @@ impl Driver {
             let entries = self.model.entries(dir).clone();
             let mut expected: Vec<_> = entries
                 .keys()
-                .map(|key| name::encode(key, dir == ROOT))
+                .map(|key| name::encode(key, Parent::root_if(dir == ROOT)))
                 .collect();
             expected.sort();
             assert_eq!(names, expected);
