@@ -22,7 +22,7 @@ pub(super) fn errno(e: Error) -> Errno {
         Error::NotExecutable => Errno::EACCES,
         Error::NotPermitted => Errno::EPERM,
         Error::OtherTree => Errno::EXDEV,
-        Error::ReadOnly | Error::Sealed => Errno::EROFS,
+        Error::ReadOnly | Error::EditsStopped => Errno::EROFS,
         Error::NameTooLong => Errno::ENAMETOOLONG,
         Error::Invalid => Errno::EINVAL,
         Error::TooBig => Errno::EFBIG,

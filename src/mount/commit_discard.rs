@@ -78,7 +78,7 @@ impl CommitDiscardHandler {
             }
             _ => String::new(),
         };
-        if self.store.vfs().is_sealed() {
+        if self.store.vfs().are_edits_stopped() {
             return format!(
                 " Your edits are still visible{journal}. No more edits are accepted: unmount."
             );
@@ -103,7 +103,7 @@ impl CommitDiscardHandler {
     ) -> Result<Message, (Error, Message)> {
         let is_over = self.is_over.lock();
         if *is_over {
-            return Err((Error::Sealed, "the mount has ended".to_owned().into()));
+            return Err((Error::EditsStopped, "the mount has ended".to_owned().into()));
         }
         let work = || match request {
             ControlRequest::Commit(policy) => self.commit(policy),

@@ -113,7 +113,7 @@ impl Respond for ControlHandler {
         if self.store.staged() == Some(0) && self.store.refuse_overwriting_lost_commit().is_err() {
             return None;
         }
-        let refusal = self.store.refusal(&self.vfs.moment(), policy)?;
+        let refusal = self.store.refusal(&self.vfs.staged_snapshot(), policy)?;
         Some(Refusal::Strict(refusal.to_string()))
     }
 
@@ -189,8 +189,8 @@ impl Respond for ControlHandler {
         };
         self.write_back_mappings();
         // The client may be slow. A snapshot of the staged tree does not block edits.
-        let moment = self.vfs.moment();
-        let all = self.vfs.pending_at(&moment, Selection::All, &mut tell);
+        let snapshot = self.vfs.staged_snapshot();
+        let all = self.vfs.pending_at(&snapshot, Selection::All, &mut tell);
         match broken {
             Some(e) => Err(ChangesError::Io(e)),
             None => match all {

@@ -262,7 +262,7 @@ fn conclude(
 ) -> Report {
     if let SessionEnd::Failed(e) = &end {
         log::error!("the FUSE session ended early: {e}");
-        store.seal();
+        store.stop_edits();
         live.own_mount.take_away();
     }
     // Once the FUSE connection is closed, the kernel fails every request itself. So no process

@@ -105,7 +105,7 @@ pub fn until_end(
                      are accepted",
                     mount.point.maybe_quote()
                 );
-                store.seal();
+                store.stop_edits();
                 break SessionEnd::Unmounted;
             }
             Err(RecvTimeoutError::Disconnected) => {
@@ -130,7 +130,7 @@ fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
         log::warn!("cannot read /proc/self/mountinfo ({e}): the mount stays where it is");
         Vec::new()
     });
-    let mut sealed = false;
+    let mut was_busy = false;
     for place in &places {
         match own_mount.unmount(place) {
             Ok(()) | Err(Refused::NotMounted) => continue,
@@ -147,9 +147,9 @@ fn unmount_everywhere(own_mount: &OwnMount, store: &Store) -> bool {
             }
         }
         own_mount.flush();
-        store.seal();
-        sealed = true;
+        store.stop_edits();
+        was_busy = true;
         own_mount.take_away_from(place);
     }
-    sealed
+    was_busy
 }

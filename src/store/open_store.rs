@@ -326,12 +326,12 @@ impl Store {
     /// Returns the mount point, unless there is none or the mount is ending.
     pub(super) fn live_mount_point(&self) -> Option<&str> {
         let point = self.vfs.options().about.mountpoint.as_str();
-        (!point.is_empty() && !self.vfs.is_sealed()).then_some(point)
+        (!point.is_empty() && !self.vfs.are_edits_stopped()).then_some(point)
     }
 
     /// Refuses every further edit. When this returns, none is under way.
-    pub fn seal(&self) {
-        self.vfs.seal();
+    pub fn stop_edits(&self) {
+        self.vfs.stop_edits();
     }
 
     /// Returns the number of staged changes, for a message; `None` if counting would be slow.

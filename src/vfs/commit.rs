@@ -30,13 +30,13 @@ pub struct Committing<'a> {
 
 impl Committing<'_> {
     /// Returns the snapshot that is being committed.
-    pub fn moment(&self) -> &StagedSnapshot {
+    pub fn snapshot(&self) -> &StagedSnapshot {
         &self.snapshot
     }
 
     /// Rejects all further edits, including those that are waiting.
-    pub fn seal(&self) {
-        self.vfs.edit_lock.seal(false);
+    pub fn stop_edits(&self) {
+        self.vfs.edit_lock.stop_edits();
     }
 
     /// Performs the commit, as [`Vfs::commit`] does. Call it only once.
@@ -63,7 +63,7 @@ impl Committing<'_> {
                 "cannot read back the committed data ({e}), so no more edits are accepted. \
                  Unmount and run `boltfs check`"
             );
-            self.seal();
+            self.stop_edits();
             LastCommit::unreadable(Arc::clone(staged))
         });
         *vfs.committed.write() = Arc::new(now);
@@ -85,7 +85,7 @@ impl Vfs {
         Committing {
             vfs: self,
             _long,
-            snapshot: self.moment(),
+            snapshot: self.staged_snapshot(),
         }
     }
 
@@ -117,7 +117,7 @@ impl Vfs {
         left_out: Option<&FileSet>,
         write: impl for<'a> FnOnce(&'a D, &'a Snapshot, Changes<'a>) -> Result<Committed, E>,
     ) -> Result<Committed, E> {
-        let StagedSnapshot { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         let rules = StoreRules {
             left_out,
             ..self.rules(&last)
@@ -145,7 +145,7 @@ impl Vfs {
         selection: Selection,
         each: &mut dyn FnMut(Change<'_>),
     ) -> Result<(), bolt::Error> {
-        self.pending_at(&self.moment(), selection, each)
+        self.pending_at(&self.staged_snapshot(), selection, each)
     }
 
     fn differences(
@@ -169,7 +169,7 @@ impl Vfs {
     }
 
     /// Takes a snapshot of the staged tree and the last commit.
-    pub fn moment(&self) -> StagedSnapshot {
+    pub fn staged_snapshot(&self) -> StagedSnapshot {
         let is_first = self.committed_txid().is_none();
         let (staged, last) = self.staged.keep_with(|| Arc::clone(&self.committed.read()));
         StagedSnapshot {
@@ -253,7 +253,7 @@ impl Vfs {
     /// Sums the lengths of the staged contents that `counts` accepts, except those that are
     /// unchanged since the last commit.
     fn new_bytes(&self, counts: impl Fn(&Content) -> bool) -> usize {
-        let StagedSnapshot { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         let was = |ino| last.staged().node(ino)?.content.as_ref();
         let new = staged.nodes().filter_map(|(ino, node)| {
             let content = node.content.as_ref()?;
@@ -299,7 +299,7 @@ impl Vfs {
     pub fn settle(&self) -> Result<bool, bolt::Error> {
         // No edit may come between the comparison and the removal.
         let _long = self.edit_lock.take_long();
-        let StagedSnapshot { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         let mut none = true;
         self.differences(&last, &staged, Selection::All, &mut |_| {
             none = false;

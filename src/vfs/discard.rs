@@ -26,13 +26,13 @@ impl Vfs {
     /// The directory entries and inodes to invalidate in the kernel.
     ///
     /// # Errors
-    /// [`Error::ReadOnly`], [`Error::Sealed`].
+    /// [`Error::ReadOnly`], [`Error::EditsStopped`].
     pub fn discard(&self) -> Result<Invalidations> {
         if self.options.view.read_only {
             return Err(Error::ReadOnly);
         }
-        let _long = self.edit_lock.take_long_unsealed()?;
-        let StagedSnapshot { staged, last, .. } = self.moment();
+        let _long = self.edit_lock.take_long_unless_stopped()?;
+        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         let invalidations = self.invalidations(&staged, last.staged());
         let reverted = Arc::new(staged.reverted(last.staged()));
         self.staged.replace(Arc::clone(&reverted));
@@ -42,7 +42,7 @@ impl Vfs {
 
     /// Returns the invalidations that a discard would require now.
     pub fn to_forget(&self) -> Invalidations {
-        let StagedSnapshot { staged, last, .. } = self.moment();
+        let StagedSnapshot { staged, last, .. } = self.staged_snapshot();
         self.invalidations(&staged, last.staged())
     }
 
@@ -86,7 +86,7 @@ impl Vfs {
         }
         // A FUSE worker does not wait for the lock. The node then stays until the next discard or
         // commit.
-        let Ok(_guard) = self.edit_lock.take_even_sealed() else {
+        let Ok(_guard) = self.edit_lock.take_even_if_stopped() else {
             return;
         };
         let node = {

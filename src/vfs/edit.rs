@@ -37,7 +37,7 @@ impl Vfs {
     /// Begins an edit.
     ///
     /// # Errors
-    /// [`Error::ReadOnly`], [`Error::Sealed`], [`Error::Lost`] and, on a thread that is
+    /// [`Error::ReadOnly`], [`Error::EditsStopped`], [`Error::Lost`] and, on a thread that is
     /// [answering](super::answering), [`Error::Busy`].
     pub(super) fn plan(&self) -> Result<Plan<'_>> {
         if self.options.view.read_only {

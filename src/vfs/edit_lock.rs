@@ -47,7 +47,7 @@ pub(super) struct EditLockState {
     /// A long operation holds the edit lock.
     long: bool,
     /// No more edits are accepted.
-    sealed: bool,
+    stopped: bool,
 }
 
 /// The edit lock, held by one edit.
@@ -65,20 +65,20 @@ impl EditLock {
     /// Acquires the lock for an edit.
     ///
     /// # Errors
-    /// [`Error::Sealed`]; [`Error::Busy`] on a thread that is [answering].
+    /// [`Error::EditsStopped`]; [`Error::Busy`] on a thread that is [answering].
     pub fn take(&self) -> Result<EditGuard<'_>> {
-        let guard = self.take_even_sealed()?;
-        if guard.state.sealed {
-            return Err(Error::Sealed);
+        let guard = self.take_even_if_stopped()?;
+        if guard.state.stopped {
+            return Err(Error::EditsStopped);
         }
         Ok(guard)
     }
 
-    /// Like [`take`](Self::take), even if the lock is sealed.
+    /// Like [`take`](Self::take), even if edits are stopped.
     ///
     /// # Errors
     /// [`Error::Busy`] on a thread that is [answering].
-    pub fn take_even_sealed(&self) -> Result<EditGuard<'_>> {
+    pub fn take_even_if_stopped(&self) -> Result<EditGuard<'_>> {
         let mut state = if NON_BLOCKING.get() {
             // The current holder may be reading pages from a slow disk.
             sync::lock_within(&self.state, MAX_WAIT).ok_or(Error::Busy)?
@@ -97,7 +97,7 @@ impl EditLock {
         })
     }
 
-    /// Acquires the lock for a long operation, even if it is sealed.
+    /// Acquires the lock for a long operation, even if edits are stopped.
     pub fn take_long(&self) -> LongEditGuard<'_> {
         let mut state = self.state.lock();
         while state.long {
@@ -107,31 +107,36 @@ impl EditLock {
         LongEditGuard { edit_lock: self }
     }
 
-    /// Like [`take_long`](Self::take_long), but fails if the lock is sealed.
+    /// Like [`take_long`](Self::take_long), but fails if edits are stopped.
     ///
     /// # Errors
-    /// [`Error::Sealed`].
-    pub fn take_long_unsealed(&self) -> Result<LongEditGuard<'_>> {
+    /// [`Error::EditsStopped`].
+    pub fn take_long_unless_stopped(&self) -> Result<LongEditGuard<'_>> {
         let long = self.take_long();
-        if self.is_sealed() {
-            Err(Error::Sealed)
+        if self.are_edits_stopped() {
+            Err(Error::EditsStopped)
         } else {
             Ok(long)
         }
     }
 
-    /// Refuses all edits from now on. With `wait`, also waits until the lock is free.
-    pub fn seal(&self, wait: bool) {
+    /// Refuses all edits from now on. A long operation may still hold the lock.
+    pub fn stop_edits(&self) {
+        self.state.lock().stopped = true;
+    }
+
+    /// Refuses all edits from now on, and waits until the lock is free.
+    pub fn stop_edits_and_wait(&self) {
         let mut state = self.state.lock();
-        state.sealed = true;
-        while wait && state.long {
+        state.stopped = true;
+        while state.long {
             state = self.over.wait(state);
         }
     }
 
     /// Returns true if no more edits are accepted.
-    pub fn is_sealed(&self) -> bool {
-        self.state.lock().sealed
+    pub fn are_edits_stopped(&self) -> bool {
+        self.state.lock().stopped
     }
 }
 

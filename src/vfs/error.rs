@@ -81,7 +81,7 @@ pub enum Error {
     NotCommitted,
     /// The mount is ending and accepts no more edits.
     #[error("the mount is ending")]
-    Sealed,
+    EditsStopped,
     /// There is not enough memory to stage the edit.
     #[error("not enough memory")]
     NoMemory,

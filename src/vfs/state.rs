@@ -100,14 +100,14 @@ impl Vfs {
 
     /// Refuses all edits from now on. When this returns, no edit, commit or discard is under way,
     /// and a commit sees all that is staged.
-    pub fn seal(&self) {
-        self.edit_lock.seal(true);
+    pub fn stop_edits(&self) {
+        self.edit_lock.stop_edits_and_wait();
     }
 
     /// Records that a panic interrupted a request. The staged tree may be inconsistent, so edits
     /// are refused and nothing may be committed. Returns true for the first such request.
     pub fn give_up(&self) -> bool {
-        self.edit_lock.seal(false);
+        self.edit_lock.stop_edits();
         !self.broken.swap(true, Ordering::AcqRel)
     }
 
@@ -117,8 +117,8 @@ impl Vfs {
     }
 
     /// Returns true if edits are refused.
-    pub fn is_sealed(&self) -> bool {
-        self.edit_lock.is_sealed()
+    pub fn are_edits_stopped(&self) -> bool {
+        self.edit_lock.are_edits_stopped()
     }
 
     pub(super) fn merged<'a>(&'a self, staged: &'a Staged) -> Merged<'a> {

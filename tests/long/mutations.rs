@@ -274,7 +274,7 @@ fn truncation_needs_memory_only_for_the_rest() {
     // Somebody else has it: who is told what was pending just now.
     let fs = Fs::new(&tree([("b", bucket([]))]));
     let ino = fs.save("b/held", &whole).expect("there is memory");
-    let moment = fs.vfs.moment();
+    let moment = fs.vfs.staged_snapshot();
     let (cut, most) = memory::most_in(|| fs.truncate(ino, 1 << 10));
     cut.expect("there is memory");
     assert!(most < 1 << 20, "{most} bytes");

@@ -159,9 +159,9 @@ fn a_commit_that_fails_leaves_the_database_and_the_edits() {
 fn a_sealed_mount_takes_no_more_edits() {
     let mut fs = Fs::new(&sample());
     fs.save("b/k", "edited").unwrap();
-    fs.vfs.seal();
-    refused!(fs.save("b/k", "too late"), Error::Sealed);
-    refused!(fs.mkdir("d"), Error::Sealed);
+    fs.vfs.stop_edits();
+    refused!(fs.save("b/k", "too late"), Error::EditsStopped);
+    refused!(fs.mkdir("d"), Error::EditsStopped);
     assert_eq!(fs.text("b/k"), "edited");
     assert_eq!(
         fs.commit().value(&[b"b".to_vec()], b"k"),

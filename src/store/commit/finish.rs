@@ -39,7 +39,7 @@ pub enum FinalAction {
 
 /// Ends a mount: applies `end` to the staged edits, releases the lock, and reports.
 pub fn finish(store: &Store, end: FinalAction) -> Report {
-    store.seal();
+    store.stop_edits();
     let report = match end {
         FinalAction::Commit(policy) => {
             let mut report = commit_or_copy(store, policy);

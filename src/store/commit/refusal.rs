@@ -56,7 +56,7 @@ impl Store {
         if !self.policy.asks() || self.destination == Destination::DryRun {
             return None;
         }
-        let moment = self.vfs.moment();
+        let moment = self.vfs.staged_snapshot();
         // The commit reports edits that cannot be inspected.
         let found = self.collect_damage(&moment).ok()?;
         if found.damaged() == 0 || self.refusal(&moment, self.policy).is_some() {

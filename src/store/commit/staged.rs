@@ -80,11 +80,11 @@ impl Store {
         }
         // Edits that come from here on belong to the next commit.
         let committing = self.vfs.begin_commit();
-        if let Some(refusal) = self.refusal(committing.moment(), policy) {
+        if let Some(refusal) = self.refusal(committing.snapshot(), policy) {
             return Err(refusal);
         }
         // The survey is only for the report, so it runs in parallel with the writer.
-        let survey = || self.survey(committing.moment());
+        let survey = || self.survey(committing.snapshot());
         thread::scope(|scope| {
             let surveyor = thread::Builder::new().spawn_scoped(scope, survey);
             let outcome = self.write(&committing);
@@ -145,7 +145,7 @@ impl Store {
             {
                 // If the commit is found to be in the database, everything in the journal counts as
                 // committed. So no more edits may follow.
-                committing.seal();
+                committing.stop_edits();
                 written.unknown = Some(failure.clone());
             }
             failure

@@ -66,7 +66,7 @@ impl Vfs {
     /// Decodes the value that a commit would store for the file `ino`. Returns `None` if the file
     /// was not written to.
     fn decoded_edit(&self, ino: Ino) -> Result<Option<Arc<[u8]>>> {
-        let snapshot = self.moment();
+        let snapshot = self.staged_snapshot();
         let staged = &snapshot.staged;
         let ino = self.node_of(staged, ino)?;
         if staged.node(ino).is_none_or(|node| node.content.is_none()) {

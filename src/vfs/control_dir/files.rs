@@ -109,7 +109,7 @@ impl Vfs {
     /// Returns the content of a file in `.boltfs`. The content is regenerated only after an edit or
     /// a commit, so the chunks that a reader gets are consistent.
     pub(in crate::vfs) fn fixed_text(&self, ino: Ino) -> Result<Text> {
-        let snapshot = self.moment();
+        let snapshot = self.staged_snapshot();
         let state = match ino {
             DIR => return Err(Error::IsDirectory),
             CONTROL => ControlState::default(), // stays until the next command

@@ -58,8 +58,8 @@ impl Vfs {
     /// Returns `data`, written to the file `ino`, in the form that the journal stores.
     pub(in crate::vfs) fn encrypted<'d>(&self, ino: Ino, data: &'d [u8]) -> Cow<'d, [u8]> {
         let keyring = self.journal_keyring().filter(|_| ino.is_in_tree());
-        let sealed = keyring.and_then(|keyring| keyring.encrypt_edit(data));
-        sealed.map_or(Cow::Borrowed(data), Cow::Owned)
+        let ciphertext = keyring.and_then(|keyring| keyring.encrypt_edit(data));
+        ciphertext.map_or(Cow::Borrowed(data), Cow::Owned)
     }
 
     /// Reverses [`encrypted`](Self::encrypted).
