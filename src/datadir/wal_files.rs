@@ -151,8 +151,8 @@ impl WalFiles {
 /// Returns the offset after the last part of `segment` that is not a hole.
 fn written_len(segment: &File) -> io::Result<usize> {
     let (mut end, len) = (0, segment.metadata()?.len());
-    while let Some((_, next)) = next_data(segment, end, len)? {
-        end = next;
+    while let Some(data) = next_data(segment, end, len)? {
+        end = data.end;
     }
     Ok(usize::try_from(end).unwrap_or(usize::MAX))
 }

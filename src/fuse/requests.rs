@@ -7,7 +7,7 @@ use super::handler::{Fuse, ask_for_capabilities};
 use super::panics::guarded;
 use super::prefetch::Touch;
 use crate::host::mount::SECRET_XATTR;
-use crate::vfs::{Error, RenameMode, SetAttr, SetXattr, Vfs, may_open_tree};
+use crate::vfs::{Error, RenameMode, SetAttr, SetIdBits, SetXattr, Vfs, may_open_tree};
 use fuser::{
     AccessFlags, BsdFileFlags, Errno, FileHandle, Filesystem, INodeNo, KernelConfig, LockOwner,
     OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
@@ -260,8 +260,12 @@ impl Filesystem for Fuse {
             return;
         }
         self.prefetch.touch(ino(node), Touch::Write);
-        let drop_ids = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
-        let write = move |vfs: &Vfs, data: &[u8]| vfs.write(ino(node), offset, data, drop_ids);
+        let set_ids = if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+            SetIdBits::Clear
+        } else {
+            SetIdBits::Keep
+        };
+        let write = move |vfs: &Vfs, data: &[u8]| vfs.write_with(ino(node), offset, data, set_ids);
         let lanes = self.lanes.clone();
         let answer = move |vfs: &Vfs, len: usize, written| match written {
             Ok(()) => reply.written(len as u32), // at most MAX_TRANSFER

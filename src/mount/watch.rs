@@ -86,7 +86,9 @@ pub fn until_end(
                     }
                     (Event::Command(status), _) => {
                         command = None;
-                        exit = Some(Exit::of(status, hung_up));
+                        let mut child = Exit::of(status);
+                        child.hung_up |= hung_up;
+                        exit = Some(child);
                     }
                     (event, _) => interrupted = matches!(event, Event::Signal(Signal::SIGINT)),
                 }

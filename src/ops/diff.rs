@@ -14,7 +14,7 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::{printed, wants_colours};
 use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::{self, ShownChange};
+use crate::overlay::diff::shown_change::ShownChange;
 use crate::overlay::{Change, Form};
 use stat::Stat;
 use unified::Diff;
@@ -51,13 +51,12 @@ impl Printer {
 
     /// Prints a staged change.
     pub fn change(&mut self, change: &Change<'_>) {
-        if let Some(shown) = shown_change::from_json(&shown_change::to_json(&change.pending)) {
-            let values = change.values();
-            let [old, new] = values
-                .each_ref()
-                .map(|value| value.as_deref().map(ChangeValue::of));
-            self.show(&shown, [old, new]);
-        }
+        let shown = ShownChange::from(&change.pending);
+        let values = change.values();
+        let [old, new] = values
+            .each_ref()
+            .map(|value| value.as_deref().map(ChangeValue::of));
+        self.show(&shown, [old, new]);
     }
 
     /// Prints a change with its old and its new value. Returns false after a write error.

@@ -440,10 +440,10 @@ fn file_system_options(
 fn free_space(path: PathBuf) -> Arc<vfs::Space> {
     Arc::new(move || {
         let s = rustix::fs::statvfs(&path).ok()?;
-        Some((
-            s.f_bfree.saturating_mul(s.f_frsize),
-            s.f_bavail.saturating_mul(s.f_frsize),
-        ))
+        Some(vfs::FreeSpace {
+            free: s.f_bfree.saturating_mul(s.f_frsize),
+            available: s.f_bavail.saturating_mul(s.f_frsize),
+        })
     })
 }
 

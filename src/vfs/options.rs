@@ -23,13 +23,21 @@ pub struct VfsOptions {
     pub time: SystemTime,
     /// Information about the mount, for `.boltfs/info` and messages.
     pub about: MountInfo,
-    /// Returns the free bytes of the file system that the commits go to: all, and those for
-    /// ordinary users.
+    /// Returns the free space of the file system that the commits go to.
     pub space: Option<Arc<Space>>,
 }
 
+/// The free space of a file system, in bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct FreeSpace {
+    /// All free bytes.
+    pub free: u64,
+    /// The bytes that ordinary users may allocate.
+    pub available: u64,
+}
+
 /// A callback that returns free disk space.
-pub type Space = dyn Fn() -> Option<(u64, u64)> + Send + Sync;
+pub type Space = dyn Fn() -> Option<FreeSpace> + Send + Sync;
 
 impl VfsOptions {
     /// Returns options whose initial attributes are derived from the database file.

@@ -203,7 +203,7 @@ impl Fs {
             Err(Error::NotFound) => self.create(path)?,
             Err(e) => return Err(e),
         };
-        self.vfs.write(ino, 0, content.as_ref(), false)?;
+        self.vfs.write(ino, 0, content.as_ref())?;
         Ok(ino)
     }
 

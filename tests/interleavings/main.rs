@@ -98,7 +98,7 @@ fn append_beside_discard() {
         thread::spawn(move || {
             let mut file = known(&fs);
             for _ in 0..3 {
-                match fs.vfs.write(file.ino, file.size, b"more", false) {
+                match fs.vfs.write(file.ino, file.size, b"more") {
                     Ok(()) => file.size += 4,
                     Err(Error::Stale) => file = known(&fs),
                     Err(e) => panic!("{e:?}"),
@@ -142,12 +142,12 @@ fn all_at_once() {
     let k = fs.at("b/k").unwrap();
     let threads = [
         spawn(&fs, move |fs| {
-            let written = fs.vfs.write(k, 5, b"1", false);
+            let written = fs.vfs.write(k, 5, b"1");
             // Discarded meanwhile, the file has another number.
-            let _ = written.and_then(|()| fs.vfs.write(k, 6, b"2", false));
+            let _ = written.and_then(|()| fs.vfs.write(k, 6, b"2"));
             let made = fs.vfs.create(c, b"new", 0o644, 0, 0).unwrap();
             // Discarded meanwhile, it is no more.
-            let _ = fs.vfs.write(made.ino, 0, b"new", false);
+            let _ = fs.vfs.write(made.ino, 0, b"new");
         }),
         spawn(&fs, move |fs| {
             let other = fs.vfs.lookup(b, b"other").unwrap().ino;

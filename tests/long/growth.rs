@@ -114,9 +114,7 @@ fn a_file_that_is_appended_to() {
         let ino = fs.at("b/log").expect("it is there");
         for n in 1..MANY {
             let end = (n * LINE.len()) as u64;
-            fs.vfs
-                .write(ino, end, LINE, false)
-                .expect("it can be written");
+            fs.vfs.write(ino, end, LINE).expect("it can be written");
         }
         let after = fs.commit();
         let expected = tree([("b", bucket([("log", value(LINE.repeat(MANY)))]))]);
@@ -135,7 +133,7 @@ fn long_names_that_share_a_prefix() {
             assert!(name.len() <= 255);
             let found = fs.vfs.lookup(dir, &name).expect("it is there");
             if n % 2 == 0 {
-                let written = fs.vfs.write(found.ino, 0, b"V", false);
+                let written = fs.vfs.write(found.ino, 0, b"V");
                 written.expect("it can be written");
             }
         }

@@ -247,9 +247,9 @@ fn truncation_needs_memory_only_for_the_rest() {
     let (held, kept) = (fs.create("b/held"), fs.create("b/kept"));
     let (held, kept) = (held.expect("it is made"), kept.expect("it is made"));
     let whole = vec![b'x'; 4 << 20];
-    fs.vfs.write(held, 1, &whole, false).expect("it is written");
-    fs.vfs.write(held, 0, b"x", false).expect("it is written");
-    fs.vfs.write(kept, 0, &whole, false).expect("it is written");
+    fs.vfs.write(held, 1, &whole).expect("it is written");
+    fs.vfs.write(held, 0, b"x").expect("it is written");
+    fs.vfs.write(kept, 0, &whole).expect("it is written");
     for is_committed in [false, true] {
         if is_committed {
             // A map is a copy here.
@@ -304,7 +304,7 @@ fn an_edit_without_memory_is_refused() {
         let content = fs.read_node(ino).expect("it can be read");
         memory::with_at_most(1 << 20, || {
             for offset in [2 << 20, 1 << 30] {
-                let written = fs.vfs.write(ino, offset, b"far behind", false);
+                let written = fs.vfs.write(ino, offset, b"far behind");
                 assert!(matches!(written, Err(Error::NoMemory)), "{written:?}");
                 let longer = fs.truncate(ino, offset);
                 assert!(matches!(longer, Err(Error::NoMemory)), "{longer:?}");
@@ -315,6 +315,6 @@ fn an_edit_without_memory_is_refused() {
     assert_eq!(fs.pending(), pending);
     assert_eq!(fs.journal().expect("there is one").bytes(), journal);
     // What fits is taken.
-    memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x", false)).expect("it fits");
+    memory::with_at_most(1 << 20, || fs.vfs.write(old, 1 << 18, b"x")).expect("it fits");
     fs.commit();
 }

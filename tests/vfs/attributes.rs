@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use boltfs::overlay::{Attrs, Ino};
-use boltfs::vfs::{Error, SetAttr, SetTime, SetXattr, VfsOptions};
+use boltfs::vfs::{Error, FreeSpace, SetAttr, SetIdBits, SetTime, SetXattr, VfsOptions};
 
 use crate::common::fs::{Fs, GID, UID, bucket, options, tree, value};
 use crate::common::tree::{Node, Tree};
@@ -113,15 +113,11 @@ fn writes_and_renames_change_the_times() {
         (false, false)
     );
     assert_eq!(
-        changed("b/k", "writing", &|| fs
-            .vfs
-            .write(k, 0, b"w", false)
-            .unwrap())
-        .0,
+        changed("b/k", "writing", &|| fs.vfs.write(k, 0, b"w").unwrap()).0,
         (true, true)
     );
     assert_eq!(
-        changed("b", "writing", &|| fs.vfs.write(k, 0, b"w", false).unwrap()).0,
+        changed("b", "writing", &|| fs.vfs.write(k, 0, b"w").unwrap()).0,
         (false, false)
     );
     assert_eq!(
@@ -257,7 +253,12 @@ fn set_id_bits_are_cleared_by_chown_and_writes() {
     let now = || fs.stat("b/k").unwrap().attrs.mode;
     let ways: [(&str, &dyn Fn(bool)); 2] = [
         ("write", &|drop_ids| {
-            fs.vfs.write(k, 0, b"x", drop_ids).unwrap()
+            let set_ids = if drop_ids {
+                SetIdBits::Clear
+            } else {
+                SetIdBits::Keep
+            };
+            fs.vfs.write_with(k, 0, b"x", set_ids).unwrap()
         }),
         ("truncate", &|drop_ids| {
             let set = SetAttr {
@@ -398,7 +399,12 @@ fn there_are_no_other_extended_attributes() {
 #[test]
 fn statfs_tells_how_far_the_database_can_grow() {
     let mut with_space = options();
-    with_space.space = Some(std::sync::Arc::new(|| Some((40_960, 4_096))));
+    with_space.space = Some(std::sync::Arc::new(|| {
+        Some(FreeSpace {
+            free: 40_960,
+            available: 4_096,
+        })
+    }));
     let s = Fs::with(&small(), with_space).vfs.statfs();
     assert_eq!(
         (s.block_size, s.free, s.available, s.name_max),

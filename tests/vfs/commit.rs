@@ -215,7 +215,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     let (text, json) = (fs.at("b/text").unwrap(), fs.at("b/json").unwrap());
     let append = |fs: &Fs, ino, bytes: &[u8]| {
         let size = fs.vfs.getattr(ino).unwrap().size;
-        fs.vfs.write(ino, size, bytes, false)
+        fs.vfs.write(ino, size, bytes)
     };
     // A full disk refuses it and leaves nothing of it.
     fs.save("b/new", "x").unwrap();
@@ -233,7 +233,7 @@ fn after_a_commit_the_journal_starts_from_it() {
     }
     append(&fs, text, b"three\n").unwrap();
     append(&fs, text, b"four\n").unwrap();
-    fs.vfs.write(json, 5, b"3", false).unwrap();
+    fs.vfs.write(json, 5, b"3").unwrap();
     let recovered = fs.recover();
     assert_eq!(recovered.text("b/text"), "two\nthree\nfour\n");
     assert_eq!(recovered.text("b/json"), "{\"a\":3}\n");

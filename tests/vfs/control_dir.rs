@@ -119,7 +119,7 @@ fn base_is_the_mounted_tree_and_read_only() {
     assert_eq!(fs.text(".boltfs/base/b/k"), "v");
     assert_eq!(fs.text(".boltfs/base/b/json"), "{\n  \"a\": 1\n}\n");
     let old = fs.at(".boltfs/base/b/old").unwrap();
-    refused!(fs.vfs.write(old, 0, b"x", false), Error::ReadOnly);
+    refused!(fs.vfs.write(old, 0, b"x"), Error::ReadOnly);
     refused!(fs.truncate(old, 0), Error::ReadOnly);
     refused!(fs.rm(".boltfs/base/b/old"), Error::ReadOnly);
     refused!(fs.rmdir(".boltfs/base/c"), Error::ReadOnly);

@@ -220,10 +220,7 @@ fn misplaced_keys_cannot_be_edited() {
     assert_eq!(fs.read_node(ino(b"n")).unwrap(), b"new");
     assert_eq!(fs.at("bucket/n").unwrap(), ino(b"n"));
     // An edit would be made in another place, and the listing would show the old value ever after.
-    refused!(
-        fs.vfs.write(ino(b"q"), 0, b"edited", false),
-        Error::Damaged(_)
-    );
+    refused!(fs.vfs.write(ino(b"q"), 0, b"edited"), Error::Damaged(_));
     refused!(fs.truncate(ino(b"q"), 0), Error::Damaged(_));
     refused!(
         fs.vfs.create(ino(b"r"), b"new", 0o600, 0, 0),

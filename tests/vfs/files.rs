@@ -38,17 +38,17 @@ fn a_new_file_is_a_key_with_an_empty_value() {
 fn bytes_are_written_where_they_are_put() {
     let mut fs = Fs::new(&one());
     let k = fs.at("b/k").unwrap();
-    fs.vfs.write(k, 3, b"xyz", false).unwrap();
+    fs.vfs.write(k, 3, b"xyz").unwrap();
     assert_eq!(fs.text("b/k"), "012xyz6789");
-    fs.vfs.write(k, 10, b"end", false).unwrap();
+    fs.vfs.write(k, 10, b"end").unwrap();
     assert_eq!(fs.text("b/k"), "012xyz6789end");
-    fs.vfs.write(k, 15, b"!", false).unwrap();
+    fs.vfs.write(k, 15, b"!").unwrap();
     assert_eq!(fs.text("b/k"), "012xyz6789end\0\0!");
     fs.truncate(k, 4).unwrap();
     assert_eq!(fs.text("b/k"), "012x");
     fs.truncate(k, 6).unwrap();
     assert_eq!(fs.text("b/k"), "012x\0\0");
-    fs.vfs.write(k, 2, b"", false).unwrap();
+    fs.vfs.write(k, 2, b"").unwrap();
     assert_eq!(fs.stat("b/k").unwrap().size, 6);
     assert_eq!(fs.vfs.read(k, 4, 100, <[u8]>::to_vec).unwrap(), b"\0\0");
     assert_eq!(fs.vfs.read(k, 6, 100, <[u8]>::to_vec).unwrap(), b"");
@@ -66,8 +66,8 @@ fn a_value_has_less_than_two_gibibytes() {
     let k = fs.at("b/k").unwrap();
     // As README.md says. What bbolt can read of one element, less its header and the longest key.
     const { assert!(MAX_VALUE == 2_147_450_863 && MAX_VALUE == (1 << 31) - 1 - 16 - 32_768) };
-    refused!(fs.vfs.write(k, MAX_VALUE, b"x", false), Error::TooBig);
-    refused!(fs.vfs.write(k, u64::MAX, b"x", false), Error::TooBig);
+    refused!(fs.vfs.write(k, MAX_VALUE, b"x"), Error::TooBig);
+    refused!(fs.vfs.write(k, u64::MAX, b"x"), Error::TooBig);
     refused!(fs.truncate(k, MAX_VALUE + 1), Error::TooBig);
     refused!(fs.vfs.fallocate(k, MAX_VALUE, 1, 0), Error::TooBig);
     refused!(
@@ -105,11 +105,11 @@ fn a_directory_has_no_content() {
     for dir in ["", "b", "b/sub", ".boltfs", ".boltfs/base"] {
         let dir = fs.at(dir).unwrap();
         refused!(fs.vfs.read(dir, 0, 10, <[u8]>::len), Error::IsDirectory);
-        assert!(fs.vfs.write(dir, 0, b"x", false).is_err());
+        assert!(fs.vfs.write(dir, 0, b"x").is_err());
         assert!(fs.truncate(dir, 0).is_err());
     }
     refused!(
-        fs.vfs.write(fs.at("b").unwrap(), 0, b"x", false),
+        fs.vfs.write(fs.at("b").unwrap(), 0, b"x"),
         Error::IsDirectory
     );
 }
@@ -119,14 +119,14 @@ fn a_directory_has_no_content() {
 fn an_open_unlinked_file_works_and_is_not_stored() {
     let mut fs = Fs::new(&one());
     let k = fs.at("b/k").unwrap();
-    fs.vfs.write(k, 0, b"open", false).unwrap();
+    fs.vfs.write(k, 0, b"open").unwrap();
     fs.rm("b/k").unwrap();
     refused!(fs.at("b/k"), Error::NotFound);
-    fs.vfs.write(k, 4, b"!", false).unwrap();
+    fs.vfs.write(k, 4, b"!").unwrap();
     assert_eq!(fs.read_node(k).unwrap(), b"open!56789");
     let other = fs.save("b/k", "another").unwrap();
     assert_ne!(other, k);
-    fs.vfs.write(k, 0, b"lost", false).unwrap();
+    fs.vfs.write(k, 0, b"lost").unwrap();
     assert_eq!(
         (fs.text("b/k"), fs.read_node(k).unwrap()),
         ("another".to_owned(), b"lost!56789".to_vec())
@@ -134,7 +134,7 @@ fn an_open_unlinked_file_works_and_is_not_stored() {
     // Replaced by a rename: the same.
     fs.save("b/tmp", "third").unwrap();
     fs.mv("b/tmp", "b/k").unwrap();
-    fs.vfs.write(other, 0, b"lost", false).unwrap();
+    fs.vfs.write(other, 0, b"lost").unwrap();
     fs.vfs.forget(k);
     fs.vfs.forget(other);
     assert_eq!(
@@ -191,7 +191,7 @@ fn a_number_that_was_never_given_out_is_refused() {
         let _ = fs.vfs.read(ino, 0, 10, <[u8]>::len);
         let _ = fs.vfs.lookup(ino, b"k");
         let _ = fs.vfs.readdir(ino, 0, &mut |_| true);
-        let _ = fs.vfs.write(ino, 0, b"x", false);
+        let _ = fs.vfs.write(ino, 0, b"x");
         let _ = fs.vfs.create(ino, b"x", 0o644, 0, 0);
         let _ = fs.vfs.getxattr(ino, b"user.bbolt.key");
     }
@@ -219,10 +219,10 @@ fn a_full_disk_refuses_an_edit_and_changes_nothing() {
         fs.vfs.setxattr(sub, name, text, SetXattr::Any)
     };
     let edits: [&dyn Fn() -> Result<(), Error>; 11] = [
-        &|| fs.vfs.write(k, 2, b"...", false),
+        &|| fs.vfs.write(k, 2, b"..."),
         &|| fs.truncate(k, 0).map(drop),
         &|| fs.truncate(new, 3).map(drop),
-        &|| fs.vfs.write(new, 9, b"more", false),
+        &|| fs.vfs.write(new, 9, b"more"),
         &|| fs.create("b/other").map(drop),
         &|| fs.mkdir("b/bucket").map(drop),
         &|| fs.mv("b/k", "b/new"),
@@ -265,7 +265,7 @@ fn nothing_can_be_edited_in_a_read_only_mount() {
     std::sync::Arc::make_mut(&mut read_only.view).read_only = true;
     let fs = Fs::with(&one(), read_only);
     let k = fs.at("b/k").unwrap();
-    refused!(fs.vfs.write(k, 0, b"x", false), Error::ReadOnly);
+    refused!(fs.vfs.write(k, 0, b"x"), Error::ReadOnly);
     refused!(fs.truncate(k, 0), Error::ReadOnly);
     refused!(fs.create("b/new"), Error::ReadOnly);
     refused!(fs.mkdir("new"), Error::ReadOnly);

@@ -47,7 +47,7 @@ fn a_file_has_what_was_written_after_any_operations() {
                     let offset = rng.below(model.len() + 1);
                     let len = len.min(1000);
                     let new = bytes(rng, len);
-                    fs.vfs.write(ino, offset as u64, &new, false).unwrap();
+                    fs.vfs.write(ino, offset as u64, &new).unwrap();
                     model.resize(model.len().max(offset + len), 0);
                     model[offset..offset + len].copy_from_slice(&new);
                 }
@@ -63,7 +63,7 @@ fn a_file_has_what_was_written_after_any_operations() {
                 _ => {
                     let new = bytes(rng, len);
                     let offset = model.len() as u64;
-                    fs.vfs.write(ino, offset, &new, false).unwrap();
+                    fs.vfs.write(ino, offset, &new).unwrap();
                     model.extend(new);
                 }
             }
@@ -130,7 +130,7 @@ fn lost_content_is_an_error_and_not_committed() {
 
             // An edit that starts from it is refused, and leaves it as it is.
             let ino = fs.at("b/long").unwrap();
-            let refused = fs.vfs.write(ino, 9, b"x", false);
+            let refused = fs.vfs.write(ino, 9, b"x");
             assert!(matches!(refused, Err(Error::LostEdit(_))), "{what}");
             assert!(fs.truncate(ino, 250_000).is_err(), "{what}");
             assert_eq!(fs.vfs.getattr(ino).unwrap().size, 300_000, "{what}");
@@ -360,7 +360,7 @@ fn committed_content_is_read_from_the_old_journal() {
     assert_eq!(fs.pending(), ["added\tb/other\t-\t200000\t"]);
 
     let ino = fs.at("b/k").unwrap();
-    fs.vfs.write(ino, 200_000, &[b'3'; 1000], false).unwrap();
+    fs.vfs.write(ino, 200_000, &[b'3'; 1000]).unwrap();
     let both = [&first[..], &[b'3'; 1000]].concat();
     assert!(fs.read("b/k").unwrap() == both);
     assert!(fs.recover().read("b/k").unwrap() == both);

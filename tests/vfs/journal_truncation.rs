@@ -123,8 +123,8 @@ fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
     // What is not there, or cannot be done, is refused, and changes nothing.
     match (rng.below(14), there) {
         (0 | 1, _) => drop(fs.create(&one)),
-        (2..=4, Ok(ino)) => drop(fs.vfs.write(ino, len(ino), &content, false)),
-        (5, Ok(ino)) => drop(fs.vfs.write(ino, size, &content, false)),
+        (2..=4, Ok(ino)) => drop(fs.vfs.write(ino, len(ino), &content)),
+        (5, Ok(ino)) => drop(fs.vfs.write(ino, size, &content)),
         (6, Ok(ino)) => drop(fs.truncate(ino, if rng.one_in(3) { 0 } else { size })),
         (7, _) => drop(fs.rm(&one)),
         (8, _) => drop(fs.mv(&one, &other)),
@@ -138,7 +138,7 @@ fn operate(fs: &Fs, rng: &mut Rng, dirs: &[&str], open: &mut Vec<Ino>) {
         }
         _ => {
             if let Some(&ino) = open.last() {
-                let _ = fs.vfs.write(ino, size, &content, false);
+                let _ = fs.vfs.write(ino, size, &content);
             }
         }
     }

@@ -5,7 +5,7 @@ mod model;
 use std::collections::BTreeMap;
 
 use boltfs::journal::{Journal, Reader};
-use boltfs::vfs::{SetXattr, Skipped};
+use boltfs::vfs::{JournalBase, SetXattr, Skipped};
 
 use crate::common::disk::MemDisk;
 use crate::common::fs::{Fs, bucket, tree, value};
@@ -18,13 +18,17 @@ pub fn merge_into(fs: &Fs, killed: &Fs) -> Vec<Skipped> {
     let Some(journal) = killed.journal().map(|journal| journal.bytes()) else {
         return Vec::new();
     };
-    let merged = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), true);
+    let merged = fs
+        .vfs
+        .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert_eq!((fs.pending().len(), merged.invalid), (0, 0));
     let (origin, disk) = (fs.vfs.origin(fs.vfs.snapshot().meta()), MemDisk::default());
     Journal::write_all(&disk, origin, &merged.records).unwrap();
     let journal = disk.bytes();
     // The new journal must have the fingerprints for another partial recovery.
-    let again = fs.vfs.merge_journal(&Reader::new(&journal).unwrap(), true);
+    let again = fs
+        .vfs
+        .merge_journal(&Reader::new(&journal).unwrap(), JournalBase::Changed);
     assert!(again.skipped.is_empty(), "{:?}", again.skipped);
     let replayed = fs.vfs.replay(&mut Reader::new(&journal).unwrap());
     replayed.expect("the merged journal fits");

@@ -109,7 +109,7 @@ fn a_discarded_file_has_a_new_number_and_the_old_one_is_refused() {
             for &old in &known {
                 let stale = [
                     fs.read_node(old).map(drop),
-                    fs.vfs.write(old, 0, b"x", false),
+                    fs.vfs.write(old, 0, b"x"),
                     fs.vfs.fallocate(old, 0, 30, 0),
                     fs.truncate(old, 0).map(drop),
                     fs.vfs.getattr(old).map(drop),
@@ -154,7 +154,7 @@ fn a_file_that_grows_is_not_cut_by_fallocate() {
             scope.spawn(move || {
                 for _ in 0..PIECES {
                     let len = vfs.getattr(ino).unwrap().size;
-                    vfs.write(ino, len, b"0123456789", false).unwrap();
+                    vfs.write(ino, len, b"0123456789").unwrap();
                 }
                 grown.store(true, Ordering::Relaxed);
             });

@@ -48,7 +48,7 @@ fn saved(key: &str, content: &str, stored: &str, warning: Option<&str>) {
         &|fs| {
             let ino = fs.save(&path, "{").unwrap();
             for (at, byte) in content.bytes().enumerate() {
-                fs.vfs.write(ino, at as u64, &[byte], false).unwrap();
+                fs.vfs.write(ino, at as u64, &[byte]).unwrap();
             }
             fs.truncate(ino, content.len() as u64).unwrap();
         },

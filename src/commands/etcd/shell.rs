@@ -126,7 +126,7 @@ impl ShellArgs {
         let running = running.map_err(no_process)?;
         interrupt.set_handler(move |signal| running.signal(signal));
         let exit = server.serve_until(Api::new(objects), secret, exit);
-        Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit, false).status))
+        Ok(exit.map_or(FAILURE_WITH_COMMAND, |exit| Exit::of(exit).status))
     }
 
     /// Prints the banner of an interactive shell, and warns if the live cluster may be reached.

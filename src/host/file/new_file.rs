@@ -97,7 +97,7 @@ impl NewFile {
     ) -> io::Result<()> {
         let from = opened_anew(source)?;
         let mut at = range.start;
-        while let Some((start, end)) = next_data(&from, at, range.end)? {
+        while let Some(Range { start, end }) = next_data(&from, at, range.end)? {
             at = end.min(start.saturating_add(PART));
             copy_range(&from, &self.file, start, at)?;
             each(at, range.end);
@@ -281,7 +281,7 @@ pub fn other_names(file: &File) -> u64 {
 ///
 /// # Errors
 /// Any I/O error.
-pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<(u64, u64)>> {
+pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<Range<u64>>> {
     if at >= len {
         return Ok(None);
     }
@@ -290,10 +290,10 @@ pub fn next_data(file: &File, at: u64, len: u64) -> io::Result<Option<(u64, u64)
         // Nothing but a hole is left.
         Err(Errno::NXIO) => return Ok(None),
         // The file system does not report holes. A disk error shows up in the read.
-        Err(_) => return Ok(Some((at, len))),
+        Err(_) => return Ok(Some(at..len)),
     };
     let end = rustix::fs::seek(file, SeekFrom::Hole(start))?;
-    Ok((start < len).then_some((start, end.min(len))))
+    Ok((start < len).then_some(start..end.min(len)))
 }
 
 /// Copies the bytes from `start` to before `end` to the same place.

@@ -128,8 +128,8 @@ pub struct Exit {
 }
 
 impl Exit {
-    /// Converts a child's status. `hung_up` is true if this process got SIGHUP itself.
-    pub fn of(exit: ExitStatus, hung_up: bool) -> Exit {
+    /// Converts a child's status.
+    pub fn of(exit: ExitStatus) -> Exit {
         /// The exit status of a shell that got SIGHUP.
         const HUNG_UP: u8 = 128 + Signal::SIGHUP as u8;
         let code = exit
@@ -139,7 +139,7 @@ impl Exit {
         let status = u8::try_from(code).unwrap_or(255);
         Exit {
             status,
-            hung_up: hung_up || status == HUNG_UP,
+            hung_up: status == HUNG_UP,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::ops::direct::compare::{differences_with_progress, is_same_entry, sequ
 use crate::ops::direct::path::{PathEntry, each_inside, lookup, root};
 use crate::ops::direct::value::content;
 use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::ShownChange;
+use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
 use crate::overlay::{Values, ViewOptions};
 use crate::programs;
 use crate::store::database;
@@ -197,12 +197,12 @@ fn change([old, new]: [&Vfs; 2], [a, b]: [Option<&PathEntry>; 2]) -> vfs::Result
     };
     let numbers = [number(old, a)?, number(new, b)?].map(|number| number.unwrap_or(0));
     let kind = match (a, b) {
-        (None, _) => "added",
-        (_, None) => "deleted",
-        _ => "changed",
+        (None, _) => ShownKind::Added,
+        (_, None) => ShownKind::Deleted,
+        _ => ShownKind::Changed,
     };
     Ok(ShownChange {
-        kind: kind.to_owned(),
+        kind,
         path: line(&entry.map(PathEntry::shown).unwrap_or_default()).into_owned(),
         bucket: entry.is_some_and(PathEntry::is_bucket),
         from: None,

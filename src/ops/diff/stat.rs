@@ -8,7 +8,7 @@ use super::lines::{compare, lines};
 use super::unified::text_of;
 use crate::overlay::Form;
 use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::ShownChange;
+use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
 use crate::view::plural::count;
 
 /// The column of paths is at most this wide, in characters.
@@ -29,7 +29,7 @@ impl Stat {
         let words = match (&change.from, &change.sequence) {
             _ if !change.bucket => self.lines(sides, form).unwrap_or_else(|| lengths(sides)),
             (Some(from), _) => format!("moved from {from}"),
-            (None, Some([old, new])) if change.kind == "changed" => {
+            (None, Some([old, new])) if change.kind == ShownKind::Changed => {
                 format!("sequence {old} → {new}")
             }
             _ => format!("bucket {}", change.kind),
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn each_change_has_a_line() {
         let change = |kind: &str, path: &str| ShownChange {
-            kind: kind.to_owned(),
+            kind: kind.into(),
             path: path.to_owned(),
             bucket: path.ends_with('/'),
             from: None,

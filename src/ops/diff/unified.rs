@@ -12,7 +12,7 @@ use super::fields::{self, Changed};
 use super::lines::{compare, lines};
 use crate::overlay::Form;
 use crate::overlay::diff::change_value::ChangeValue;
-use crate::overlay::diff::shown_change::ShownChange;
+use crate::overlay::diff::shown_change::{ShownChange, ShownKind};
 use crate::view::plural::count;
 use crate::view::visible::visible;
 
@@ -76,10 +76,12 @@ impl<W: Write> Diff<W> {
 
     fn bucket(&mut self, change: &ShownChange) -> io::Result<()> {
         let path = &change.path;
-        let text = match (change.kind.as_str(), &change.from) {
-            ("added", _) => Some(format!("Bucket b/{path} is new")),
-            ("deleted", _) => Some(format!("Bucket a/{path} is deleted with all that is in it")),
-            ("moved", Some(from)) => Some(format!("Bucket a/{from} is moved to b/{path}")),
+        let text = match (&change.kind, &change.from) {
+            (ShownKind::Added, _) => Some(format!("Bucket b/{path} is new")),
+            (ShownKind::Deleted, _) => {
+                Some(format!("Bucket a/{path} is deleted with all that is in it"))
+            }
+            (ShownKind::Moved, Some(from)) => Some(format!("Bucket a/{from} is moved to b/{path}")),
             _ => None,
         };
         if let Some(text) = text {
@@ -244,7 +246,7 @@ mod tests {
 
     fn change(kind: &str, path: &str) -> ShownChange {
         ShownChange {
-            kind: kind.to_owned(),
+            kind: kind.into(),
             path: path.to_owned(),
             bucket: path.ends_with('/'),
             from: None,

@@ -75,7 +75,7 @@ pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
     // Ctrl-C ends the command, not boltfs.
     interrupt.set_handler(move |signal| running.signal(signal));
     let status = ended.recv().map_err(|e| cannot(io::Error::other(e)))?;
-    let Exit { status, hung_up } = Exit::of(status, false);
+    let Exit { status, hung_up } = Exit::of(status);
     if request.source.view.read_only {
         let has_edited = export.drops_edits();
         return Ok((status, has_edited && status == 0));

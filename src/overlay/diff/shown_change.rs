@@ -1,15 +1,67 @@
 //! One pending change, as a mount daemon sends it to `boltfs status` and `boltfs diff`.
 
+use std::fmt;
+
 use serde_json::{Value, json};
 
-use crate::overlay::Pending;
+use crate::overlay::{Pending, PendingKind};
 use crate::view::visible::line;
+
+/// The kind of a [`ShownChange`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShownKind {
+    /// The key or bucket is new.
+    Added,
+    /// A key's value or a bucket's sequence number changes.
+    Changed,
+    /// The key or bucket is deleted.
+    Deleted,
+    /// A bucket is moved here.
+    Moved,
+    /// A kind that the daemon of another version has sent. It is shown by its name.
+    Unknown(String),
+}
+
+impl From<&str> for ShownKind {
+    fn from(name: &str) -> ShownKind {
+        match name {
+            "added" => ShownKind::Added,
+            "changed" => ShownKind::Changed,
+            "deleted" => ShownKind::Deleted,
+            "moved" => ShownKind::Moved,
+            _ => ShownKind::Unknown(name.to_owned()),
+        }
+    }
+}
+
+impl From<PendingKind> for ShownKind {
+    fn from(kind: PendingKind) -> ShownKind {
+        match kind {
+            PendingKind::Added => ShownKind::Added,
+            PendingKind::Changed => ShownKind::Changed,
+            PendingKind::Deleted => ShownKind::Deleted,
+            PendingKind::Moved => ShownKind::Moved,
+        }
+    }
+}
+
+impl fmt::Display for ShownKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            ShownKind::Added => "added",
+            ShownKind::Changed => "changed",
+            ShownKind::Deleted => "deleted",
+            ShownKind::Moved => "moved",
+            ShownKind::Unknown(name) => name,
+        })
+    }
+}
 
 /// A change, as commands show it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownChange {
-    /// `added`, `changed`, `deleted` or `moved`.
-    pub kind: String,
+    /// The kind of change.
+    pub kind: ShownKind,
     /// The path in the mount; a bucket's path ends in `/`.
     pub path: String,
     /// A bucket, not a key.
@@ -24,6 +76,23 @@ pub struct ShownChange {
     pub sequence: Option<[u64; 2]>,
     /// Warnings about the content.
     pub warnings: Vec<String>,
+}
+
+impl From<&Pending<'_>> for ShownChange {
+    /// Converts a change of this process. Its strings are escaped as [`from_json`] escapes them.
+    fn from(pending: &Pending<'_>) -> ShownChange {
+        let escape = |text: String| line(&text).into_owned();
+        ShownChange {
+            kind: pending.kind.into(),
+            path: escape(pending.shown_path()),
+            bucket: pending.bucket,
+            from: pending.shown_from().map(escape),
+            old_len: pending.old_len,
+            new_len: pending.new_len,
+            sequence: pending.sequence,
+            warnings: pending.short_warnings().into_iter().map(escape).collect(),
+        }
+    }
 }
 
 /// Serializes a change.
@@ -49,7 +118,7 @@ pub fn from_json(value: &Value) -> Option<ShownChange> {
         _ => None,
     };
     Some(ShownChange {
-        kind: text(&value["kind"])?,
+        kind: text(&value["kind"])?.as_str().into(),
         path: text(&value["path"])?,
         bucket: value["bucket"].as_bool()?,
         from: text(&value["from"]),
@@ -71,7 +140,7 @@ mod tests {
     use crate::view::warning::Warning;
 
     #[test]
-    fn a_change_is_told_and_understood() {
+    fn a_change_round_trips_through_json() {
         let pending = Pending {
             kind: Kind::Moved,
             path: vec![b"new".to_vec(), vec![0xff]].into(),
@@ -83,9 +152,9 @@ mod tests {
             sequence: Some([3, u64::MAX]),
             view: &ViewOptions::default(),
         };
-        let told = from_json(&to_json(&pending)).unwrap();
+        let parsed = from_json(&to_json(&pending)).unwrap();
         let wanted = ShownChange {
-            kind: "moved".to_owned(),
+            kind: ShownKind::Moved,
             path: "new/0xff/".to_owned(),
             bucket: true,
             from: Some("o%2Fd/".to_owned()),
@@ -94,18 +163,19 @@ mod tests {
             sequence: Some([3, u64::MAX]),
             warnings: vec!["no longer JSON".to_owned()],
         };
-        assert_eq!(told, wanted);
+        assert_eq!(parsed, wanted);
+        assert_eq!(ShownChange::from(&pending), wanted);
     }
 
     #[test]
-    fn what_is_told_by_a_stranger_is_harmless() {
+    fn untrusted_json_is_escaped_or_rejected() {
         let value = json!({
             "kind": "added\x1b]0;", "path": "a\nb\x1b[2J", "bucket": false, "remarks": ["\r", 7]
         });
-        let told = from_json(&value).unwrap();
-        assert_eq!(told.path, "a b^[[2J");
-        assert_eq!(told.kind, "added^[]0;");
-        assert_eq!(told.warnings, ["^M"]);
+        let parsed = from_json(&value).unwrap();
+        assert_eq!(parsed.path, "a b^[[2J");
+        assert_eq!(parsed.kind.to_string(), "added^[]0;");
+        assert_eq!(parsed.warnings, ["^M"]);
         for no_change in [
             json!(null),
             json!({}),

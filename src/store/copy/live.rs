@@ -195,8 +195,9 @@ fn try_once(
     let mut at = 0;
     let mut tell = progress.of(Phase::Copying);
     // Holes are skipped: every page in use was written earlier, so none is in a hole.
-    while let Some((start, end)) = new_file::next_data(file.file(), at, there).map_err(reading)? {
-        let wanted = usize::try_from(end - start).unwrap_or(PART).min(PART);
+    while let Some(data) = new_file::next_data(file.file(), at, there).map_err(reading)? {
+        let start = data.start;
+        let wanted = usize::try_from(data.end - start).unwrap_or(PART).min(PART);
         let got = file.file().read_at(&mut part[..wanted], start);
         let got = got.map_err(reading)?;
         if records(file, page_size).map_err(reading)? != before {

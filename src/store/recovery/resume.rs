@@ -14,7 +14,7 @@ use crate::store::open_store::Store;
 use crate::store::recovery::journal_file::{JournalFile, keep_copy};
 use crate::store::recovery::journal_state::JournalDamage;
 use crate::store::recovery::{operations, refusals, skipped};
-use crate::vfs::{self, ENCRYPTS, JournalStorage, MergedJournal, Replayed, Resumed};
+use crate::vfs::{self, ENCRYPTS, JournalBase, JournalStorage, MergedJournal, Replayed, Resumed};
 use crate::view::plural;
 
 /// The suffix under which a damaged journal is kept.
@@ -85,7 +85,12 @@ pub fn recover_partial(
     if !has_changed && vfs.can_replay(&whole) {
         return recover(store, left, own, file, whole, damage);
     }
-    let merged = vfs.merge_journal(&whole, has_changed);
+    let base = if has_changed {
+        JournalBase::Changed
+    } else {
+        JournalBase::Same
+    };
+    let merged = vfs.merge_journal(&whole, base);
     let kept_path = if left.stays {
         path.clone()
     } else {

@@ -21,6 +21,15 @@ use net::NetResult;
 pub use skipped::{Reason, Skipped, SkippedEdit};
 use std::sync::Arc;
 
+/// The relation of the state that a journal starts from to the mounted one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JournalBase {
+    /// The journal starts from the mounted meta page.
+    Same,
+    /// The journal starts from another meta page.
+    Changed,
+}
+
 /// The result of merging a journal with the database.
 pub struct MergedJournal<'a> {
     /// The records of a journal that makes the recovered changes.
@@ -44,14 +53,14 @@ impl Vfs {
     }
 
     /// Merges the net result of `journal` with the database. Nothing may be staged before, and
-    /// nothing is staged afterwards. `has_changed`: the journal starts from another meta page.
-    pub fn merge_journal<'a>(&self, journal: &Reader<'a>, has_changed: bool) -> MergedJournal<'a> {
+    /// nothing is staged afterwards.
+    pub fn merge_journal<'a>(&self, journal: &Reader<'a>, base: JournalBase) -> MergedJournal<'a> {
         let tree = self.base.names().map(|names| names.tree.as_bytes());
         let mut net = NetResult::of(journal.again(), tree);
         let replaced = Database::new(self, &net).empty_buckets(&net.maybe_replaced);
         net.finish(replaced);
         // A journal of format 1 has no fingerprints. Only the meta page vouches for its base.
-        let is_base = !has_changed && net.nodes.iter().all(|node| node.mark.is_none());
+        let is_base = base == JournalBase::Same && net.nodes.iter().all(|node| node.mark.is_none());
         let mut merge = Merge::new(self, &net, is_base);
         // Each round but the last skips at least one more change, so the loop ends.
         let mut trial = loop {

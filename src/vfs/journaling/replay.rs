@@ -78,7 +78,7 @@ impl Vfs {
             }
             Op::Write { at, offset, data } => {
                 let ino = self.node_at(at, replayed)?;
-                self.write(ino, *offset, &self.decrypted(ino, data)?, false)
+                self.write(ino, *offset, &self.decrypted(ino, data)?)
             }
             Op::Resize { at, size } => {
                 let set = SetAttr {

@@ -2,7 +2,7 @@
 
 use crate::overlay::{Attrs, Found, Ino, Kind, Staged};
 use crate::vfs::control_dir::nodes;
-use crate::vfs::{Error, Result, Vfs};
+use crate::vfs::{Error, FreeSpace, Result, Vfs};
 use std::time::SystemTime;
 
 /// The result of stat(2).
@@ -252,7 +252,7 @@ impl Vfs {
         let meta = self.snapshot().meta();
         let block_size = meta.page_size;
         let space = self.options.space.as_ref().and_then(|space| space());
-        let (free, available) = space.unwrap_or((0, 0));
+        let FreeSpace { free, available } = space.unwrap_or_default();
         let blocks = |bytes: u64| bytes / u64::from(block_size.max(1));
         StatFs {
             block_size,

@@ -19,6 +19,15 @@ const FALLOC_FL_KEEP_SIZE: i32 = 1;
 /// edit lock. Longer content is read as a long operation.
 const MAX_LOCKED_READ: usize = 1 << 20;
 
+/// The effect of a write on the set-user-id and set-group-id bits of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetIdBits {
+    /// The bits stay.
+    Keep,
+    /// The bits are cleared, as after a write by an unprivileged user.
+    Clear,
+}
+
 thread_local! {
     /// A reply buffer for each thread that serves reads. Holds at most one kernel request.
     static COPY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
@@ -85,13 +94,20 @@ impl Vfs {
         answer
     }
 
-    /// Writes `data` at `offset`. A gap reads as zeros. With `drop_ids` the file loses its
-    /// set-user-id and set-group-id bits.
+    /// Writes `data` at `offset`. A gap reads as zeros.
     ///
     /// # Errors
     /// [`Error::TooBig`] past [`MAX_VALUE`], [`Error::IsDirectory`], [`Error::ReadOnly`],
     /// [`Error::NoMemory`]; [`Error::Stale`] if the file's content was [discarded](Self::discard).
-    pub fn write(&self, ino: Ino, offset: u64, data: &[u8], drop_ids: bool) -> Result<()> {
+    pub fn write(&self, ino: Ino, offset: u64, data: &[u8]) -> Result<()> {
+        self.write_with(ino, offset, data, SetIdBits::Keep)
+    }
+
+    /// Like [`write`](Self::write), but may clear the set-user-id and set-group-id bits.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub fn write_with(&self, ino: Ino, offset: u64, data: &[u8], set_ids: SetIdBits) -> Result<()> {
         self.must_be_editable(ino)?;
         let end = offset.checked_add(data.len() as u64);
         let end = end.filter(|&end| end <= MAX_VALUE).ok_or(Error::TooBig)? as usize;
@@ -142,7 +158,7 @@ impl Vfs {
             }
         }
         self.touch(&mut edit, ino, Kind::File);
-        if drop_ids {
+        if set_ids == SetIdBits::Clear {
             drop_set_ids(self.attrs_mut(&mut edit, ino, Kind::File));
         }
         Ok(())

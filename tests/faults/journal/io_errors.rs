@@ -126,7 +126,7 @@ fn a_cut_that_fails_is_not_in_the_journal() {
     vfs.keep_journal(Box::new(beside.clone()), None);
     let bucket_ino = vfs.lookup(Ino::ROOT, b"b").unwrap().ino;
     let ino = |name| vfs.lookup(bucket_ino, name).unwrap().ino;
-    vfs.write(ino(b"first"), 0, b"edit", false).unwrap();
+    vfs.write(ino(b"first"), 0, b"edit").unwrap();
     let ino = ino(b"long");
     let journal = beside.disk().unwrap();
     let before = journal.bytes();

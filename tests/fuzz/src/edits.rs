@@ -195,7 +195,7 @@ impl Mounted {
             }
         };
         self.set(path, key, Some(Node::Value(Vec::new())));
-        self.vfs.write(ino, 0, content, false)?;
+        self.vfs.write(ino, 0, content)?;
         self.set(path, key, Some(Node::Value(content.to_vec())));
         self.reads(ino, content);
         Ok(())
@@ -223,7 +223,7 @@ impl Mounted {
         let Some((ino, Kind::File)) = self.lookup(path, dir, &key)? else {
             return Ok(());
         };
-        self.vfs.write(ino, offset as u64, &data, false)?;
+        self.vfs.write(ino, offset as u64, &data)?;
         let Some(Node::Value(old)) = self.get(path, &key) else {
             return Ok(());
         };

@@ -114,7 +114,7 @@ impl Editor<'_> {
             8 if !self.is_bucket(old) => fs.save_by_rename(old, value).map(drop),
             9 => fs
                 .stat(old)
-                .and_then(|file| fs.vfs.write(file.ino, file.size, value.as_bytes(), false)),
+                .and_then(|file| fs.vfs.write(file.ino, file.size, value.as_bytes())),
             10 | 11 => fs.mv(old, &other),
             12 => fs.rename(old, &other, RenameMode::Exchange),
             13 if is_outside => self.copy(old, &other).and_then(|()| fs.rm_r(old)),

@@ -130,7 +130,7 @@ fn edit(fs: &Fs, rng: &mut Rng) {
         0..=2 => fs.save(&other, super::value(rng, true)).map(drop),
         3 => fs.stat(&path).and_then(|file| {
             let offset = rng.below(file.size as usize + 1) as u64;
-            fs.vfs.write(file.ino, offset, b"more", false)
+            fs.vfs.write(file.ino, offset, b"more")
         }),
         4 | 5 => fs.rm(&path),
         6 | 7 => fs.mv(&path, &other),

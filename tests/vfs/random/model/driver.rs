@@ -210,7 +210,7 @@ impl Driver {
     }
 
     fn put(&mut self, id: Id, ino: Ino, offset: usize, data: &[u8]) {
-        self.fs.vfs.write(ino, offset as u64, data, false).unwrap();
+        self.fs.vfs.write(ino, offset as u64, data).unwrap();
         let content = self.model.content_mut(id);
         let end = offset + data.len();
         content.resize(content.len().max(end), 0);
