@@ -20,13 +20,13 @@ use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::open::{self, Access, WalMode};
 use crate::store::commit::destination::{self, NewFileOption};
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::space_advice;
 use crate::store::commit::lost_commit::damaged_newer_meta;
 use crate::store::commit::output_lock;
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::copy::{self, Placement};
 use crate::store::lost_writes;
-use crate::store::proof::Proved;
+use crate::store::proof::VerifyingDisk;
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
 
 /// Shrink a database by removing free pages (defragment)
@@ -146,7 +146,7 @@ fn failed(path: &Path, e: &CommitError) -> Failure {
         _ => None,
     };
     let next = source
-        .and_then(room_for)
+        .and_then(space_advice)
         .unwrap_or("Try it on another disk: boltfs compact DB FILE");
     match e {
         CommitError::NotCommitted(why) => {
@@ -191,10 +191,10 @@ impl Job<'_> {
     /// Compacts the file in place, so that a process waiting for its lock sees the new content.
     fn rewrite(&self, progress: &Progress) -> std::result::Result<u64, CommitError> {
         let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
-        let disk = Proved::over(self.file, (self.base, self.report), &verify, progress);
+        let disk = VerifyingDisk::over(self.file, self.base, self.report, &verify, progress);
         let each = progress.each(Phase::Compacting, 2 * self.elements());
         let meta = compact_in_place(&disk, self.base, self.fill, &mut || each());
-        disk.judge(meta)?;
+        disk.explain_refusal(meta)?;
         let len = disk.size();
         len.map_err(|e| Error::io("read the length of the file", e).into())
     }
@@ -206,17 +206,22 @@ impl Job<'_> {
         replace: bool,
         progress: &Progress,
     ) -> std::result::Result<u64, CommitError> {
-        let (new, copy) = copy::start_empty(self.target)?;
+        let new = copy::start_empty(self.target)?;
         let verify = |_: &Snapshot, now: &Report| self.verify_same(now);
-        let disk = Proved::empty(&copy, &verify, progress);
+        let disk = VerifyingDisk::empty(&new.file, &verify, progress);
         let each = progress.each(Phase::Compacting, self.elements());
         let meta = compact(self.base, &disk, self.fill, &mut || each());
-        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {
             return Err(Error::lost().into());
         }
         let source = self.file.file();
-        copy::finish((new, &copy), source, &meta, trailer, replace, progress)?;
+        let placement = if replace {
+            Placement::OverSource
+        } else {
+            Placement::NewName
+        };
+        let copy = new.finish(source, &meta, trailer, placement, progress)?;
         copy.size()
             .map_err(|e| Error::io("read the length of the new file", e).into())
     }

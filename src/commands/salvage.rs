@@ -22,6 +22,7 @@ use crate::host::terminal::stdout::print;
 use crate::open;
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
+use crate::store::copy::Placement;
 use crate::store::copy::salvaged::{SalvageLosses, Salvaged};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::store::recovery::warn_of_edits;
@@ -98,7 +99,7 @@ impl SalvageArgs {
         {
             return Ok(if is_exact { COMPLETE } else { INCOMPLETE });
         }
-        let path = database::find(&self.database, false)?;
+        let path = database::find(&self.database)?;
         let place = |file: &Path, what| destination::resolve_new(file, what, &path, None);
         let target = place(&self.output, NewFileOption::Output)?;
         let report = self.report.as_deref();
@@ -117,24 +118,24 @@ impl SalvageArgs {
             root: self.root,
             likely: self.likely,
         };
-        let salvaged = open::salvage((&path, &target), state, &options, &progress)?;
+        let salvaged = open::salvage(&path, &target, state, &options, &progress)?;
         let Salvaged {
             source,
-            new: (new, copy),
+            new,
             meta,
             start,
             lost,
         } = salvaged;
-        let len = copy.size().unwrap_or(0);
-        copy::finish(
-            (new, &copy),
-            source.file(),
-            &meta,
-            SnapshotHash::None,
-            false,
-            &Progress::default(),
-        )
-        .map_err(|e| copy::failed(&target, &e))?;
+        let len = new.file.size().unwrap_or(0);
+        let _locked = new
+            .finish(
+                source.file(),
+                &meta,
+                SnapshotHash::None,
+                Placement::NewName,
+                &Progress::default(),
+            )
+            .map_err(|e| copy::failed(&target, &e))?;
         let job = Job {
             source: &source,
             target: &target,

@@ -19,10 +19,10 @@ use crate::host::terminal::progress::Progress;
 use crate::open::{self, Idle, Opened};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
-use crate::store::copy;
 use crate::store::copy::in_use::VerifiedCopy;
 use crate::store::copy::live::LiveCopy;
 use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
+use crate::store::copy::{self, Placement};
 use crate::store::recovery::warn_of_edits;
 
 /// Copy a database that is in use
@@ -75,27 +75,23 @@ impl SnapshotArgs {
             Idle::Replayable(plan) => !plan.is_complete(),
             Idle::NoDamage => false,
         };
-        let (taken, note) = open::snapshot((&path, &target), self.wait, self.freeze, &wal)?;
+        let (taken, note) = open::snapshot(&path, &target, self.wait, self.freeze, &wal)?;
         let VerifiedCopy {
             source,
             copied,
             how,
             trailer,
         } = taken;
-        let LiveCopy {
-            new: (new, copy),
-            meta,
-            ..
-        } = copied;
-        copy::finish(
-            (new, &copy),
-            source.file(),
-            &meta,
-            trailer,
-            false,
-            &Progress::shown(&path),
-        )
-        .map_err(|e| copy::failed(&target, &e))?;
+        let LiveCopy { new, meta, .. } = copied;
+        let copy = new
+            .finish(
+                source.file(),
+                &meta,
+                trailer,
+                Placement::NewName,
+                &Progress::shown(&path),
+            )
+            .map_err(|e| copy::failed(&target, &e))?;
         say(&format!(
             "{} is transaction {} of {} ({}): {how}",
             target.maybe_quote(),

@@ -70,7 +70,7 @@ impl StatsArgs {
     /// The database cannot be read, or has no such bucket.
     pub fn run(self) -> Result<u8> {
         open::require_database(&self.database, &self.wal.options())?;
-        let path = database::find(&self.database, false)?;
+        let path = database::find(&self.database)?;
         let mut options = self.wal.opening(&self.lock);
         options.state.allow_truncated = true;
         let opened = self

@@ -20,7 +20,7 @@ use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Phase;
 use crate::keyspace::wal::WalOptions;
 use crate::open;
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::space_advice;
 use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy::snapshot_hash;
 use crate::store::lost_writes;
@@ -203,7 +203,7 @@ fn unreadable(path: &Path, e: &Error) -> Failure {
 fn incomplete(path: &Path, e: &Error) -> Failure {
     let shown = path.maybe_quote();
     let room = match e {
-        Error::Io { source, .. } => room_for(source),
+        Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
     Failure::new(

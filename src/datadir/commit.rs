@@ -38,7 +38,7 @@ impl CommitTarget for DataDirTarget {
         let database = new.database().clone();
         let mut replaced = None;
         let prior = written.prior.as_ref();
-        let done = store.write_proved(&database, prior, |disk, options| {
+        let done = store.write_verified(&database, prior, |disk, options| {
             committing.commit(disk, |disk, base, changes| {
                 let (edits, cluster, uncounted) = self.new_cluster.merge(base, changes.edits)?;
                 let moved = changes.moved;

@@ -13,6 +13,7 @@ use crate::etcd::startup::{Fault, StartingSnapshot, Symptom, wal_faults};
 use crate::etcd::wal::read::Wal;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::store::database::OpenDatabase;
 
 /// The size of database and WAL up to which a diagnosis takes no noticeable time, in bytes.
 const SMALL: u64 = 16 << 20;
@@ -25,10 +26,18 @@ pub struct DirectoryFiles {
     pub database: Option<DbFile>,
     /// Its bytes; empty if it is missing.
     pub map: Map,
-    /// The readable databases that the leader has sent, newest first, with their raft indexes.
-    pub received: Vec<(u64, DbFile, Snapshot)>,
+    /// The readable databases that the leader has sent, newest first.
+    pub received: Vec<ReceivedDatabase>,
     /// The WAL, if its directory exists.
     pub wal: Option<WalFiles>,
+}
+
+/// A database that the leader has sent: the file `INDEX.snap.db`.
+pub struct ReceivedDatabase {
+    /// The raft index in the file's name.
+    pub index: u64,
+    /// The database.
+    pub database: OpenDatabase,
 }
 
 /// The result of an examination.
@@ -37,9 +46,9 @@ pub struct Diagnosis {
     /// The faults, in the order in which etcd meets them.
     pub faults: Vec<Fault>,
     /// The database that etcd starts with, if it is undamaged.
-    pub database: Option<(DbFile, Snapshot)>,
+    pub database: Option<OpenDatabase>,
     /// The same database, if its only defect is that it does not reflect an applied entry.
-    pub contradicted: Option<(DbFile, Snapshot)>,
+    pub contradicted: Option<OpenDatabase>,
     /// The database is provably not the one to which the WAL was applied.
     pub is_foreign: bool,
     /// There is a fault other than a lost quorum, or a WAL directory that may be elsewhere.
@@ -71,7 +80,10 @@ impl DirectoryFiles {
     /// Returns true if a diagnosis would take a noticeable time, and the tests that read only a few
     /// pages find nothing.
     pub fn is_large_and_plausible(&self, wal: &Wal<'_>) -> bool {
-        let Ok((_, state)) = self.starting_database(self.starting_snapshot(wal), wal) else {
+        let Ok(OpenDatabase {
+            snapshot: state, ..
+        }) = self.starting_database(self.starting_snapshot(wal), wal)
+        else {
             return false;
         };
         let in_use = state.meta().bytes_in_use().unwrap_or(u64::MAX);
@@ -99,26 +111,31 @@ impl DirectoryFiles {
         &self,
         snapshot: StartingSnapshot,
         wal: &Wal<'_>,
-    ) -> Result<(DbFile, Snapshot), Fault> {
+    ) -> Result<OpenDatabase, Fault> {
         let opened = Snapshot::open(self.map.clone(), OpenOptions::default());
         let is_new = |state: &Snapshot| last_revision(state).is_ok_and(|last| last <= 1);
         let own = opened.as_ref().map_or(0, applied_of);
         // etcd opens `db` before it looks for a database from the leader.
         let can_open = opened.is_ok() || self.map.is_empty();
-        let received = self
-            .received
-            .iter()
-            .find(|(index, ..)| can_open && *index == snapshot.index && own < snapshot.index);
-        match (received, &self.database, opened) {
-            (Some((_, file, state)), ..) => Ok((file.clone(), state.clone())),
+        let is_pending = |received: &&ReceivedDatabase| {
+            can_open && received.index == snapshot.index && own < snapshot.index
+        };
+        if let Some(received) = self.received.iter().find(is_pending) {
+            return Ok(received.database.clone());
+        }
+
+        match (&self.database, opened) {
             // A failed start leaves a new, empty database in place of a missing one.
-            (None, Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
+            (Some(_), Ok(state)) if own == 0 && wal.is_restored() && is_new(&state) => {
                 Err(Fault::empty_database(snapshot, wal))
             }
-            (None, Some(file), Ok(state)) => Ok((file.clone(), state)),
-            (None, Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
-            (None, Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
-            (None, None, _) => Err(Fault::missing_database(snapshot, wal)),
+            (Some(file), Ok(state)) => Ok(OpenDatabase {
+                file: file.clone(),
+                snapshot: state,
+            }),
+            (Some(_), Err(e)) if !self.map.is_empty() => Err(Fault::unopenable(&e)),
+            (Some(_), Err(_)) => Err(Fault::empty_database(snapshot, wal)),
+            (None, _) => Err(Fault::missing_database(snapshot, wal)),
         }
     }
 
@@ -126,7 +143,7 @@ impl DirectoryFiles {
     pub fn diagnose(&self, wal: &Wal<'_>, progress: &Progress) -> Diagnosis {
         let snapshot = self.starting_snapshot(wal);
         let database = self.starting_database(snapshot, wal);
-        let applied = database.as_ref().map_or(0, |(_, state)| applied_of(state));
+        let applied = database.as_ref().map_or(0, |db| applied_of(&db.snapshot));
         let wal = &wal.continuing(applied);
         let mut diagnosis = Diagnosis {
             faults: wal_faults(wal, snapshot, self.directory.last_own_snapshot(), applied),
@@ -140,7 +157,7 @@ impl DirectoryFiles {
         diagnosis.faults.extend(discarded);
         diagnosis.has_damaged_data = self.wal.is_some() && !diagnosis.faults.is_empty();
         let fault = match database {
-            Ok((file, state)) => diagnosis.examine(file, state, wal, progress),
+            Ok(database) => diagnosis.examine(database, wal, progress),
             Err(fault) => Some(fault),
         };
         diagnosis.has_damaged_data |= fault.is_some();
@@ -151,9 +168,10 @@ impl DirectoryFiles {
             let behind = Fault::behind_snapshot(applied, snapshot, wal);
             diagnosis.faults.push(behind);
         }
-        if let Some((_, state)) = &diagnosis.database {
+        if let Some(database) = &diagnosis.database {
             let committed = wal.hard_state.commit.max(applied);
-            diagnosis.members = raft::membership(&Cluster::read(state), wal, committed);
+            diagnosis.members =
+                raft::membership(&Cluster::read(&database.snapshot), wal, committed);
             let quorum = Fault::lost_quorum(&diagnosis.members);
             diagnosis.faults.extend(quorum);
         }
@@ -166,15 +184,15 @@ impl Diagnosis {
     /// Compares the database that etcd starts with and `wal`. Returns its fault, if any.
     fn examine(
         &mut self,
-        file: DbFile,
-        state: Snapshot,
+        database: OpenDatabase,
         wal: &Wal<'_>,
         progress: &Progress,
     ) -> Option<Fault> {
+        let state = &database.snapshot;
         let tick = progress.each(Phase::Checking, state.meta().hwm);
         let defect = inspect(state.map(), state.meta().root, wal, &tick);
         let is_well_formed = matches!(defect, None | Some(Defect::Write(_)));
-        if is_well_formed && let Some(proof) = foreign(&state, applied_of(&state), wal) {
+        if is_well_formed && let Some(proof) = foreign(state, applied_of(state), wal) {
             self.is_foreign = true;
             return Some(Fault {
                 symptom: Symptom::WrongKeys,
@@ -182,9 +200,9 @@ impl Diagnosis {
             });
         }
         if defect.is_none() {
-            self.database = Some((file, state));
+            self.database = Some(database);
         } else if is_well_formed {
-            self.contradicted = Some((file, state));
+            self.contradicted = Some(database);
         }
         defect.as_ref().map(Fault::of_defect)
     }

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use super::layer::{not_applied, with_added};
+use super::layer::{commit_to_layer, not_applied};
 use super::member::backups_of;
 use super::state::is_member;
 use super::wal_files::WalFiles;
 
-use crate::bolt::{DbFile, Error, Snapshot};
+use crate::bolt::{Error, Snapshot};
 use crate::etcd::directory::DataDir;
 use crate::etcd::meta::{Cluster, Compaction};
 use crate::etcd::mvcc::append::last_revision;
@@ -25,7 +25,8 @@ use crate::host::failure::{Failure, Result};
 use crate::k8s::object::ENCRYPTED;
 use crate::keyspace::wal::WalOptions;
 use crate::keyspace::{self, OpenError};
-use crate::store::{copy, database};
+use crate::store::copy;
+use crate::store::database::{self, OpenDatabase};
 use crate::view::visible;
 
 /// The number of keys or ranges that a warning lists.
@@ -120,7 +121,7 @@ pub fn old_member(database: &Path) -> Option<PathBuf> {
 
 /// Returns all `member.old-…` in the data directory of `database`, oldest first.
 pub fn old_members(database: &Path) -> Vec<PathBuf> {
-    let path = database::find(database, false).ok();
+    let path = database::find(database).ok();
     let directory = path.and_then(|path| DataDir::of_database(&path));
     directory.map_or_else(Vec::new, |directory| backups_of(directory.member()))
 }
@@ -138,7 +139,8 @@ impl Unapplied {
     /// Maps the WAL of `shown`, the state of the database at `path`. `is_replayed` is false if the
     /// replay has failed altogether. Returns `None` if there is no readable WAL of this member.
     pub fn open(
-        (path, shown): (&Path, &Snapshot),
+        path: &Path,
+        shown: &Snapshot,
         is_replayed: bool,
         options: &WalOptions,
     ) -> Option<Unapplied> {
@@ -178,27 +180,18 @@ pub type Known = (Snapshot, Arc<HistoryRange>);
 /// The WAL of a data directory, as it was when the database was opened.
 pub struct WalHistory {
     files: WalFiles,
-    /// The database after the WAL was replayed.
-    replayed: Snapshot,
-    /// The file and state to which the rebuilt revisions are added: `replayed`, or a later one.
-    file: DbFile,
-    base: Snapshot,
+    /// The database after the WAL was replayed. The rebuilt revisions are layered over it.
+    replayed: OpenDatabase,
     /// The cached result of [`read`](Self::read). No other lock is taken under this one.
     known: Mutex<Option<Option<Known>>>,
 }
 
 impl WalHistory {
-    /// Prepares to rebuild the history of `replayed`, on top of the state `base` of `file`.
-    pub fn new(
-        files: WalFiles,
-        replayed: Snapshot,
-        (file, base): (DbFile, Snapshot),
-    ) -> WalHistory {
+    /// Prepares to rebuild the history of `replayed` from the WAL in `files`.
+    pub fn new(files: WalFiles, replayed: OpenDatabase) -> WalHistory {
         WalHistory {
             files,
             replayed,
-            file,
-            base,
             known: Mutex::new(None),
         }
     }
@@ -218,7 +211,11 @@ impl WalHistory {
     }
 
     fn find(&self) -> Result<Option<Known>> {
-        let (path, replayed) = (self.file.path(), &self.replayed);
+        let OpenDatabase {
+            file,
+            snapshot: replayed,
+        } = &self.replayed;
+        let path = file.path();
         let cluster = Cluster::read(replayed);
         let Some(compacted) = cluster.compaction.lowest_shown() else {
             return Ok(None);
@@ -233,7 +230,7 @@ impl WalHistory {
         let Some(first) = rebuilt.first() else {
             return Ok(None);
         };
-        let (_, state) = with_added(&self.file, &self.base, &rebuilt, |rebuilt, base| {
+        let layered = commit_to_layer(file, replayed, &rebuilt, |rebuilt, base| {
             rebuilt.edits(base)
         })
         .map_err(|e| copy::failed(path, &e))?;
@@ -246,13 +243,13 @@ impl WalHistory {
             compacted,
             uncertainty: rebuilt.uncertainty,
         };
-        Ok(Some((state, Arc::new(range))))
+        Ok(Some((layered.snapshot, Arc::new(range))))
     }
 }
 
 impl keyspace::HistorySource for WalHistory {
     fn state(&self, revision: i64) -> std::result::Result<Option<Snapshot>, OpenError> {
-        let shown = Compaction::read(&self.base).lowest_shown();
+        let shown = Compaction::read(&self.replayed.snapshot).lowest_shown();
         if shown.is_none_or(|shown| revision >= shown) {
             return Ok(None);
         }
@@ -283,7 +280,11 @@ impl keyspace::HistorySource for WalHistory {
         match self.read() {
             Ok(known) => known.map(|(_, range)| range.oldest()),
             Err(failure) => {
-                log::warn!("{}: {}", self.file.path().maybe_quote(), failure.what());
+                log::warn!(
+                    "{}: {}",
+                    self.replayed.file.path().maybe_quote(),
+                    failure.what()
+                );
                 None
             }
         }

@@ -15,7 +15,10 @@ impl DirectoryFiles {
         if identifies(&state.members, wal.metadata.member) {
             return state.members;
         }
-        let received = self.received.iter().map(|(.., database)| database);
+        let received = self
+            .received
+            .iter()
+            .map(|received| &received.database.snapshot);
         let databases = received.chain(inputs.iter().map(|input| &input.state));
         let traces = Traces {
             snap_files: &self.directory.snap_files(),

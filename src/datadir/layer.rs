@@ -10,22 +10,24 @@ use crate::bolt::{
 };
 use crate::host::failure::Failure;
 use crate::store::copy;
+use crate::store::database::OpenDatabase;
 
-/// Returns the database with the `edits` of `added` in a layer. Its file is not written to.
+/// Commits the `edits` of `added` to a new copy-on-write layer over `base`, and returns the result.
+/// `file` is not written to.
 ///
 /// # Errors
 /// As [`commit`], or there is no disk space for the layer.
-pub fn with_added<T>(
+pub fn commit_to_layer<T>(
     file: &DbFile,
     base: &Snapshot,
     added: &T,
     edits: for<'e> fn(&'e T, &'e Snapshot) -> Edits<'e>,
-) -> Result<(DbFile, Snapshot), CommitError> {
+) -> Result<OpenDatabase, CommitError> {
     let layer = copy::layer(file, base)?;
     commit_to(&layer, base, edits(added, base))?;
     let file = layer.finish();
     let snapshot = state_of(&file)?;
-    Ok((file, snapshot))
+    Ok(OpenDatabase { file, snapshot })
 }
 
 /// Commits `edits` to `disk`, which has no name yet and is thrown away on failure.

@@ -22,10 +22,10 @@ use super::waiters;
 use super::wal_files::GUARD;
 use crate::bolt::{CommitError, DbFile, Error, Meta};
 use crate::etcd::membership::new_cluster::{FIRST_SEGMENT, NewCluster, SEGMENT};
-use crate::host::file::new_file::{self, NewFile, PutError, Replace};
+use crate::host::file::new_file::{self, PutError, Replace};
 use crate::host::terminal::progress::Progress;
 use crate::journal;
-use crate::store::copy;
+use crate::store::copy::{self, NewDatabase};
 
 /// A `member` under construction.
 pub struct NewMember {
@@ -33,8 +33,7 @@ pub struct NewMember {
     /// The new WAL directory, if it lies outside of `member`.
     wal: Option<Staged>,
     wal_link: Option<PathBuf>,
-    new: NewFile,
-    database: DbFile,
+    database: NewDatabase,
 }
 
 /// The paths at which the replaced directories are kept.
@@ -63,19 +62,18 @@ impl NewMember {
         let wal = layout.separate_wal.as_ref().map(stage).transpose()?;
         let snap = member.path.join("snap");
         make_directory(&snap).map_err(|e| cannot_make(&layout.member, e))?;
-        let (new, database) = copy::start(source, &snap.join("db"), min_len, progress)?;
+        let database = copy::start(source, &snap.join("db"), min_len, progress)?;
         Ok(NewMember {
             member,
             wal,
             wal_link: layout.wal_link.clone(),
-            new,
             database,
         })
     }
 
     /// Returns the new database, for edits.
     pub fn database(&self) -> &DbFile {
-        &self.database
+        &self.database.file
     }
 
     /// Writes the WAL of `cluster`, and puts the new directories in place. `meta` is the new
@@ -154,10 +152,17 @@ impl NewMember {
         inherit(&file, any_file(&old_snap, "snap").as_deref(), owner)?;
         let file = write(&new_wal.join(FIRST_SEGMENT), &cluster.wal(), 0o600, SEGMENT)?;
         inherit(&file, any_file(&old_wal, "wal").as_deref(), owner)?;
-        inherit(self.new.file(), Some(&old_snap.join("db")), owner)?;
-        self.new.put(Replace::Nothing).map_err(|e| match e {
-            PutError::Not(e) | PutError::Unknown(e) => e,
-        })?;
+        inherit(
+            self.database.unnamed.file(),
+            Some(&old_snap.join("db")),
+            owner,
+        )?;
+        self.database
+            .unnamed
+            .put(Replace::Nothing)
+            .map_err(|e| match e {
+                PutError::Not(e) | PutError::Unknown(e) => e,
+            })?;
         link_journals(&old_snap, &snap)?;
         for (new, old) in [
             (&snap, &old_snap),

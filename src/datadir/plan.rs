@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 pub use failure::not_repaired;
 pub use next_step::{Backup, Invocation};
-pub use refusal::Refusal;
+pub use refusal::{Overrides, Refusal};
 pub use summary::{MAX_LINES, fit};
 
 use crate::etcd::audit::{Audit, Lack};

@@ -8,8 +8,8 @@ use crate::bolt::{CommitError, DbFile, Error, Snapshot};
 use crate::etcd::audit::LiveKeys;
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::Progress;
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::copy::{self, Placement};
 use crate::store::proof::prove;
 
 /// A recovered state.
@@ -56,11 +56,17 @@ pub fn save(
 ) -> Result<(), Failure> {
     let write = || {
         let checksum = checksum.map_or_else(|| checksum_of(&state_of(file)?), Ok)?;
-        let (new, copy) = copy::start(file, target, 0, progress)?;
-        let written = state_of(&copy)?;
+        let new = copy::start(file, target, 0, progress)?;
+        let written = state_of(&new.file)?;
         read_back(&written, checksum, progress)?;
-        let (meta, hash) = (written.meta(), SnapshotHash::None);
-        copy::finish((new, &copy), model.file(), meta, hash, false, progress)
+        new.finish(
+            model.file(),
+            written.meta(),
+            SnapshotHash::None,
+            Placement::NewName,
+            progress,
+        )?;
+        Ok(())
     };
     write().map_err(|e| copy::failed(target, &e))
 }

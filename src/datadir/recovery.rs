@@ -100,7 +100,8 @@ pub fn recover(
 }
 
 fn evidence<'a>(files: &'a DirectoryFiles, wal: &Wal<'a>, inputs: &'a [Input]) -> Evidence<'a> {
-    let received = Vec::from_iter(files.received.iter().map(|(.., state)| state.map()));
+    let received = files.received.iter();
+    let received = Vec::from_iter(received.map(|received| received.database.snapshot.map()));
     let others = Vec::from_iter(inputs.iter().map(|input| witness(input, wal)));
     Evidence::read(&files.map, &received, wal, &others)
 }

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use os_display::Quotable;
 
-use super::layer::{not_applied, with_added};
+use super::layer::{commit_to_layer, not_applied};
 use super::replay::{ReplayOptions, committed_limit, warn_of_ambiguities};
 use super::wal_files::{GUARD, WalFiles};
 use crate::bolt::{DbFile, Snapshot};
@@ -23,6 +23,7 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::{self, Replayed};
 use crate::host::failure::{Failure, Result};
 use crate::store::copy;
+use crate::store::database::OpenDatabase;
 use crate::view::plural;
 
 /// The number of revisions to skip where clients may have seen later ones than the database has:
@@ -32,20 +33,26 @@ pub const BUMP: i64 = 1_000_000_000;
 /// A summary of a WAL's entries, compared with its database.
 #[derive(Debug, Clone, Copy)]
 pub struct WalSummary {
-    /// Index of the first entry and of the last one.
-    pub entries: (u64, u64),
+    /// The raft index of the first entry.
+    pub first_entry: u64,
+    /// The raft index of the last entry.
+    pub last_entry: u64,
     /// The raft commit index.
     pub committed: u64,
     /// The database's `consistent_index`.
     pub applied: u64,
-    /// The revision of the database, and the revision after replay.
-    pub revisions: (i64, i64),
+    /// The revision of the database.
+    pub revision_in_database: i64,
+    /// The revision after the replay.
+    pub revision_after_replay: i64,
     /// Key changes that the database lacks.
     pub writes: u64,
     /// Entries that were skipped because they are not known to be committed.
     pub left_out: u64,
-    /// Number of segments, and their size in bytes.
-    pub files: (usize, u64),
+    /// The number of segments.
+    pub segments: usize,
+    /// The size of all segments, in bytes.
+    pub bytes: u64,
     /// Time of the last write.
     pub changed: Option<SystemTime>,
     /// Damage may have destroyed entries that the database lacks, and so acknowledged writes.
@@ -93,14 +100,18 @@ pub fn is_member(base: &Snapshot, id: u64) -> bool {
 pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<WalSummary> {
     let revision = last_revision(base).unwrap_or(0);
     let applied = Cluster::read(base).consistent_index.unwrap_or(0);
+    let entries = wal.range()?;
     Some(WalSummary {
-        entries: wal.range().map(|run| (run.first, run.last))?,
+        first_entry: entries.first,
+        last_entry: entries.last,
         committed: wal.hard_state.commit,
         applied,
-        revisions: (revision, revision),
+        revision_in_database: revision,
+        revision_after_replay: revision,
         writes: 0,
         left_out: 0,
-        files: (wal.files().len(), wal.size()),
+        segments: wal.files().len(),
+        bytes: wal.size(),
         changed: files.changed,
         is_cut: wal.has_lost_after(applied),
     })
@@ -112,13 +123,14 @@ pub fn summarize(files: &WalFiles, wal: &Wal<'_>, base: &Snapshot) -> Option<Wal
 /// # Errors
 /// The entries cannot be replayed exactly; or the error of `store`.
 pub fn replay<T>(
-    (file, base): (&DbFile, &Snapshot),
+    file: &DbFile,
+    base: &Snapshot,
     wal: &Wal<'_>,
     options: ReplayOptions,
     summary: &mut WalSummary,
     store: impl FnOnce(&Replayed<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
-    if summary.entries.1 <= summary.applied && !raft::corrects(&Cluster::read(base), wal) {
+    if summary.last_entry <= summary.applied && !raft::corrects(&Cluster::read(base), wal) {
         return Ok(None);
     }
     let index = replay::index(base, wal).map_err(|e| not_applied(file.path(), &e))?;
@@ -126,7 +138,8 @@ pub fn replay<T>(
     let replayed = replayed.map_err(|e| not_applied(file.path(), &e))?;
     warn_of_ambiguities(&replayed.ambiguities);
     summary.left_out = replayed.uncommitted;
-    summary.revisions = (replayed.revision_before, replayed.revision);
+    summary.revision_in_database = replayed.revision_before;
+    summary.revision_after_replay = replayed.revision;
     summary.writes = replayed.writes() as u64;
     store(&replayed).map(Some)
 }
@@ -135,11 +148,8 @@ pub fn replay<T>(
 ///
 /// # Errors
 /// There is no disk space for the layer.
-pub fn layered(
-    (file, base): (&DbFile, &Snapshot),
-    replayed: &Replayed<'_>,
-) -> Result<(DbFile, Snapshot)> {
-    with_added(file, base, replayed, |replayed, _| replayed.edits())
+pub fn layered(file: &DbFile, base: &Snapshot, replayed: &Replayed<'_>) -> Result<OpenDatabase> {
+    commit_to_layer(file, base, replayed, |replayed, _| replayed.edits())
         .map_err(|e| copy::failed(file.path(), &e))
 }
 

@@ -13,8 +13,8 @@ use os_display::Quotable;
 use crate::bolt::{CommitError, DbFile, Disk, Error, Meta, Metas};
 use crate::host::file::{new_file, openers};
 use crate::host::terminal::progress::Progress;
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::SnapshotHash;
+use crate::store::copy::{self, Placement};
 
 /// Replaces the locked database `old`, at `path`, by an identical copy if another process has it
 /// open. Returns the copy, locked. `meta` is the new database's meta page.
@@ -45,13 +45,12 @@ pub fn turn_away(old: &DbFile, path: &Path, meta: &Meta) -> Result<Option<DbFile
     };
     let quiet = Progress::default();
     let replace = || -> Result<_, CommitError> {
-        let (new, same) = copy::start(&old, path, 0, &quiet)?;
-        copy::finish(
-            (new, &same),
+        let new = copy::start(&old, path, 0, &quiet)?;
+        let same = new.finish(
             old.file(),
             &meta,
             SnapshotHash::None,
-            true,
+            Placement::OverSource,
             &quiet,
         )?;
         Ok(Some(same))

@@ -21,7 +21,7 @@ use crate::store::commit::destination::Destination;
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::salvaged::SalvageLosses;
 use crate::store::damage;
-use crate::store::database::{self, Created};
+use crate::store::database::{self, Created, OpenDatabase};
 use crate::store::recovery;
 use crate::store::recovery::prompt::Decision;
 
@@ -89,7 +89,11 @@ fn mount_and_serve(request: &MountRequest, created: Option<&Created>) -> Result<
         Some(directory) => directory.database(),
         None => {
             open::require_database(&request.database, &request.view.wal)?;
-            database::find(&request.database, to_edit)?
+            if to_edit {
+                database::find_to_edit(&request.database)?
+            } else {
+                database::find(&request.database)?
+            }
         }
     };
     let private;
@@ -182,7 +186,7 @@ fn open(
     }
     let opened = match created {
         Some(created) => {
-            let (file, snapshot) = created.open(source, options.state)?;
+            let OpenDatabase { file, snapshot } = created.open(source, options.state)?;
             Opened::alone(file, snapshot)
         }
         None if request.snapshot => open::in_use(source, access, WalMode::Replay, &options)?,

@@ -76,7 +76,8 @@ pub fn salvaged(path: &Path, options: &Options) -> Result<(Opened, SalvageLosses
 /// # Errors
 /// No consistent copy can be made, or the WAL cannot be replayed.
 pub fn snapshot(
-    (path, place): (&Path, &Path),
+    path: &Path,
+    place: &Path,
     patience: Duration,
     freeze: bool,
     wal: &WalOptions,
@@ -84,7 +85,7 @@ pub fn snapshot(
     let waiting = pending_snap_db(path, wal);
     let source = waiting.as_deref().unwrap_or(path);
     let taken = in_use::take(source, place, patience, freeze)?;
-    let note = match add_wal(path, &taken.copied.new.1, !wal.ignore, wal)? {
+    let note = match add_wal(path, &taken.copied.new.file, !wal.ignore, wal)? {
         FromWal::Nothing => None,
         FromWal::Included(_, note) => note,
         FromWal::LeftOut(note) => Some(note),
@@ -98,7 +99,8 @@ pub fn snapshot(
 /// # Errors
 /// Nothing can be salvaged.
 pub fn salvage(
-    (path, place): (&Path, &Path),
+    path: &Path,
+    place: &Path,
     state: SalvageOptions,
     options: &Options,
     progress: &Progress,
@@ -108,7 +110,7 @@ pub fn salvage(
     let source = waiting.as_deref().unwrap_or(path);
     let mut salvaged = rebuilt_file::salvage(source, place, state, options, progress)?;
     let replay = salvaged.lost.is_whole && is_latest && !options.wal.ignore;
-    let missing = match add_wal(path, &salvaged.new.1, replay, &options.wal) {
+    let missing = match add_wal(path, &salvaged.new.file, replay, &options.wal) {
         Ok(FromWal::Nothing) => return Ok(salvaged),
         Ok(FromWal::Included(meta, note)) => {
             salvaged.meta = meta;
@@ -139,19 +141,19 @@ fn add_wal(path: &Path, copy: &DbFile, replay: bool, options: &WalOptions) -> Re
     let failed = |e| copy::failed(copy.path(), &e);
     let base = state_of(copy).map_err(failed)?;
     warn_if_untested(&base);
-    let Some(directory) = data_dir((path, &base), (Access::Copy, WalMode::Replay), options)? else {
+    let Some(directory) = data_dir(path, &base, Access::Copy, WalMode::Replay, options)? else {
         return Ok(FromWal::Nothing);
     };
     let files = wal_files(&directory, &base, options)?;
     let mut read = WalRead::new(&directory, &files, &base)?;
     if !replay {
         read.warn_of_v2_keys();
-        let writes = read.unapplied((copy, &base), options);
+        let writes = read.unapplied(copy, &base, options);
         return Ok(writes.map_or(FromWal::Nothing, |writes| {
             FromWal::LeftOut(format!("the copy lacks the {writes} that only the WAL has"))
         }));
     }
-    let done = read.replay((copy, &base), Access::Copy, options, |replayed| {
+    let done = read.replay(copy, &base, Access::Copy, options, |replayed| {
         commit_to(copy, &base, replayed.edits()).map_err(failed)
     })?;
     files.verify()?;

@@ -14,7 +14,7 @@ use super::opened::Opened;
 use super::options::{Access, Depth, Options, WalMode};
 use super::untested::warn_if_untested;
 use crate::bolt::{Map, OpenOptions, Snapshot};
-use crate::datadir::diagnosis::DirectoryFiles;
+use crate::datadir::diagnosis::{DirectoryFiles, ReceivedDatabase};
 use crate::datadir::plan::{Plan, Source};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
@@ -26,8 +26,9 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::keyspace::wal::WalOptions;
+use crate::store::copy;
+use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::store::directory::without_database;
-use crate::store::{copy, database};
 use crate::view::plural;
 
 /// The number of keys of each kind that a warning lists.
@@ -48,7 +49,7 @@ pub fn find(given: &Path, wal: &WalOptions) -> Result<PathBuf> {
     let directory = DataDir::find(given).map(|found| found.with_wal_dir(wal.dir.as_deref()));
     match directory.filter(DataDir::has_wal) {
         Some(directory) if !directory.database().exists() => Ok(directory.database()),
-        _ => database::find(given, false),
+        _ => database::find(given),
     }
 }
 
@@ -73,19 +74,19 @@ pub fn require_database(given: &Path, wal: &WalOptions) -> Result<()> {
 /// A file cannot be read or locked, etcd is running, or the WAL is that of another member.
 pub fn directory_files(
     directory: DataDir,
-    exclusive: bool,
+    mode: OpenMode,
     options: &Options,
 ) -> Result<DirectoryFiles> {
-    let mut files = without_wal(directory, exclusive, options)?;
+    let mut files = without_wal(directory, mode, options)?;
     files.wal = wal_of(&files, options)?;
     Ok(files)
 }
 
-fn without_wal(directory: DataDir, exclusive: bool, options: &Options) -> Result<DirectoryFiles> {
+fn without_wal(directory: DataDir, mode: OpenMode, options: &Options) -> Result<DirectoryFiles> {
     directory.refuse_deleted_files()?;
     let path = directory.database();
     let is_there = !matches!(path.try_exists(), Ok(false));
-    let file = is_there.then(|| database::lock(&path, exclusive, options.wait));
+    let file = is_there.then(|| database::lock(&path, mode, options.wait));
     let file = file.transpose();
     let file = file.map_err(|failure| running::with_wal_dir(failure, &path, &options.wal))?;
     let filled = file.as_ref();
@@ -93,9 +94,12 @@ fn without_wal(directory: DataDir, exclusive: bool, options: &Options) -> Result
     let map = filled.map(database::map).transpose()?;
     let received = directory.received_databases().into_iter();
     let received = received.filter_map(|(index, path)| {
-        let file = database::open_file(&path, false).ok()?;
-        let state = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
-        Some((index, file, state))
+        let file = database::open_file(&path, OpenMode::Read).ok()?;
+        let snapshot = Snapshot::open(database::map(&file).ok()?, OpenOptions::default()).ok()?;
+        Some(ReceivedDatabase {
+            index,
+            database: OpenDatabase { file, snapshot },
+        })
     });
     let files = DirectoryFiles {
         received: received.collect(),
@@ -140,11 +144,11 @@ impl Diagnosed {
     /// The database cannot be locked, or the recovered state cannot be written.
     pub fn of(
         directory: DataDir,
-        exclusive: bool,
+        mode: OpenMode,
         place: Option<&Path>,
         options: &Options,
     ) -> Result<Diagnosed> {
-        let mut files = without_wal(directory, exclusive, options)?;
+        let mut files = without_wal(directory, mode, options)?;
         let database = files.peek();
         match wal_of(&files, options) {
             Ok(wal) => files.wal = wal,
@@ -202,7 +206,7 @@ impl Diagnosed {
         };
         let directory = directory.with_wal_dir(options.wal.dir.as_deref());
         let place = (!access.writes() && mode == WalMode::Replay).then(copy::temporary);
-        Diagnosed::of(directory, access.writes(), place.as_deref(), options).map(Some)
+        Diagnosed::of(directory, access.open_mode(), place.as_deref(), options).map(Some)
     }
 
     /// Takes the recovered state if the command gets it in place of the files. Warns of any damage.
@@ -273,7 +277,7 @@ pub enum Idle {
 /// # Errors
 /// The directory is damaged, and its state cannot be recovered.
 pub fn diagnose_if_idle(path: &Path, options: &Options) -> Result<Idle> {
-    let is_locked = || path.exists() && database::lock(path, false, options.wait).is_err();
+    let is_locked = || path.exists() && database::lock(path, OpenMode::Read, options.wait).is_err();
     if DataDir::of_database(path).is_none() || is_locked() {
         return Ok(Idle::NoDamage);
     }

@@ -18,7 +18,7 @@ use crate::etcd::wal::read::Wal;
 use crate::etcd::wal::replay::Replayed;
 use crate::host::failure::{Failure, Result};
 use crate::keyspace::wal::WalOptions;
-use crate::store::database;
+use crate::store::database::{self, OpenMode};
 use crate::view::plural;
 
 use super::options::{Access, WalMode};
@@ -26,7 +26,7 @@ use super::options::{Access, WalMode};
 /// Reads the file at `path` without its lock and without its WAL, for a lower bound of its
 /// `consistent_index` or revision. Returns `None` if it is unreadable.
 pub fn peek(path: &Path) -> Option<Snapshot> {
-    let map = database::open_file(path, false).ok()?.map().ok()?;
+    let map = database::open_file(path, OpenMode::Read).ok()?.map().ok()?;
     let options = OpenOptions {
         meta: None,
         allow_truncated: true,
@@ -55,8 +55,10 @@ pub(super) fn pending_snap_db(path: &Path, options: &WalOptions) -> Option<PathB
 /// Finds the data directory of `base`, which was read from `path`. Returns `None` if there is none,
 /// or if it has no WAL.
 pub(super) fn data_dir(
-    (path, base): (&Path, &Snapshot),
-    (access, wal): (Access, WalMode),
+    path: &Path,
+    base: &Snapshot,
+    access: Access,
+    wal: WalMode,
     options: &WalOptions,
 ) -> Result<Option<DataDir>> {
     let directory = DataDir::of_database(path);
@@ -165,11 +167,12 @@ impl<'a> WalRead<'a> {
         self.wal.metadata.member
     }
 
-    /// Replays the entries that `database` lacks, hands the result to `store`, and warns of all
+    /// Replays the entries that `base` lacks, hands the result to `store`, and warns of all
     /// that is left out. Returns `None` if the database needs no change.
     pub fn replay<T>(
         &mut self,
-        database: (&DbFile, &Snapshot),
+        file: &DbFile,
+        base: &Snapshot,
         access: Access,
         options: &WalOptions,
         store: impl FnOnce(&Replayed<'_>) -> Result<T>,
@@ -179,7 +182,14 @@ impl<'a> WalRead<'a> {
             if !access.shows() {
                 state::refuse_gap(self.directory, &self.wal)?;
             }
-            stored = state::replay(database, &self.wal, replay_options(options), summary, store)?;
+            stored = state::replay(
+                file,
+                base,
+                &self.wal,
+                replay_options(options),
+                summary,
+                store,
+            )?;
         }
         let applied = self.summary.map_or(0, |summary| summary.applied);
         state::warn_of_damage(self.files, &self.wal, applied);
@@ -192,18 +202,19 @@ impl<'a> WalRead<'a> {
         Ok(stored)
     }
 
-    /// Counts the writes that `database` lacks: "3 writes". Returns `None` if it lacks none.
+    /// Counts the writes that `base` lacks: "3 writes". Returns `None` if it lacks none.
     pub fn unapplied(
         &mut self,
-        database: (&DbFile, &Snapshot),
+        file: &DbFile,
+        base: &Snapshot,
         options: &WalOptions,
     ) -> Option<String> {
         let (summary, options) = (self.summary.as_mut()?, replay_options(options));
-        match state::replay(database, &self.wal, options, summary, |_| Ok(())) {
+        match state::replay(file, base, &self.wal, options, summary, |_| Ok(())) {
             Ok(_) if summary.writes == 0 => None,
             Ok(_) => Some(plural::count(summary.writes, "write")),
             Err(_) => {
-                let entries = summary.entries.1.saturating_sub(summary.applied);
+                let entries = summary.last_entry.saturating_sub(summary.applied);
                 Some(format!("up to {}", plural::count(entries, "request")))
             }
         }
@@ -224,7 +235,7 @@ pub(super) fn included(wal: &WalSummary) -> Option<String> {
         format!(
             "the copy includes {} that only etcd's WAL had, up to revision {}",
             plural::count(wal.writes, "write"),
-            wal.revisions.1
+            wal.revision_after_replay
         )
     })
 }

@@ -39,7 +39,10 @@ fn open_state(path: &Path, access: Access, wal: WalMode, options: &Options) -> R
         (locked, parsed) = (diagnosed.files.database, diagnosed.files.wal);
         plan = diagnosed.damage.map(|recovered| recovered.plan);
     }
-    let file = locked.map_or_else(|| database::lock(path, access.writes(), options.wait), Ok);
+    let file = locked.map_or_else(
+        || database::lock(path, access.open_mode(), options.wait),
+        Ok,
+    );
     let file = file.map_err(|failure| running::with_wal_dir(failure, path, &options.wal))?;
     let snapshot = database::read(&file, options.state)?;
     // Edits are refused at their commit, which `boltfs umount --force` can still ask for.

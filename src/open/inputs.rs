@@ -11,7 +11,8 @@ use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::Progress;
-use crate::store::{copy, database};
+use crate::store::copy;
+use crate::store::database::{self, OpenMode};
 
 /// Opens each of `paths`: an etcd snapshot, or a data directory, which may be damaged.
 ///
@@ -33,7 +34,7 @@ pub fn inputs(paths: &[PathBuf], options: &Options) -> Result<Vec<Input>> {
 }
 
 fn snapshot(given: &Path, options: &Options) -> Result<Input> {
-    let path = database::find(given, false)?;
+    let path = database::find(given)?;
     let opened = open(&path, Access::Copy, WalMode::Given, options)?;
     verify_etcd(&path, &opened.snapshot)?;
     Ok(Input {
@@ -45,7 +46,7 @@ fn snapshot(given: &Path, options: &Options) -> Result<Input> {
 }
 
 fn member(given: &Path, directory: DataDir, options: &Options) -> Result<Input> {
-    let files = directory_files(directory, false, options)?;
+    let files = directory_files(directory, OpenMode::Read, options)?;
     let (wal, progress) = (files.read_wal()?, Progress::shown(given));
     let recovery = RecoveryOptions {
         inputs: &[],

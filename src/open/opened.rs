@@ -19,7 +19,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
 use crate::keyspace::wal::WalOptions;
 use crate::store::advice::unusable;
-use crate::store::database;
+use crate::store::database::{self, OpenDatabase, OpenMode};
 use crate::view::plural;
 
 use super::data_dir::{WalRead, data_dir, included, pending_snap_db, wal_files, warn_of_unapplied};
@@ -54,7 +54,7 @@ pub struct Opened {
 /// # Errors
 /// The database cannot be opened, locked or read.
 pub fn to_check(given: &Path, options: &Options) -> Result<Opened> {
-    let file = database::open_file(&database::find(given, false)?, false)?;
+    let file = database::open_file(&database::find(given)?, OpenMode::Read)?;
     lock::take(&file, options.wait)?;
     let map = database::map(&file)?;
     let snapshot = Snapshot::open(map.clone(), options.state);
@@ -67,7 +67,7 @@ pub fn to_check(given: &Path, options: &Options) -> Result<Opened> {
 /// # Errors
 /// The file cannot be opened, or another process has the lock.
 pub fn to_replace(path: &Path, wait: Duration) -> Result<DbFile> {
-    database::lock(path, true, wait)
+    database::lock(path, OpenMode::Write, wait)
 }
 
 impl Opened {
@@ -118,13 +118,13 @@ impl Opened {
         options: &Options,
     ) -> Result<Opened> {
         let path = self.file.path().to_owned();
-        let directory = data_dir((&path, &self.snapshot), (access, wal), &options.wal)?;
+        let directory = data_dir(&path, &self.snapshot, access, wal, &options.wal)?;
         let Some(directory) = directory else {
             return Ok(self);
         };
         let is_older = options.state.meta.is_some();
         if !is_older && let Some(waiting) = pending_snap_db(&path, &options.wal) {
-            self.take_waiting(&waiting, (access, wal), options)?;
+            self.take_waiting(&waiting, access, wal, options)?;
         }
         let wal = match wal {
             WalMode::Given => return Ok(self),
@@ -153,28 +153,33 @@ impl Opened {
     fn take_waiting(
         &mut self,
         waiting: &Path,
-        (access, wal): (Access, WalMode),
+        access: Access,
+        wal: WalMode,
         options: &Options,
     ) -> Result<()> {
-        let exclusive = access == Access::Rewrite;
-        let (mut file, snapshot) = database::open(waiting, exclusive, options.state, options.wait)?;
+        let mode = if access == Access::Rewrite {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        };
+        let mut received = database::open(waiting, mode, options.state, options.wait)?;
         if wal != WalMode::Leave {
             // Commits and their journal belong to the path of the database.
-            let same = file.file().try_clone().map_err(|e| {
+            let same = received.file.file().try_clone().map_err(|e| {
                 let what = format!("cannot open {}: {e}", waiting.maybe_quote());
                 Failure::new(what, "Try again.")
             })?;
-            file = DbFile::from_file(same, self.file.path());
+            received.file = DbFile::from_file(same, self.file.path());
         }
-        self.continue_with((file, snapshot));
+        self.continue_with(received);
         Ok(())
     }
 
     /// Continues with a later state of the same database, whose file stays locked.
-    pub fn continue_with(&mut self, (file, snapshot): (DbFile, Snapshot)) {
-        let before = std::mem::replace(&mut self.file, file);
+    pub fn continue_with(&mut self, later: OpenDatabase) {
+        let before = std::mem::replace(&mut self.file, later.file);
         self.original.get_or_insert(before);
-        self.snapshot = snapshot;
+        self.snapshot = later.snapshot;
     }
 
     /// Replays the WAL of `directory`, or says how many of its writes are left out.
@@ -186,13 +191,13 @@ impl Opened {
         mode: WalMode,
         options: &WalOptions,
     ) -> Result<()> {
-        let database = (&self.file, &self.snapshot);
-        let mut read = WalRead::new(&directory, &files, &self.snapshot)?;
+        let (file, base) = (&self.file, &self.snapshot);
+        let mut read = WalRead::new(&directory, &files, base)?;
         let (mut replayed, mut lacks_writes) = (None, false);
         if mode == WalMode::Replay {
-            let layered = |replayed: &Replayed<'_>| state::layered(database, replayed);
-            replayed = read.replay(database, access, options, layered)?;
-        } else if let Some(writes) = read.unapplied(database, options) {
+            let layered = |replayed: &Replayed<'_>| state::layered(file, base, replayed);
+            replayed = read.replay(file, base, access, options, layered)?;
+        } else if let Some(writes) = read.unapplied(file, base, options) {
             warn_of_unapplied(&directory, &writes);
             lacks_writes = true;
         }
@@ -218,7 +223,7 @@ impl Opened {
     }
 
     fn finish_replay(&mut self, files: WalFiles, wal: &WalSummary) {
-        let (from, to) = wal.revisions;
+        let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
         if from != to {
             log::info!(
                 "{} ends at revision {from}; the WAL adds {}, up to revision {to}",
@@ -226,9 +231,11 @@ impl Opened {
                 plural::count(wal.writes, "write")
             );
         }
-        let replayed = self.snapshot.clone();
-        let now = (self.file.clone(), self.snapshot.clone());
-        self.history = Some(Arc::new(WalHistory::new(files, replayed, now)));
+        let replayed = OpenDatabase {
+            file: self.file.clone(),
+            snapshot: self.snapshot.clone(),
+        };
+        self.history = Some(Arc::new(WalHistory::new(files, replayed)));
     }
 
     /// Returns a note on the writes of the WAL that a copy of this database includes, if any.

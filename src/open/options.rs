@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::bolt::OpenOptions;
 use crate::keyspace::wal::WalOptions;
+use crate::store::database::OpenMode;
 
 /// The purpose for which a command opens a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +27,15 @@ impl Access {
     /// Returns true if the command writes to the database or replaces it.
     pub(super) fn writes(self) -> bool {
         matches!(self, Access::Rewrite | Access::Edit)
+    }
+
+    /// Returns the mode in which the database file is opened and locked.
+    pub(super) fn open_mode(self) -> OpenMode {
+        if self.writes() {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        }
     }
 
     /// Returns true if the command only shows the database.

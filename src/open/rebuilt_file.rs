@@ -16,9 +16,10 @@ use crate::etcd::salvage::missing_revisions;
 use crate::host::failure::Result;
 use crate::host::file::lock;
 use crate::host::terminal::progress::{Phase, Progress};
+use crate::store::copy;
 use crate::store::copy::salvaged::{self, SalvageLosses, Salvaged};
-use crate::store::proof::{Proved, any};
-use crate::store::{copy, database};
+use crate::store::database::{self, OpenMode};
+use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::view::{plural, visible};
 
 /// Returns the path of the data directory whose WAL belongs to the database `file`. Returns `None`
@@ -65,7 +66,7 @@ fn rebuilt(
     options: &Options,
     progress: &Progress,
 ) -> Result<Option<Salvaged>> {
-    let source = database::open_file(path, false)?;
+    let source = database::open_file(path, OpenMode::Read)?;
     lock::take(&source, options.wait)?;
     let Ok(map) = source.map() else {
         return Ok(None);
@@ -83,10 +84,10 @@ fn rebuilt(
             fill: 90,
         };
         let tick = progress.each(Phase::Salvaging, records.content.records.len() as u64);
-        let disk = Proved::empty(&new.1, &any, progress);
+        let disk = VerifyingDisk::empty(&new.file, &accept_all, progress);
         let meta = write_whole(&disk, shape, records.content.edits(), &mut || tick());
-        let meta = disk.judge(meta.map_err(CommitError::from))?;
-        let written = state_of(&new.1)?;
+        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
+        let written = state_of(&new.file)?;
         let mut start = start.or_else(|_| Start::find(written.map(), SalvageOptions::default()))?;
         // The rebuild has chosen its own root.
         start.candidates.clear();

@@ -15,6 +15,7 @@ use crate::store::archive;
 use crate::store::commit::destination::Destination;
 use crate::store::commit::lost_commit;
 use crate::store::commit::transaction::{Transaction, TransactionRequest};
+use crate::store::database::{OpenDatabase, OpenMode};
 use crate::store::open_store::{CommitTarget, Store};
 
 impl Access {
@@ -66,7 +67,10 @@ impl Opened {
             view,
             destination,
             point,
-            (self.file, self.snapshot),
+            OpenDatabase {
+                file: self.file,
+                snapshot: self.snapshot,
+            },
             commit_target,
         )?;
         store.keep_original(self.original);
@@ -83,7 +87,7 @@ impl Opened {
 /// As [`Transaction::open`].
 pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Transaction> {
     super::damaged::require_database(&request.database, &wal)?;
-    Transaction::open(request, |path, writes, state| {
+    Transaction::open(request, |path, mode, state| {
         let options = Options {
             state,
             wait: request.wait,
@@ -92,10 +96,9 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
             force: request.force,
             ..Options::default()
         };
-        let access = if writes {
-            Access::Rewrite
-        } else {
-            Access::Read
+        let access = match mode {
+            OpenMode::Read => Access::Read,
+            OpenMode::Write => Access::Rewrite,
         };
         let opened = open(path, access, WalMode::Leave, &options)?;
         if request.dry_run && request.output.is_none() {
@@ -110,7 +113,10 @@ pub fn transaction(request: &TransactionRequest, wal: WalOptions) -> Result<Tran
         {
             log::warn!("without --dry-run this is refused: {failure}");
         }
-        Ok((opened.file, opened.snapshot))
+        Ok(OpenDatabase {
+            file: opened.file,
+            snapshot: opened.snapshot,
+        })
     })
 }
 

@@ -10,9 +10,9 @@ use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, Snapshot};
 use crate::etcd::mvcc::compact::CompactionPlan;
 use crate::etcd::mvcc::index::Index;
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::SnapshotHash;
-use crate::store::proof::Proved;
+use crate::store::copy::{self, Placement};
+use crate::store::proof::VerifyingDisk;
 
 /// One compaction of an etcd database.
 pub struct Defragmentation<'a> {
@@ -38,17 +38,20 @@ impl Defragmentation<'_> {
         trailer: SnapshotHash,
         progress: &Progress,
     ) -> Result<u64, CommitError> {
-        let (new, copy) = copy::start_empty(output.unwrap_or(self.file.path()))?;
+        let new = copy::start_empty(output.unwrap_or(self.file.path()))?;
         let is_right = |now: &Snapshot, _: &_| verify_same(self.base, now);
-        let disk = Proved::empty(&copy, &is_right, progress);
+        let disk = VerifyingDisk::empty(&new.file, &is_right, progress);
         let each = progress.each(Phase::Compacting, self.plan.kept);
         let meta = self.write_to(&disk, &mut || each());
-        let meta = disk.judge(meta.map_err(CommitError::from))?;
+        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
         if self.base.map().has_lost_since(0) {
             return Err(Error::lost().into());
         }
-        let (source, replace) = (self.file.file(), output.is_none());
-        copy::finish((new, &copy), source, &meta, trailer, replace, progress)?;
+        let placement = match output {
+            Some(_) => Placement::NewName,
+            None => Placement::OverSource,
+        };
+        let copy = new.finish(self.file.file(), &meta, trailer, placement, progress)?;
         Ok(copy.size().unwrap_or(0))
     }
 

@@ -26,8 +26,8 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
-use crate::store::copy::{self, snapshot_hash};
-use crate::store::proof::{Proved, any};
+use crate::store::copy::{self, Placement, snapshot_hash};
+use crate::store::proof::{VerifyingDisk, accept_all};
 use crate::view::name::{self, Parent};
 
 /// The values to redact in addition to the secrets of etcd and Kubernetes.
@@ -86,7 +86,7 @@ pub fn redact(
             format!("See whether {shown} is damaged: boltfs check {shown}"),
         )
     };
-    let (new, copy) = copy::start_empty(target).map_err(failed)?;
+    let new = copy::start_empty(target).map_err(failed)?;
     let shape = Shape {
         page_size: base.metas().page_size,
         txid: base.meta().txid,
@@ -94,17 +94,18 @@ pub fn redact(
     };
     let each = progress.each(Phase::Copying, 0);
     let content = redaction.content(base.root(), Place::root(selection.paths));
-    let disk = Proved::empty(&copy, &any, &progress);
+    let disk = VerifyingDisk::empty(&new.file, &accept_all, &progress);
     let meta = write_whole(&disk, shape, content, &mut || each());
     let meta = disk
-        .judge(meta.map_err(CommitError::from))
+        .explain_refusal(meta.map_err(CommitError::from))
         .map_err(failed)?;
     redaction.verify(&shown.to_string())?;
     if base.map().has_lost_since(0) {
         return Err(failed(Error::lost().into()));
     }
     let hash = snapshot_hash::of(base, &progress);
-    copy::finish((new, &copy), file.file(), &meta, hash, false, &progress).map_err(failed)?;
+    new.finish(file.file(), &meta, hash, Placement::NewName, &progress)
+        .map_err(failed)?;
     Ok(RedactionReport {
         replaced: redaction.replaced.get(),
         undecoded: redaction.undecoded.take(),

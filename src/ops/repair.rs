@@ -14,7 +14,7 @@ use crate::datadir::diagnosis::{Diagnosis, DirectoryFiles};
 use crate::datadir::input::Input;
 use crate::datadir::member::backups_of;
 use crate::datadir::outlook::Outlook;
-use crate::datadir::plan::{Backup, Invocation, Plan, Source, not_repaired};
+use crate::datadir::plan::{Backup, Invocation, Overrides, Plan, Source, not_repaired};
 use crate::datadir::recovered::Recovered;
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::directory::DataDir;
@@ -25,6 +25,7 @@ use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
 use crate::store::commit::destination::NewFileOption;
 use crate::store::copy;
+use crate::store::database::{OpenDatabase, OpenMode};
 use crate::view::plural::count;
 
 /// The parameters of `boltfs repair` for a data directory.
@@ -77,7 +78,12 @@ impl DirectoryRepair {
     /// No plan can be made. The directory is unchanged.
     pub fn run(&self, directory: DataDir) -> Result<Repaired> {
         let is_replaced = self.output.is_none() && !self.dry_run;
-        let files = open::directory_files(directory, is_replaced, &self.options)?;
+        let mode = if is_replaced {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        };
+        let files = open::directory_files(directory, mode, &self.options)?;
         let progress = Progress::shown(&self.directory);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
@@ -122,7 +128,11 @@ impl DirectoryRepair {
     ) -> Result<RepairReport> {
         let (plan, given) = (&recovered.plan, self.invocation(inputs));
         let mut refusals = plan.refusals.iter();
-        if let Some(refusal) = refusals.find(|one| one.stands(self.force, self.force_new_cluster)) {
+        let overrides = Overrides {
+            force: self.force,
+            force_new_cluster: self.force_new_cluster,
+        };
+        if let Some(refusal) = refusals.find(|one| one.stands(overrides)) {
             return Err(plan.failure(refusal, &given));
         }
         if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
@@ -201,7 +211,10 @@ impl DirectoryRepair {
     /// Warns if etcd does not serve from the undamaged directory, so that "nothing to repair" does
     /// not pass for "all is well".
     fn warn_of_obstacle(&self, files: &DirectoryFiles, diagnosis: &Diagnosis) -> Result<()> {
-        let Some((_, database)) = &diagnosis.database else {
+        let Some(OpenDatabase {
+            snapshot: database, ..
+        }) = &diagnosis.database
+        else {
             return Ok(());
         };
         let outlook = Outlook::of(&files.directory, database, &files.read_wal()?);

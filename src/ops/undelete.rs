@@ -212,8 +212,8 @@ impl Undelete<'_> {
     }
 
     fn open_backup(&self, from: &Path) -> Result<Older> {
-        let path = database::find(from, false)?;
-        if database::find(&self.source.database, false)? == path {
+        let path = database::find(from)?;
+        if database::find(&self.source.database)? == path {
             let what = "--from names the database that is edited";
             return Err(Failure::new(what, "Omit --from to use its own history."));
         }
@@ -243,7 +243,7 @@ impl Undelete<'_> {
             if newer.oldest() == 0 || self.source.view.wal.ignore {
                 break;
             }
-            let old = database::find(&path, false);
+            let old = database::find(&path);
             let old = old.and_then(|path| self.open_older(&path, Access::ReadHistory));
             let Some(old) = old.ok().filter(|old| !old.opened.is_inexact()) else {
                 break;

@@ -25,7 +25,7 @@ use crate::host::file::new_file::{self, NewFile, PutError, Replace};
 use crate::host::file::xattr;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::commit::destination::NewFileOption;
-use crate::store::commit::errors::{kind_of, room_for};
+use crate::store::commit::errors::{kind_of, space_advice};
 use crate::store::copy::snapshot_hash::SnapshotHash;
 use crate::view::plural;
 
@@ -35,26 +35,43 @@ fn cannot(doing: &str) -> impl Fn(io::Error) -> CommitError + use<> {
     move |e| CommitError::NotCommitted(Error::io(doing.clone(), e))
 }
 
-/// Creates a locked, empty file that [`finish`] will name `path`.
+/// A locked database file that has no name yet. The file vanishes if it is dropped unfinished.
+pub struct NewDatabase {
+    /// The file, for reading and writing. Its path is the name that it will get.
+    pub file: DbFile,
+    /// The same file, for giving it that name.
+    pub unnamed: NewFile,
+}
+
+/// The way in which a new database gets its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Placement {
+    /// The name must be free.
+    NewName,
+    /// The file replaces its source, which can no longer be opened as a database afterwards.
+    OverSource,
+}
+
+/// Creates a locked, empty file that [`NewDatabase::finish`] will name `path`.
 ///
 /// # Errors
 /// The file cannot be created or locked.
-pub fn start_empty(path: &Path) -> Result<(NewFile, DbFile), CommitError> {
+pub fn start_empty(path: &Path) -> Result<NewDatabase, CommitError> {
     let making = format!("create a new file for {}", path.maybe_quote());
-    let new = NewFile::start(path).map_err(cannot(&making))?;
-    let file = new.file().try_clone().map_err(cannot(&making))?;
+    let unnamed = NewFile::start(path).map_err(cannot(&making))?;
+    let file = unnamed.file().try_clone().map_err(cannot(&making))?;
     let file = DbFile::from_file(file, path);
     // Locked before it has a name: a process that opens it waits until boltfs is done.
     let cannot_lock = cannot("lock the new file");
     match file.try_lock() {
-        Ok(true) => Ok((new, file)),
+        Ok(true) => Ok(NewDatabase { file, unnamed }),
         Ok(false) => Err(cannot_lock(io::ErrorKind::WouldBlock.into())),
         Err(e) => Err(cannot_lock(e)),
     }
 }
 
-/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`finish`] will name
-/// `path`.
+/// Creates a locked copy of `source`, at least `min_len` bytes long, that [`NewDatabase::finish`]
+/// will name `path`.
 ///
 /// # Errors
 /// The copy cannot be created or locked.
@@ -63,15 +80,15 @@ pub fn start(
     path: &Path,
     min_len: u64,
     progress: &Progress,
-) -> Result<(NewFile, DbFile), CommitError> {
-    let (new, copy) = start_empty(path)?;
+) -> Result<NewDatabase, CommitError> {
+    let new = start_empty(path)?;
     let making = format!("create a new file for {}", path.maybe_quote());
-    fill(&new, source, progress).map_err(cannot(&making))?;
-    if copy.size().map_err(cannot(&making))? < min_len {
+    fill(&new.unnamed, source, progress).map_err(cannot(&making))?;
+    if new.file.size().map_err(cannot(&making))? < min_len {
         // The last commit may have shortened the file; the pages of the mounted state need more.
-        copy.set_len(min_len).map_err(cannot(&making))?;
+        new.file.set_len(min_len).map_err(cannot(&making))?;
     }
-    Ok((new, copy))
+    Ok(new)
 }
 
 /// Converts the error of a commit to a copy that has no name yet. Whatever became of the copy's
@@ -98,51 +115,73 @@ fn fill(new: &NewFile, source: &DbFile, progress: &Progress) -> io::Result<()> {
     new.take(layer, below.end..len, &mut tell)
 }
 
-/// Gives a new file its name, with the owner and permissions of `source`. `meta` describes the new
-/// state, and `trailer` is the result of [`snapshot_hash::of`] for `source`. With `replace`, the
-/// file replaces `source`, which can no longer be opened as a database afterwards.
-///
-/// # Errors
-/// [`CommitError::Unknown`] if the file has its name and may lose it in a power cut. After any
-/// other error it has no name.
-pub fn finish(
-    (new, copy): (NewFile, &DbFile),
-    source: &File,
-    meta: &Meta,
-    trailer: SnapshotHash,
-    replace: bool,
-    progress: &Progress,
-) -> Result<(), CommitError> {
-    renew_trailer(copy, meta, trailer, progress)
-        .map_err(cannot("put the hash at the end of the new file"))?;
-    new.look_like(source)
-        .map_err(cannot("give the new file its owner and permissions"))?;
-    let over = match replace {
-        true => Replace::This(source),
-        false => Replace::Nothing,
-    };
-    if replace {
-        for (name, e) in xattr::copy_others(source, new.file()) {
-            let place = copy.path().maybe_quote();
-            log::warn!("{place} is a new file, which cannot keep the attribute {name}: {e}");
+impl NewDatabase {
+    /// Gives the file its name, with the owner and permissions of `source`. `meta` describes the
+    /// new state, and `trailer` is the result of [`snapshot_hash::of`] for `source`. Returns the
+    /// file, which stays locked while it is open.
+    ///
+    /// # Errors
+    /// [`CommitError::Unknown`] if the file has its name and may lose it in a power cut. After any
+    /// other error it has no name.
+    pub fn finish(
+        self,
+        source: &File,
+        meta: &Meta,
+        trailer: SnapshotHash,
+        placement: Placement,
+        progress: &Progress,
+    ) -> Result<DbFile, CommitError> {
+        let NewDatabase { file, unnamed } = self;
+        let place = file.path().maybe_quote();
+        renew_trailer(&file, meta, trailer, progress)
+            .map_err(cannot("put the hash at the end of the new file"))?;
+        unnamed
+            .look_like(source)
+            .map_err(cannot("give the new file its owner and permissions"))?;
+        let replace = match placement {
+            Placement::NewName => Replace::Nothing,
+            Placement::OverSource => {
+                for (name, e) in xattr::copy_others(source, unnamed.file()) {
+                    log::warn!(
+                        "{place} is a new file, which cannot keep the attribute {name}: {e}"
+                    );
+                }
+                Replace::This(source)
+            }
+        };
+        unnamed.put(replace).map_err(|e| {
+            let doing = format!("put the new file in its place, {place}");
+            match e {
+                PutError::Not(e) => Error::io(doing, e).into(),
+                PutError::Unknown(e) => CommitError::Unknown {
+                    why: Error::io(doing, e),
+                    shows: Some(meta.txid),
+                    txid: meta.txid,
+                },
+            }
+        })?;
+        if placement == Placement::OverSource
+            && let Err(e) = retire(source, meta.page_size)
+        {
+            log::debug!("{place}: the old file: {e}");
         }
+        Ok(file)
     }
-    new.put(over).map_err(|e| {
-        let place = copy.path().maybe_quote();
-        let doing = format!("put the new file in its place, {place}");
-        match e {
-            PutError::Not(e) => Error::io(doing, e).into(),
-            PutError::Unknown(e) => CommitError::Unknown {
-                why: Error::io(doing, e),
-                shows: Some(meta.txid),
-                txid: meta.txid,
-            },
-        }
-    })?;
-    if replace && let Err(e) = retire(source, meta.page_size) {
-        log::debug!("{}: the old file: {e}", copy.path().maybe_quote());
+
+    /// Turns the file into a stand-in for `source`, with its path (for messages), owner,
+    /// permissions and modification time. The file never gets a name.
+    ///
+    /// # Errors
+    /// The attributes cannot be read or set.
+    pub fn stand_in_for(self, source: &DbFile) -> Result<DbFile, Error> {
+        let failed = |e| Error::io("give the copy the database's owner and time", e);
+        self.unnamed.look_like(source.file()).map_err(failed)?;
+        let modified = source.file().metadata().and_then(|m| m.modified());
+        let file = self.file.file().try_clone().map_err(failed)?;
+        file.set_modified(modified.map_err(failed)?)
+            .map_err(failed)?;
+        Ok(DbFile::from_file(file, source.path()))
     }
-    Ok(())
 }
 
 /// Erases the magic numbers of a replaced file, unless it has another hard link.
@@ -206,7 +245,7 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
         return Failure::new(format!("{made}: {e}"), "Create it again.");
     };
     let room = match why {
-        Error::Io { source, .. } => room_for(source),
+        Error::Io { source, .. } => space_advice(source),
         _ => None,
     };
     let what = format!("{made} cannot be created: {why}");
@@ -216,20 +255,6 @@ pub fn failed(place: &Path, e: &CommitError) -> Failure {
         return Failure::new(what, next);
     }
     Failure::new(what, room.unwrap_or("Give a file on another disk.")).with_kind(kind_of(why))
-}
-
-/// Turns an unnamed file into a stand-in for `source`, with its path (for messages), owner,
-/// permissions and modification time.
-///
-/// # Errors
-/// The attributes cannot be read or set.
-pub fn stand_in((new, copy): (NewFile, DbFile), source: &DbFile) -> Result<DbFile, Error> {
-    let like = |e| Error::io("give the copy the database's owner and time", e);
-    new.look_like(source.file()).map_err(like)?;
-    let changed = source.file().metadata().and_then(|m| m.modified());
-    let file = copy.file().try_clone().map_err(like)?;
-    file.set_modified(changed.map_err(like)?).map_err(like)?;
-    Ok(DbFile::from_file(file, source.path()))
 }
 
 /// Truncates the copy of an etcd snapshot to its pages in use, and appends their hash. If the old
@@ -273,7 +298,7 @@ pub fn unchanged(
         let what = format!("the {option} {} cannot be created: {e}", path.maybe_quote());
         let next = match e.kind() {
             io::ErrorKind::AlreadyExists => "It is never replaced: move it away.",
-            _ => room_for(&e).unwrap_or("The database is unchanged."),
+            _ => space_advice(&e).unwrap_or("The database is unchanged."),
         };
         Failure::new(what, next)
     })

@@ -31,12 +31,52 @@ impl Lockable for DbFile {
     }
 }
 
+/// The way in which a database file is opened. The mode also selects the file's lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OpenMode {
+    /// Read-only, with a shared lock.
+    Read,
+    /// Read-write, with the exclusive lock.
+    Write,
+}
+
+impl OpenMode {
+    /// Opens the file at `path` as it is, even if it is an archive. Takes no lock.
+    ///
+    /// # Errors
+    /// Any error from `open(2)`.
+    pub(super) fn open(self, path: &Path) -> io::Result<DbFile> {
+        DbFile::open(path, self == OpenMode::Write)
+    }
+}
+
+/// A database file, and a state that was read from it.
+#[derive(Clone)]
+pub struct OpenDatabase {
+    /// The file.
+    pub file: DbFile,
+    /// The state.
+    pub snapshot: Snapshot,
+}
+
 /// Returns the canonical path of the database at `given`, or of the archive or backup folder that
-/// holds it. With `to_edit`, the error for a missing file suggests `--create`.
+/// holds it.
 ///
 /// # Errors
 /// There is no such regular file.
-pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
+pub fn find(given: &Path) -> Result<PathBuf> {
+    find_with_advice(given, "Check the path.")
+}
+
+/// Like [`find`], for a mount that could create the database.
+///
+/// # Errors
+/// As [`find`]. The error for a missing file suggests `--create`.
+pub fn find_to_edit(given: &Path) -> Result<PathBuf> {
+    find_with_advice(given, "Check the path; --create creates an empty database.")
+}
+
+fn find_with_advice(given: &Path, if_missing: &str) -> Result<PathBuf> {
     let shown = given.maybe_quote();
     let path = given.canonicalize();
     if path.is_err() {
@@ -44,14 +84,7 @@ pub fn find(given: &Path, to_edit: bool) -> Result<PathBuf> {
     }
     let path = path.map_err(|e| match e.kind() {
         io::ErrorKind::NotFound if given.exists() => without_path(given),
-        io::ErrorKind::NotFound => Failure::new(
-            format!("{shown} does not exist"),
-            if to_edit {
-                "Check the path; --create creates an empty database."
-            } else {
-                "Check the path."
-            },
-        ),
+        io::ErrorKind::NotFound => Failure::new(format!("{shown} does not exist"), if_missing),
         io::ErrorKind::PermissionDenied => no_permission(given, "reached"),
         _ => Failure::new(format!("{shown}: {e}"), "Check the path."),
     })?;
@@ -110,23 +143,23 @@ fn without_path(given: &Path) -> Failure {
 /// The database cannot be opened, locked or read.
 pub fn open(
     path: &Path,
-    write: bool,
+    mode: OpenMode,
     options: OpenOptions,
     patience: Duration,
-) -> Result<(DbFile, Snapshot)> {
-    let file = lock(path, write, patience)?;
+) -> Result<OpenDatabase> {
+    let file = lock(path, mode, patience)?;
     let snapshot = read(&file, options)?;
-    Ok((file, snapshot))
+    Ok(OpenDatabase { file, snapshot })
 }
 
 /// Opens the file and takes its lock. Waits at most `patience`.
 ///
 /// # Errors
 /// The file cannot be opened or locked.
-pub fn lock(path: &Path, write: bool, patience: Duration) -> Result<DbFile> {
+pub fn lock(path: &Path, mode: OpenMode, patience: Duration) -> Result<DbFile> {
     let started = Instant::now();
     loop {
-        let file = open_file(path, write)?;
+        let file = open_file(path, mode)?;
         lock::take(&file, patience.saturating_sub(started.elapsed()))?;
         // The program that held the lock may have replaced the file.
         if file.is_in_place().unwrap_or(true) {
@@ -167,26 +200,26 @@ pub fn read(file: &DbFile, options: OpenOptions) -> Result<Snapshot> {
 ///
 /// # Errors
 /// The file cannot be opened; or it is an archive that cannot be unpacked, or is to be written.
-pub fn open_file(path: &Path, write: bool) -> Result<DbFile> {
+pub fn open_file(path: &Path, mode: OpenMode) -> Result<DbFile> {
     let backup = openshift::backup_in(path)?;
     let inner = backup.as_ref().map_or(path, |backup| &backup.snapshot);
-    let open = |write| DbFile::open(inner, write).map_err(|e| cannot_open(inner, write, &e));
-    let file = open(write);
+    let open = |mode: OpenMode| mode.open(inner).map_err(|e| cannot_open(inner, mode, &e));
+    let file = open(mode);
     // An archive that the user may not write gets the same refusal as any other.
     let format = match &file {
         Ok(file) => archive_format(file),
-        Err(_) => open(false).ok().as_ref().and_then(archive_format),
+        Err(_) => open(OpenMode::Read).ok().as_ref().and_then(archive_format),
     };
     if format.is_none() && backup.is_none() {
         return file;
     }
-    if write {
+    if mode == OpenMode::Write {
         return Err(archive::read_only(path));
     }
     let file = file?;
     let database = match format {
         Some(format) => archive::unpack(file.file(), format, inner)?,
-        None => (file.file().try_clone()).map_err(|e| cannot_open(inner, write, &e))?,
+        None => (file.file().try_clone()).map_err(|e| cannot_open(inner, mode, &e))?,
     };
     Ok(DbFile::contained_in(database, path))
 }
@@ -200,9 +233,9 @@ fn archive_format(file: &DbFile) -> Option<Format> {
     (!has_meta_page).then_some(format)
 }
 
-fn cannot_open(path: &Path, write: bool, e: &io::Error) -> Failure {
+fn cannot_open(path: &Path, mode: OpenMode, e: &io::Error) -> Failure {
     let shown = path.maybe_quote();
-    let readable = write && DbFile::open(path, false).is_ok();
+    let readable = mode == OpenMode::Write && OpenMode::Read.open(path).is_ok();
     match e.raw_os_error() {
         Some(libc::EACCES | libc::EPERM | libc::EROFS) if readable => Failure::new(
             format!("{shown} cannot be written: {e}"),
@@ -246,14 +279,14 @@ impl Created {
     ///
     /// # Errors
     /// The descriptor cannot be duplicated, or the file cannot be read.
-    pub fn open(&self, path: &Path, options: OpenOptions) -> Result<(DbFile, Snapshot)> {
+    pub fn open(&self, path: &Path, options: OpenOptions) -> Result<OpenDatabase> {
         let file = self.0.file().try_clone().map_err(|e| {
             let what = format!("cannot open {}: {e}", path.maybe_quote());
             Failure::new(what, "Try again.")
         })?;
         let file = DbFile::from_file(file, path);
         let snapshot = read(&file, options)?;
-        Ok((file, snapshot))
+        Ok(OpenDatabase { file, snapshot })
     }
 
     /// Removes the database, unless another file has replaced it.
@@ -321,9 +354,17 @@ mod tests {
         let directory = directory("create");
         let path = directory.join("db");
         let created = create(&path).unwrap();
-        let locked = open(&path, true, OpenOptions::default(), Duration::ZERO);
+        let locked = open(
+            &path,
+            OpenMode::Write,
+            OpenOptions::default(),
+            Duration::ZERO,
+        );
         assert!(locked.is_err(), "nobody else has it before it is given up");
-        let (_file, snapshot) = created.open(&path, OpenOptions::default()).unwrap();
+        let OpenDatabase {
+            file: _file,
+            snapshot,
+        } = created.open(&path, OpenOptions::default()).unwrap();
         assert_eq!(snapshot.meta().txid, 1);
         assert_eq!(snapshot.root().iter().count(), 0);
         assert_eq!(
@@ -353,7 +394,7 @@ mod tests {
     #[test]
     fn a_path_that_is_not_a_database_gets_advice() {
         let directory = directory("refuse");
-        let find = |path: &Path| super::find(path, true).unwrap_err().to_string();
+        let find = |path: &Path| find_to_edit(path).unwrap_err().to_string();
         let missing = directory.join("missing");
         assert!(
             find(&missing)
@@ -362,17 +403,22 @@ mod tests {
         assert!(find(&directory).ends_with("is a directory. Give a database file."));
         fs::create_dir_all(directory.join("member/snap")).unwrap();
         fs::write(directory.join("member/snap/db"), "").unwrap();
-        assert!(super::find(&directory, true).is_ok_and(|db| db.ends_with("member/snap/db")));
+        assert!(find_to_edit(&directory).is_ok_and(|db| db.ends_with("member/snap/db")));
         assert!(find(&directory.join("member/snap")).ends_with("member/snap/db?"));
         assert!(find(Path::new("/dev/null")).starts_with("/dev/null is not a regular file."));
 
         let file = directory.join("file");
         let refuse = |content: &[u8]| {
             fs::write(&file, content).unwrap();
-            open(&file, true, OpenOptions::default(), Duration::ZERO)
-                .err()
-                .unwrap()
-                .to_string()
+            open(
+                &file,
+                OpenMode::Write,
+                OpenOptions::default(),
+                Duration::ZERO,
+            )
+            .err()
+            .unwrap()
+            .to_string()
         };
         assert!(refuse(b"").contains("the file is empty (0 bytes). There is nothing in it. Take"));
         assert!(refuse(&[b'a'; 9000]).contains("not a bbolt database. Check the path"));

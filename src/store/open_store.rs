@@ -12,7 +12,7 @@ use nix::unistd::AccessFlags;
 use os_display::Quotable;
 use parking_lot::Mutex;
 
-use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, Snapshot, check};
+use crate::bolt::{CommitError, Committed, DbFile, Disk, Meta, Metas, check};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file;
 use crate::host::file::permissions;
@@ -23,6 +23,7 @@ use crate::store::commit::destination::Destination;
 use crate::store::commit::output_lock::{self, OutputLock};
 use crate::store::commit::policy::CommitPolicy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::database::{OpenDatabase, OpenMode};
 use crate::vfs::{self, Committing, StagedSnapshot, Vfs};
 use crate::view::info::{Mode, MountInfo};
 use crate::view::plural;
@@ -100,8 +101,8 @@ impl CommitState {
 }
 
 impl Store {
-    /// Creates the file system over `snapshot`, which was read from `file`, for the mount point
-    /// `point`. `commit_target` has the other files that commits must change.
+    /// Creates the file system over `database`, for the mount point `point`.
+    /// `commit_target` has the other files that commits must change.
     ///
     /// # Errors
     /// The file's owner and mode cannot be read, another mount has the output file, or the
@@ -110,9 +111,10 @@ impl Store {
         view: ViewOptions,
         destination: Destination,
         point: &Path,
-        (file, snapshot): (DbFile, Snapshot),
+        database: OpenDatabase,
         commit_target: Option<Box<dyn CommitTarget>>,
     ) -> Result<Store> {
+        let OpenDatabase { file, snapshot } = database;
         let unreadable = |e: io::Error| {
             let what = format!("{}: {e}", file.path().maybe_quote());
             Failure::new(what, "Check the file's disk.")
@@ -283,7 +285,7 @@ impl Store {
 
     /// Returns true unless the file at the database's path is known to have lost the mounted state.
     pub(super) fn has_base(&self) -> bool {
-        let map = DbFile::open(self.path(), false).and_then(|file| file.map());
+        let map = OpenMode::Read.open(self.path()).and_then(|file| file.map());
         let metas = map.ok().and_then(|map| Metas::find(&map).ok());
         let base = Some(*self.vfs.snapshot().meta());
         // With a layer, the mounted state is rebuilt by replaying the WAL again.

@@ -1,7 +1,7 @@
 //! Verifies that a new state of a database is sound before it becomes visible.
 //!
-//! Commands and mounts write through [`Proved`], to the database itself or to a file that will
-//! replace it. `Proved` refuses a write to a page that the current state uses, and writes a meta
+//! Commands and mounts write through [`VerifyingDisk`], to the database itself or to a file that will
+//! replace it. `VerifyingDisk` refuses a write to a page that the current state uses, and writes a meta
 //! page only after the tree below it was read and checked. For a mount it checks only the pages
 //! that the commit has changed: the rest was checked before the first commit.
 
@@ -15,10 +15,10 @@ use crate::host::terminal::progress::{Phase, Progress};
 use crate::journal::{self, MARKED};
 
 /// An additional check of an undamaged new state. The error describes the problem.
-pub type IsRight<'a> = dyn Fn(&Snapshot, &Report) -> Result<(), String> + Sync + 'a;
+pub type ExtraCheck<'a> = dyn Fn(&Snapshot, &Report) -> Result<(), String> + Sync + 'a;
 
 /// Accepts every undamaged state.
-pub fn any(_now: &Snapshot, _report: &Report) -> Result<(), String> {
+pub fn accept_all(_now: &Snapshot, _report: &Report) -> Result<(), String> {
     Ok(())
 }
 
@@ -26,7 +26,11 @@ pub fn any(_now: &Snapshot, _report: &Report) -> Result<(), String> {
 ///
 /// # Errors
 /// The state is damaged, or `is_right` rejects it.
-pub fn prove(now: &Snapshot, is_right: &IsRight<'_>, progress: &Progress) -> Result<Report, Error> {
+pub fn prove(
+    now: &Snapshot,
+    is_right: &ExtraCheck<'_>,
+    progress: &Progress,
+) -> Result<Report, Error> {
     let mut tell = progress.of(Phase::Checking);
     let report = check(now, Default::default(), &mut |far| {
         tell(far.done, far.pages);
@@ -47,9 +51,9 @@ fn unproved(why: String) -> Error {
 }
 
 /// A database file to which only a proven state can be written.
-pub struct Proved<'a> {
+pub struct VerifyingDisk<'a> {
     disk: &'a dyn Disk,
-    is_right: &'a IsRight<'a>,
+    is_right: &'a ExtraCheck<'a>,
     progress: &'a Progress,
     mounted: Option<(&'a Snapshot, &'a Report)>,
     state: Mutex<State>,
@@ -101,14 +105,14 @@ impl Live {
     }
 }
 
-impl<'a> Proved<'a> {
+impl<'a> VerifyingDisk<'a> {
     /// Wraps a new file, which has no state yet.
     pub fn empty(
         disk: &'a dyn Disk,
-        is_right: &'a IsRight<'a>,
+        is_right: &'a ExtraCheck<'a>,
         progress: &'a Progress,
-    ) -> Proved<'a> {
-        Proved {
+    ) -> VerifyingDisk<'a> {
+        VerifyingDisk {
             disk,
             is_right,
             progress,
@@ -120,11 +124,12 @@ impl<'a> Proved<'a> {
     /// Wraps a file with the state `base`, whose check returned `report`.
     pub fn over(
         disk: &'a dyn Disk,
-        (base, report): (&Snapshot, &Report),
-        is_right: &'a IsRight<'a>,
+        base: &Snapshot,
+        report: &Report,
+        is_right: &'a ExtraCheck<'a>,
         progress: &'a Progress,
-    ) -> Proved<'a> {
-        let proved = Proved::empty(disk, is_right, progress);
+    ) -> VerifyingDisk<'a> {
+        let proved = VerifyingDisk::empty(disk, is_right, progress);
         proved.state.lock().live = vec![Live::new(base.meta(), report)];
         proved
     }
@@ -133,11 +138,12 @@ impl<'a> Proved<'a> {
     /// the last commit since.
     pub fn mounted(
         disk: &'a dyn Disk,
-        (base, report): (&'a Snapshot, &'a Report),
+        base: &'a Snapshot,
+        report: &'a Report,
         prior: Option<&Committed>,
         progress: &'a Progress,
-    ) -> Proved<'a> {
-        let mut proved = Proved::over(disk, (base, report), &any, progress);
+    ) -> VerifyingDisk<'a> {
+        let mut proved = VerifyingDisk::over(disk, base, report, &accept_all, progress);
         proved.mounted = Some((base, report));
         let live = prior.map(|prior| Live {
             meta: prior.meta,
@@ -151,7 +157,7 @@ impl<'a> Proved<'a> {
     ///
     /// # Errors
     /// `written` is an error.
-    pub fn judge<T>(&self, written: Result<T, CommitError>) -> Result<T, CommitError> {
+    pub fn explain_refusal<T>(&self, written: Result<T, CommitError>) -> Result<T, CommitError> {
         match (written, self.state.lock().refused.take()) {
             (Err(e), Some(why)) if !e.is_committed() => Err(unproved(why).into()),
             (written, _) => written,
@@ -235,7 +241,7 @@ fn refuse(state: &mut State, why: String) -> io::Error {
     io::Error::other(why)
 }
 
-impl Disk for Proved<'_> {
+impl Disk for VerifyingDisk<'_> {
     fn size(&self) -> io::Result<u64> {
         self.disk.size()
     }
@@ -309,11 +315,11 @@ mod tests {
             check(&base, Default::default(), &mut |_| {}),
             Progress::default(),
         );
-        let disk = Proved::mounted(&file, (&base, &report), None, &progress);
+        let disk = VerifyingDisk::mounted(&file, &base, &report, None, &progress);
         let size = u64::from(base.meta().page_size);
         let refused = |written: io::Result<()>| {
             let written = written.map_err(|e| Error::io("write", e).into());
-            let refusal = disk.judge(written).unwrap_err();
+            let refusal = disk.explain_refusal(written).unwrap_err();
             assert!(matches!(refusal, CommitError::NotCommitted(_)));
             refusal.to_string()
         };

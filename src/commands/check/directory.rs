@@ -19,6 +19,7 @@ use crate::host::terminal::stdout::print;
 use crate::keyspace::wal::WalOptions;
 use crate::open::{self, Options};
 use crate::store::copy::snapshot_hash;
+use crate::store::database::OpenMode;
 
 /// The number of keys of each kind in `advice` of the JSON output. Its `plan` has all.
 const SHOWN_KEYS: usize = 10;
@@ -50,7 +51,7 @@ impl Verdict {
         let Some(directory) = open::whole_directory(path, options) else {
             return Ok(None);
         };
-        let files = open::directory_files(directory, false, options)?;
+        let files = open::directory_files(directory, OpenMode::Read, options)?;
         Verdict::of_files(path, &files, options).map(Some)
     }
 
@@ -61,7 +62,7 @@ impl Verdict {
     pub fn of_files(path: &Path, files: &DirectoryFiles, options: &Options) -> Result<Verdict> {
         let (wal, progress) = (files.read_wal()?, Progress::shown(path));
         let diagnosis = files.diagnose(&wal, &progress);
-        let database = diagnosis.database.as_ref().map(|(_, state)| state.clone());
+        let database = diagnosis.database.as_ref().map(|db| db.snapshot.clone());
         if diagnosis.faults.is_empty() {
             let outlook = |database| Outlook::of(&files.directory, database, &wal);
             let outlook = database.as_ref().map(outlook);

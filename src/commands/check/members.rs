@@ -21,6 +21,7 @@ use crate::etcd::membership::compare::member::{Health, MemberState};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::open;
+use crate::store::database::OpenMode;
 use repair::Planner;
 use report::{Directory, MembersReport, Verdict};
 
@@ -38,7 +39,7 @@ pub fn run(paths: &[PathBuf], options: &open::Options, json: bool) -> Result<u8>
     }
     let found = paths.iter().map(|path| open::find_member(path));
     let found = found.collect::<Result<Vec<_>>>()?;
-    let open = |found: &DataDir| open::directory_files(found.clone(), false, options);
+    let open = |found: &DataDir| open::directory_files(found.clone(), OpenMode::Read, options);
     let files: Vec<_> = found.iter().map(open).collect();
     let databases = Vec::from_iter(files.iter().map(|_| OnceCell::new()));
     // Each member is judged with all its requests; `Tail` decides about the last ones.

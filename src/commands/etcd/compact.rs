@@ -27,7 +27,7 @@ use crate::open::{self, Access, Opened, WalMode, verify_etcd};
 use crate::ops::defragment::Defragmentation;
 use crate::store::archive;
 use crate::store::commit::destination::{Destination, NewFileOption};
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::space_advice;
 use crate::store::commit::output_lock;
 use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
@@ -218,7 +218,9 @@ fn write(
     let target = destination.output().unwrap_or(path);
     job.write(destination.output(), trailer, progress)
         .map_err(|e| match &e {
-            CommitError::NotCommitted(Error::Io { source, .. }) if room_for(source).is_some() => {
+            CommitError::NotCommitted(Error::Io { source, .. })
+                if space_advice(source).is_some() =>
+            {
                 let needed = job.size().map_or("more".to_owned(), size);
                 Failure::new(
                     format!("the compacted database needs {needed} of free room: {source}"),

@@ -94,9 +94,13 @@ impl LogArgs {
         let keys = read_keys_for(&self.file.database, &self.encryption.key_files)?;
         let opened = open_as_recorded(&self.file)?;
         let is_inexact = opened.is_inexact_recovery();
-        let database = (opened.file.path(), &opened.snapshot);
-        let unapplied =
-            Unapplied::open(database, opened.history.is_some(), &self.file.wal.options());
+
+        let unapplied = Unapplied::open(
+            opened.file.path(),
+            &opened.snapshot,
+            opened.history.is_some(),
+            &self.file.wal.options(),
+        );
         let (snapshot, rebuilt) = with_history(opened)?;
         let check = format!("See what is damaged: {}", self.file.command("check"));
         let changes = Changes::read(&snapshot, &keys, Timestamp::now())

@@ -163,14 +163,14 @@ fn status_text(cluster: &Cluster, index: &Index) -> String {
 
 fn wal_json(wal: &WalSummary) -> Value {
     json!({
-        "firstEntry": wal.entries.0,
-        "lastEntry": wal.entries.1,
+        "firstEntry": wal.first_entry,
+        "lastEntry": wal.last_entry,
         "committedEntry": wal.committed,
-        "revisionInDatabase": wal.revisions.0,
+        "revisionInDatabase": wal.revision_in_database,
         "writesOnlyInLog": wal.writes,
         "entriesLeftOut": wal.left_out,
-        "files": wal.files.0,
-        "bytes": wal.files.1,
+        "files": wal.segments,
+        "bytes": wal.bytes,
         "lastWritten": changed(wal).map(|time| time.timestamp().to_string()),
     })
 }
@@ -181,15 +181,15 @@ fn changed(wal: &WalSummary) -> Option<ZonedDateTime> {
 
 /// Adds the lines about the WAL.
 fn add_wal(text: &mut String, wal: &WalSummary) {
-    let (first, last) = wal.entries;
+    let (first, last) = (wal.first_entry, wal.last_entry);
     let (files, bytes) = (
-        plural::count(wal.files.0 as u64, "segment"),
-        size(wal.files.1),
+        plural::count(wal.segments as u64, "segment"),
+        size(wal.bytes),
     );
     let all = format!("entries {first} to {last}, {files}, {bytes}");
     fact(text, "WAL", Some(all));
     let unapplied = last.saturating_sub(wal.applied);
-    let only = (unapplied > 0).then(|| only_in_wal(unapplied, wal.writes, wal.revisions));
+    let only = (unapplied > 0).then(|| only_in_wal(unapplied, wal));
     fact(text, "only in the WAL", only);
     if wal.left_out > 0 {
         let what = "at its end, not known to be committed (--include-uncommitted)";
@@ -209,9 +209,10 @@ fn entries(count: u64) -> String {
     format!("{count} {noun}")
 }
 
-/// Describes `count` WAL entries that take the database from revision `from` to `to`.
-fn only_in_wal(count: u64, writes: u64, (from, to): (i64, i64)) -> String {
-    let counts = format!("{}, {}", entries(count), plural::count(writes, "write"));
+/// Describes the `count` entries of `wal` that the database lacks.
+fn only_in_wal(count: u64, wal: &WalSummary) -> String {
+    let (from, to) = (wal.revision_in_database, wal.revision_after_replay);
+    let counts = format!("{}, {}", entries(count), plural::count(wal.writes, "write"));
     match from == to {
         true => counts,
         false => format!("{counts}: the database ends at revision {from}, not {to}"),

@@ -15,6 +15,7 @@ use crate::host::terminal::stdout::print;
 use crate::open::{self, Diagnosed, Options};
 use crate::store::commit::destination::{self, NewFileOption};
 use crate::store::commit::output_lock;
+use crate::store::database::OpenMode;
 use crate::view::name::{self, Parent};
 
 /// The arguments of `boltfs salvage`.
@@ -37,7 +38,7 @@ impl Request<'_> {
         let target = place(self.output, NewFileOption::Output)?;
         let report = self.report.map(|file| place(file, NewFileOption::Report));
         let report = report.transpose()?;
-        let diagnosed = Diagnosed::of(directory, false, Some(&target), options)?;
+        let diagnosed = Diagnosed::of(directory, OpenMode::Read, Some(&target), options)?;
         let Some(recovered) = &diagnosed.damage else {
             return Ok(None);
         };

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::bolt::DbFile;
 use crate::host::failure::{Failure, Result};
 use crate::host::file::new_file::{NewFile, PutError, Replace};
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::space_advice;
 
 /// Writes `report` on the salvaged database `target` to the new file `place`. The report names
 /// keys, so the file gets the owner and the mode of `source`.
@@ -33,7 +33,7 @@ pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Re
                 target.maybe_quote(),
                 place.maybe_quote()
             ),
-            room_for(&e).unwrap_or("Give another file."),
+            space_advice(&e).unwrap_or("Give another file."),
         )
     })
 }

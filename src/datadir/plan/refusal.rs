@@ -5,6 +5,15 @@ use crate::datadir::broken_segment::Discarded;
 const FORCE: &str = "--force";
 const FORCE_NEW_CLUSTER: &str = "--force-new-cluster";
 
+/// The flags of `boltfs repair` that override refusals.
+#[derive(Debug, Clone, Copy)]
+pub struct Overrides {
+    /// `--force`
+    pub force: bool,
+    /// `--force-new-cluster`
+    pub force_new_cluster: bool,
+}
+
 /// A reason not to write a recovered state.
 #[derive(Debug, Clone)]
 pub enum Refusal {
@@ -36,11 +45,11 @@ impl Refusal {
         }
     }
 
-    /// Returns true if `--force` and `--force-new-cluster`, as far as given, leave the refusal.
-    pub fn stands(&self, force: bool, force_new_cluster: bool) -> bool {
+    /// Returns true if none of the `given` flags overrides the refusal.
+    pub fn stands(&self, given: Overrides) -> bool {
         match self.flag() {
-            Some(FORCE) => !force,
-            Some(_) => !force_new_cluster,
+            Some(FORCE) => !given.force,
+            Some(_) => !given.force_new_cluster,
             None => true,
         }
     }

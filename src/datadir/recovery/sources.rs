@@ -39,14 +39,15 @@ use crate::etcd::wal::replay;
 use crate::host::failure::Result;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::store::copy;
+use crate::store::database::OpenDatabase;
 
 /// The number of gaps in the WAL that are listed.
 const MAX_GAPS: usize = 10;
 
 /// A source to try.
 enum Attempt<'a> {
-    Database(&'a DbFile, &'a Snapshot),
-    Received(&'a DbFile, &'a Snapshot),
+    Database(&'a OpenDatabase),
+    Received(&'a OpenDatabase),
     WalAlone,
     Backup(&'a Input),
     NewestTree,
@@ -115,9 +116,10 @@ impl<'a> Sources<'a> {
             return Ok(self.with_doubts(refuted.swap_remove(0), diagnosis, is_new_wal));
         }
         let mut best = self.join_pages()?;
-        if let Some((file, state)) = &diagnosis.contradicted
-            && is_well_formed(state)
-            && let Some(mut candidate) = self.replay(file, state, Source::ContradictedDatabase)?
+        if let Some(OpenDatabase { file, snapshot }) = &diagnosis.contradicted
+            && is_well_formed(snapshot)
+            && let Some(mut candidate) =
+                self.replay(file, snapshot, Source::ContradictedDatabase)?
         {
             candidate.report.unproved.push(Unproved::OtherHistory);
             let (own, other) = (
@@ -149,13 +151,13 @@ impl<'a> Sources<'a> {
         'a: 'd,
     {
         let database = diagnosis.database.iter();
-        let database = database.filter(|(_, state)| is_well_formed(state));
-        let mut attempts = Vec::from_iter(database.map(|(f, state)| Attempt::Database(f, state)));
+        let database = database.filter(|database| is_well_formed(&database.snapshot));
+        let mut attempts = Vec::from_iter(database.map(Attempt::Database));
         // The same B+tree is not tried twice.
         let lowest = self.applied.saturating_add(attempts.len() as u64);
         let has_newer_tree = self.rebuilder.applied() >= lowest;
         let received = self.files.received.iter();
-        attempts.extend(received.map(|(_, file, state)| Attempt::Received(file, state)));
+        attempts.extend(received.map(|received| Attempt::Received(&received.database)));
         attempts.push(Attempt::WalAlone);
         attempts.extend(self.true_inputs().into_iter().map(Attempt::Backup));
         attempts.extend((has_newer_tree && !diagnosis.is_foreign).then_some(Attempt::NewestTree));
@@ -166,8 +168,13 @@ impl<'a> Sources<'a> {
         // An older source needs the WAL up to where the database was.
         let last = self.wal.last_entry().map_or(0, |entry| entry.index);
         match *attempt {
-            Attempt::Database(file, state) => self.replay(file, state, Source::Database),
-            Attempt::Received(file, state) => {
+            Attempt::Database(OpenDatabase { file, snapshot }) => {
+                self.replay(file, snapshot, Source::Database)
+            }
+            Attempt::Received(OpenDatabase {
+                file,
+                snapshot: state,
+            }) => {
                 let index = applied_of(state);
                 let wal = self.wal.continuing(index);
                 if last.max(index) < self.applied
@@ -182,7 +189,10 @@ impl<'a> Sources<'a> {
                 if last < self.applied || !is_whole {
                     return Ok(None);
                 }
-                let (file, state) = self.write(&Content::default())?;
+                let OpenDatabase {
+                    file,
+                    snapshot: state,
+                } = self.write(&Content::default())?;
                 self.replay(&file, &state, Source::WalAlone)
             }
             Attempt::Backup(input) if last < self.applied && self.is_of_cluster(input) => {
@@ -195,7 +205,10 @@ impl<'a> Sources<'a> {
                 let Some(content) = self.rebuilder.undamaged_tree(&wal) else {
                     return Ok(None);
                 };
-                let (file, state) = self.write(&content)?;
+                let OpenDatabase {
+                    file,
+                    snapshot: state,
+                } = self.write(&content)?;
                 self.replay(&file, &state, Source::NewestTree)
             }
         }
@@ -315,7 +328,7 @@ impl<'a> Sources<'a> {
             .extend(open.copied().map(Unproved::Ambiguous));
         let at_end = self.doubts_about_end(replayed.applied, replayed.uncommitted);
         report.unproved.extend(at_end);
-        let (file, snapshot) = layered((file, base), &replayed)?;
+        let OpenDatabase { file, snapshot } = layered(file, base, &replayed)?;
         let live = LiveKeys::read(&snapshot).ok();
         Ok(live.map(|live| Candidate::of(source, &file, &snapshot, &live, report, self.evidence)))
     }
@@ -400,7 +413,10 @@ impl<'a> Sources<'a> {
         if self.options.place.is_none() {
             content.records.clear();
         }
-        let (file, state) = self.write(&content)?;
+        let OpenDatabase {
+            file,
+            snapshot: state,
+        } = self.write(&content)?;
         let changes = replay::replay_cluster_state(&state, wal, last);
         let done = commit_to(&file, &state, changes.edits(&state)).and_then(|_| state_of(&file));
         let snapshot = done.map_err(|e| copy::failed(file.path(), &e))?;
@@ -447,11 +463,11 @@ impl<'a> Sources<'a> {
     }
 
     /// Writes `content` to an unnamed file. Messages and journals use the path of the database.
-    fn write(&self, content: &Content<'_>) -> Result<(DbFile, Snapshot)> {
+    fn write(&self, content: &Content<'_>) -> Result<OpenDatabase> {
         let temporary = copy::temporary();
         let place = self.options.place.unwrap_or(&temporary);
         let write = || -> std::result::Result<_, CommitError> {
-            let (_, file) = copy::start_empty(place)?;
+            let file = copy::start_empty(place)?.file;
             let shape = Shape {
                 page_size: 4096,
                 txid: 2,
@@ -463,8 +479,8 @@ impl<'a> Sources<'a> {
             let file = file.file().try_clone();
             let file = file.map_err(|e| Error::io("open the new database", e))?;
             let file = DbFile::from_file(file, &self.files.directory.database());
-            let state = state_of(&file)?;
-            Ok((file, state))
+            let snapshot = state_of(&file)?;
+            Ok(OpenDatabase { file, snapshot })
         };
         write().map_err(|e| copy::failed(place, &e))
     }

@@ -41,7 +41,7 @@ pub fn run_diff_of(
 ) -> Result<u8> {
     let open = |database: PathBuf| {
         // `--wal-dir` is for the side that has no WAL of its own.
-        let directory = DataDir::of_database(&database::find(&database, false)?);
+        let directory = DataDir::of_database(&database::find(&database)?);
         let lacks_wal = directory.is_some_and(|found| !found.has_wal());
         let mut wal = view.wal.clone();
         wal.dir = wal.dir.filter(|_| lacks_wal);

@@ -23,7 +23,7 @@ pub fn create(path: &Path, spool: &Spool) -> Result<()> {
 }
 
 fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
-    let (new, file) = copy::start_empty(path)?;
+    let new = copy::start_empty(path)?;
     let shape = Shape {
         // bbolt also uses the page size of the system.
         page_size: u32::try_from(rustix::param::page_size()).unwrap_or(4096),
@@ -33,9 +33,12 @@ fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
     let (buckets, keys) = (spool.summary.buckets, spool.summary.keys);
     let progress = Progress::shown(path);
     let mut tick = progress.each(Phase::Writing, buckets + keys);
-    write_whole(&file, shape, spool.root().edits(), &mut tick)?;
+    write_whole(&new.file, shape, spool.root().edits(), &mut tick)?;
 
-    let map = file.map().map_err(|e| Error::io("map the new file", e))?;
+    let map = new
+        .file
+        .map()
+        .map_err(|e| Error::io("map the new file", e))?;
     let has_all = |_: &Snapshot, report: &Report| {
         let found = &report.counts;
         if (found.buckets + found.inline_buckets, found.keys) == (buckets, keys) {
@@ -45,7 +48,7 @@ fn write(path: &Path, spool: &Spool) -> std::result::Result<(), CommitError> {
     };
     let written = Snapshot::open(map, OpenOptions::default())?;
     prove(&written, &has_all, &progress)?;
-    new.put(Replace::Nothing).map_err(|e| {
+    new.unnamed.put(Replace::Nothing).map_err(|e| {
         let (PutError::Not(e) | PutError::Unknown(e)) = e;
         Error::io("give the new file its name", e).into()
     })

@@ -17,6 +17,7 @@ use crate::host::terminal::message::Message;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Diagnosed, Opened};
 use crate::store::copy;
+use crate::store::database::OpenMode;
 
 /// The outcome of a restore.
 pub struct RestoreOutcome {
@@ -76,7 +77,12 @@ impl Restore {
         options.wal.dir = self.wal_dir_of_source(&own, target);
         let own = own.with_wal_dir(options.wal.dir.as_deref());
         let place = copy::temporary();
-        Diagnosed::of(own, is_own && !self.dry_run, Some(&place), &options).map(Some)
+        let mode = if is_own && !self.dry_run {
+            OpenMode::Write
+        } else {
+            OpenMode::Read
+        };
+        Diagnosed::of(own, mode, Some(&place), &options).map(Some)
     }
 
     /// Makes the data directory from `recovered`, the last state of `files`.

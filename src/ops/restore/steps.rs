@@ -11,7 +11,7 @@ use super::replaced::{self, Created, Replaced};
 use super::write::{NewState, failed, write};
 use crate::bolt::check::Severity;
 use crate::bolt::{DbFile, Snapshot};
-use crate::datadir::layer::with_added;
+use crate::datadir::layer::commit_to_layer;
 use crate::datadir::layout::Layout;
 use crate::datadir::member::Kept;
 use crate::datadir::replay::{ReplayOptions, replay_over_snapshot};
@@ -95,7 +95,7 @@ impl Restore {
     /// Restores the files of the source as they are. Returns the report.
     pub(super) fn run_on_files(&self) -> Result<Message> {
         open::require_database(&self.source, &self.wal)?;
-        let path = database::find(&self.source, false)?;
+        let path = database::find(&self.source)?;
         let target = replaced::locate(&self.directory, self.wal.dir.as_deref())?;
         let is_own = target.database() == path;
         let other = (!is_own && target.database().exists())
@@ -273,7 +273,7 @@ impl Restore {
         };
         let index = Index::latest(base).map_err(|e| damaged(path, &e))?;
         let replayed = replay_over_snapshot(path, base, &index, &wal, options)?;
-        let now = with_added(file, base, &replayed, |replayed, _| replayed.edits());
+        let now = commit_to_layer(file, base, &replayed, |replayed, _| replayed.edits());
         let now = now.map_err(|e| copy::failed(path, &e))?;
         files.verify()?;
         state::warn_of_damage(&files, &wal, replayed.applied_before);
@@ -286,7 +286,7 @@ impl Restore {
         source.notes.push(note);
         source.own = Some(wal.metadata.member);
         if source.len.is_some() {
-            source.len = now.1.meta().bytes_in_use().max(source.len);
+            source.len = now.snapshot.meta().bytes_in_use().max(source.len);
         }
         drop(replayed);
         source.opened.continue_with(now);

@@ -9,7 +9,7 @@ use crate::datadir::state::bump_record;
 use crate::etcd::membership::new_cluster::NewCluster;
 use crate::host::failure::Failure;
 use crate::host::terminal::progress::Progress;
-use crate::store::commit::errors::{kind_of, room_for};
+use crate::store::commit::errors::{kind_of, space_advice};
 
 /// The state of a new `member`.
 pub struct NewState<'a> {
@@ -64,7 +64,7 @@ pub fn failed(e: &CommitError) -> Failure {
         ),
         CommitError::NotCommitted(why) => {
             let room = match why {
-                Error::Io { source, .. } => room_for(source),
+                Error::Io { source, .. } => space_advice(source),
                 _ => None,
             };
             let next = format!(

@@ -83,7 +83,7 @@ pub fn run_apply(directory: &Path, request: &ApplyRequest) -> Result<u8> {
 /// Returns the path of the database of an exported directory.
 fn find_database(exported: &Worktree, request: &ApplyRequest) -> Result<PathBuf> {
     if let Some(database) = &request.database {
-        return database::find(database, false);
+        return database::find(database);
     }
     let (known, directory) = (exported.origin.database(), exported.directory.maybe_quote());
     if known

@@ -42,7 +42,7 @@ pub struct CommandRequest {
 /// # Errors
 /// The export fails, or the command cannot be started.
 pub fn run_command(request: &CommandRequest) -> Result<(u8, bool)> {
-    let path = database::find(&request.source.database, false)?;
+    let path = database::find(&request.source.database)?;
     let view = &request.source.view;
     if view.keys_only && !read_keys_for(&path, &view.key_files)?.is_empty() {
         return Err(Failure::new(

@@ -28,7 +28,7 @@ impl Store {
             ),
             CommitError::Unknown { why, .. } => {
                 let room = match why {
-                    Error::Io { source, .. } => room_for(source),
+                    Error::Io { source, .. } => space_advice(source),
                     _ => None,
                 };
                 let first = room.unwrap_or("Its disk fails: copy the file to another one.");
@@ -63,7 +63,7 @@ impl Store {
                 (String::new(), next)
             }
             Error::Io { source, .. } => {
-                let next = room_for(source).unwrap_or_default();
+                let next = space_advice(source).unwrap_or_default();
                 (String::new(), next.to_owned())
             }
             Error::Page { pgid, .. } => (self.damaged_bucket(*pgid), AVOID_DAMAGE.to_owned()),
@@ -111,7 +111,7 @@ pub(in crate::store) fn replaced(path: &Path) -> Failure {
 }
 
 /// Returns the advice for a file that could not grow; `None` for any other error.
-pub fn room_for(e: &io::Error) -> Option<&'static str> {
+pub fn space_advice(e: &io::Error) -> Option<&'static str> {
     match e.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("Make room on its disk."),
         ErrorKind::FileTooLarge => Some("Try again with a higher limit (ulimit -f)."),

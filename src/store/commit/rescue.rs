@@ -6,6 +6,7 @@ use os_display::Quotable;
 
 use crate::overlay::FileSet;
 use crate::store::commit::staged::EditsInCopy;
+use crate::store::copy::Placement;
 use crate::store::open_store::Store;
 use crate::view::side_file;
 
@@ -34,7 +35,12 @@ impl Store {
         directories.into_iter().find_map(|directory| {
             let path = directory.join(&name);
             let lost = FileSet::default();
-            match self.write_copy(&written, &path, false, EditsInCopy::Rescue(&lost)) {
+            match self.write_copy(
+                &written,
+                &path,
+                Placement::NewName,
+                EditsInCopy::Rescue(&lost),
+            ) {
                 Ok((done, _)) => {
                     let without = self.vfs.paths(&lost.all());
                     // If this file replaces the database, the next mount finds the journal next to

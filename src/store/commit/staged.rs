@@ -25,12 +25,12 @@ use crate::store::commit::dry_run::DryRunDisk;
 use crate::store::commit::errors::replaced;
 use crate::store::commit::notes::{self, CommitNotes, NoteCollector};
 use crate::store::commit::policy::CommitPolicy;
-use crate::store::copy;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::copy::{self, Placement};
 use crate::store::damage;
 use crate::store::lost_writes;
 use crate::store::open_store::{CommitState, FileStamp, Store};
-use crate::store::proof::Proved;
+use crate::store::proof::VerifyingDisk;
 use crate::vfs::{Committing, StagedSnapshot};
 
 /// The result of a commit.
@@ -199,9 +199,13 @@ impl Store {
             written.file = Some(file);
             return Ok(done);
         }
-        let replace = self.destination.writes_database() || written.file.is_some();
+        let placement = if self.destination.writes_database() || written.file.is_some() {
+            Placement::OverSource
+        } else {
+            Placement::NewName
+        };
         let edits = EditsInCopy::Commit(committing);
-        let (done, file) = self.write_copy(written, self.target(), replace, edits)?;
+        let (done, file) = self.write_copy(written, self.target(), placement, edits)?;
         written.file = Some(file);
         Ok(done)
     }
@@ -257,7 +261,7 @@ impl Store {
         committing: &Committing<'_>,
     ) -> Result<Committed, CommitError> {
         let prior = written.prior.as_ref();
-        self.write_proved(&self.base, prior, |disk, options| {
+        self.write_verified(&self.base, prior, |disk, options| {
             let note = |meta: &Meta| {
                 let doing = "write to the database";
                 if !self.base.is_in_place().map_err(|e| Error::io(doing, e))? {
@@ -291,26 +295,26 @@ impl Store {
         &self,
         written: &CommitState,
         path: &Path,
-        replace: bool,
+        placement: Placement,
         edits: EditsInCopy<'_>,
     ) -> Result<(Committed, DbFile), CommitError> {
         let source = written.file_or(&self.base);
         let mounted = self.vfs.snapshot().file_len();
-        let (new, copy) = copy::start(source, path, mounted, &self.progress)?;
+        let new = copy::start(source, path, mounted, &self.progress)?;
+        let copy = new.file.clone();
         let put = |done: Committed| {
             let trailer = self.trailer();
-            copy::finish(
-                (new, &copy),
+            new.finish(
                 source.file(),
                 &done.meta,
                 trailer,
-                replace,
+                placement,
                 &self.progress,
             )?;
             Ok(done)
         };
         let prior = written.prior.as_ref();
-        let done = self.write_proved(&copy, prior, |disk, options| match edits {
+        let done = self.write_verified(&copy, prior, |disk, options| match edits {
             EditsInCopy::Commit(committing) => committing.commit(disk, |disk, base, changes| {
                 let done = writer::commit(disk, base, prior, changes, &options);
                 done.map_err(copy::abandoned).and_then(put)
@@ -348,34 +352,34 @@ impl Store {
         }
         // A plain copy would show the newer state.
         let edits = EditsInCopy::Commit(&committing);
-        match self.write_copy(&written, self.target(), false, edits) {
+        match self.write_copy(&written, self.target(), Placement::NewName, edits) {
             Ok(_) => Ok(()),
             Err(e) => Err(self.not_committed(&e)),
         }
     }
 
-    /// Runs `commit` on `file` through the verifying disk, [`Proved`]. `prior` is this mount's last
+    /// Runs `commit` on `file` through the verifying disk, [`VerifyingDisk`]. `prior` is this mount's last
     /// commit to the file. The options that `commit` receives let the writer reuse free pages.
     ///
     /// # Errors
     /// `commit` fails, or the new state does not pass verification.
-    pub fn write_proved<T>(
+    pub fn write_verified<T>(
         &self,
         file: &DbFile,
         prior: Option<&Committed>,
-        commit: impl FnOnce(&Proved<'_>, CommitOptions<'_>) -> Result<T, CommitError>,
+        commit: impl FnOnce(&VerifyingDisk<'_>, CommitOptions<'_>) -> Result<T, CommitError>,
     ) -> Result<T, CommitError> {
         // This reads the whole file, however large. Only a full walk shows that no damaged page
         // refers to a page that the writer would take for free.
         let report = self.check();
         let (file, base) = (self.with_progress(file), self.vfs.snapshot());
-        let disk = Proved::mounted(&file, (base, report), prior, &self.progress);
+        let disk = VerifyingDisk::mounted(&file, base, report, prior, &self.progress);
         let note = |meta: &Meta| self.vfs.committing(meta, &disk.new_bytes(meta)?);
         let options = CommitOptions {
             before_meta: Some(&note),
             ..CommitOptions::proven_by(report)
         };
-        disk.judge(commit(&disk, options))
+        disk.explain_refusal(commit(&disk, options))
     }
 
     /// Returns the findings of a check of the mounted state. The first call reads all of it, and

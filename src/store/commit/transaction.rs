@@ -17,12 +17,13 @@ use crate::host::process::signals;
 use crate::host::terminal::progress::Progress;
 use crate::store::commit::destination::{NewFileOption, resolve_new};
 use crate::store::commit::dry_run::DryRunDisk;
-use crate::store::commit::errors::room_for;
+use crate::store::commit::errors::space_advice;
 use crate::store::commit::output_lock;
 use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
-use crate::store::proof::{IsRight, Proved};
+use crate::store::copy::{self, Placement};
+use crate::store::database::{self, OpenDatabase, OpenMode};
+use crate::store::proof::{ExtraCheck, VerifyingDisk};
 use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
-use crate::store::{copy, database};
 
 type CommitResult = std::result::Result<Committed, CommitError>;
 
@@ -68,17 +69,16 @@ pub struct TransactionResult {
 }
 
 impl Transaction {
-    /// Opens and checks the database. `open` opens and locks a path, for writing if its second
-    /// argument is true.
+    /// Opens and checks the database. `open` opens and locks a path in the given mode.
     ///
     /// # Errors
     /// The database cannot be used, or a requested file cannot be created.
     pub fn open(
         request: &TransactionRequest,
-        open: impl FnOnce(&Path, bool, OpenOptions) -> Result<(DbFile, Snapshot)>,
+        open: impl FnOnce(&Path, OpenMode, OpenOptions) -> Result<OpenDatabase>,
     ) -> Result<Transaction> {
         signals::survive_limits();
-        let path = database::find(&request.database, false)?;
+        let path = database::find(&request.database)?;
         let resolve = |file: &Option<PathBuf>, option| {
             let file = file.as_deref();
             file.map(|file| resolve_new(file, option, &path, None))
@@ -90,12 +90,19 @@ impl Transaction {
             let what = "the output and the backup are the same file";
             return Err(Failure::new(what, "Give two names."));
         }
-        let writes = !request.dry_run && output.is_none();
+        let mode = if request.dry_run || output.is_some() {
+            OpenMode::Read
+        } else {
+            OpenMode::Write
+        };
         let options = OpenOptions {
             meta: request.meta,
             allow_truncated: true,
         };
-        let (file, base) = open(&path, writes, options)?;
+        let OpenDatabase {
+            file,
+            snapshot: base,
+        } = open(&path, mode, options)?;
         if !request.dry_run {
             refuse_if_journal_exists(output.as_deref().unwrap_or(&path))?;
         }
@@ -177,7 +184,7 @@ impl Transaction {
     pub fn commit(
         &self,
         write: impl Fn(&dyn Disk) -> CommitResult,
-        is_right: &IsRight<'_>,
+        is_right: &ExtraCheck<'_>,
     ) -> Result<TransactionResult> {
         let mut notes = Vec::new();
         if self.dry_run {
@@ -198,15 +205,17 @@ impl Transaction {
         let trailer = snapshot_hash::of(&self.base, &self.progress);
         let replaces = self.output.is_none() && trailer != SnapshotHash::None;
         let write = |disk: &dyn Disk| {
-            let base = (&self.base, &self.report);
-            let disk = Proved::over(disk, base, is_right, &self.progress);
-            disk.judge(write(&disk))
+            let disk =
+                VerifyingDisk::over(disk, &self.base, &self.report, is_right, &self.progress);
+            disk.explain_refusal(write(&disk))
         };
         if replaces {
             notes.extend(copy::note_other_names(self.file.file(), self.path()));
         }
-        let committed = if self.output.is_some() || replaces {
-            self.write_copy(trailer, replaces, write)?
+        let committed = if self.output.is_some() {
+            self.write_copy(trailer, Placement::NewName, write)?
+        } else if replaces {
+            self.write_copy(trailer, Placement::OverSource, write)?
         } else {
             write(&self.file).map_err(|e| failed(self.target(), &e))?
         };
@@ -226,20 +235,19 @@ impl Transaction {
     fn write_copy(
         &self,
         trailer: SnapshotHash,
-        replace: bool,
+        placement: Placement,
         write: impl Fn(&dyn Disk) -> CommitResult,
     ) -> Result<Committed> {
         let _claim = self.output.as_deref().map(output_lock::claim).transpose()?;
         let source = &self.file;
         let write = || {
-            let (new, copy) = copy::start(source, self.target(), 0, &self.progress)?;
-            let done = write(&copy)?;
-            copy::finish(
-                (new, &copy),
+            let new = copy::start(source, self.target(), 0, &self.progress)?;
+            let done = write(&new.file)?;
+            new.finish(
                 source.file(),
                 &done.meta,
                 trailer,
-                replace,
+                placement,
                 &self.progress,
             )?;
             Ok(done)
@@ -254,7 +262,7 @@ fn failed(path: &Path, e: &CommitError) -> Failure {
         | CommitError::Unknown {
             why: Error::Io { source, .. },
             ..
-        } => room_for(source),
+        } => space_advice(source),
         _ => None,
     };
     let next = match (room, e) {

@@ -15,9 +15,10 @@ use crate::host::process::procfs;
 use crate::host::terminal::progress::Progress;
 use crate::store::advice::unusable;
 use crate::store::commit::lost_commit;
+use crate::store::copy;
 use crate::store::copy::live::{self, CopyError, LiveCopy};
 use crate::store::copy::snapshot_hash::{self, SnapshotHash};
-use crate::store::{copy, database};
+use crate::store::database::{self, OpenMode};
 
 /// Delay between two checks for the holder of a lock.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -41,7 +42,7 @@ pub struct VerifiedCopy {
 /// The database is unreadable or damaged, commits come too fast, a holder cannot be stopped, or the
 /// copy cannot be written.
 pub fn take(path: &Path, place: &Path, patience: Duration, freeze: bool) -> Result<VerifiedCopy> {
-    let file = database::open_file(path, false)?;
+    let file = database::open_file(path, OpenMode::Read)?;
     let (alone, holders) = find_holders(&file, freeze, patience)?;
     if !alone && !live::can_prove(&file) {
         return Err(Failure::new(
@@ -161,13 +162,13 @@ fn stop(holders: &[u32]) -> Result<Option<(String, Frozen)>> {
 pub fn open_copy(path: &Path, patience: Duration) -> Result<(DbFile, DbFile, Snapshot)> {
     let place = copy::temporary();
     let taken = take(path, &place, patience, false)?;
-    let copy = copy::stand_in(taken.copied.new, &taken.source);
+    let copy = taken.copied.new.stand_in_for(&taken.source);
     let copy = copy.map_err(|e| copy::failed(&place, &e.into()))?;
     let map = copy.map().map_err(|e| Error::io("map the copy", e));
     let snapshot = map.and_then(|map| open(&map));
     let snapshot = snapshot.map_err(|e| copy::failed(&place, &e.into()))?;
     // Reopened without the lock, so that applications can use the database.
-    let source = database::open_file(path, false)?;
+    let source = database::open_file(path, OpenMode::Read)?;
     Ok((source, copy, snapshot))
 }
 

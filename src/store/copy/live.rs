@@ -21,10 +21,10 @@ use crate::bolt::meta::MetaError;
 use crate::bolt::{
     CommitError, DbFile, Disk, Error, Meta, Metas, OpenError, OpenOptions, Snapshot,
 };
-use crate::host::file::new_file::{self, NewFile};
+use crate::host::file::new_file;
 use crate::host::terminal::progress::{Phase, Progress};
-use crate::store::copy;
-use crate::store::proof::{any, prove};
+use crate::store::copy::{self, NewDatabase};
+use crate::store::proof::{accept_all, prove};
 
 /// Default time limit for retries.
 pub const PATIENCE: Duration = Duration::from_secs(10);
@@ -55,8 +55,8 @@ impl<E: Into<CommitError>> From<E> for CopyError {
 
 /// An unnamed copy of a committed state. [`LiveCopy::verify`] checks it for damage.
 pub struct LiveCopy {
-    /// The unnamed file, and the same file opened as a database.
-    pub new: (NewFile, DbFile),
+    /// The unnamed file.
+    pub new: NewDatabase,
     /// The meta page of the copied state.
     pub meta: Meta,
     /// Number of attempts.
@@ -95,27 +95,25 @@ pub fn copy(
     patience: Duration,
     progress: &Progress,
 ) -> Result<LiveCopy, CopyError> {
-    let (new, copy) = copy::start_empty(place)?;
-    if let Some(meta) = share_blocks(file, page_size, &copy)? {
-        let (new, tries, is_shared) = ((new, copy), 1, true);
+    let new = copy::start_empty(place)?;
+    if let Some(meta) = share_blocks(file, page_size, &new.file)? {
         return Ok(LiveCopy {
             new,
             meta,
-            tries,
-            is_shared,
+            tries: 1,
+            is_shared: true,
         });
     }
     let started = Instant::now();
     let mut tries = 0;
     loop {
         tries += 1;
-        if let Some(meta) = try_once(file, page_size, &copy, progress)? {
-            let (new, is_shared) = ((new, copy), false);
+        if let Some(meta) = try_once(file, page_size, &new.file, progress)? {
             return Ok(LiveCopy {
                 new,
                 meta,
                 tries,
-                is_shared,
+                is_shared: false,
             });
         }
         if started.elapsed() >= patience {
@@ -232,7 +230,7 @@ impl LiveCopy {
     /// # Errors
     /// The copy cannot be accessed, or is damaged. In the latter case so is the database.
     pub fn verify(&self) -> Result<(), Error> {
-        let copy = &self.new.1;
+        let copy = &self.new.file;
         let open = || {
             let map = copy.map().map_err(|e| Error::io("map the copy", e))?;
             Snapshot::open(map, OpenOptions::default())
@@ -241,6 +239,6 @@ impl LiveCopy {
         let len = copy.size().map_err(|e| Error::io("read the copy", e))?;
         copy.set_len(len.max(MIN_FILE))
             .map_err(|e| Error::io("write the copy", e))?;
-        prove(&open()?, &any, &Progress::default()).map(drop)
+        prove(&open()?, &accept_all, &Progress::default()).map(drop)
     }
 }

@@ -14,19 +14,20 @@ use crate::bolt::salvage::{self, Doubt, Kind, Missing, Options, Salvage, Start, 
 use crate::bolt::{CommitError, DbFile, Disk, Error, Map, Meta, OpenError, OpenOptions, Snapshot};
 use crate::host::failure::{Failure, Result};
 use crate::host::file::lock;
-use crate::host::file::new_file::NewFile;
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::programs;
 use crate::store::advice::unusable;
-use crate::store::proof::{Proved, any};
-use crate::store::{copy, database, lost_writes};
+use crate::store::copy::NewDatabase;
+use crate::store::database::{self, OpenMode};
+use crate::store::proof::{VerifyingDisk, accept_all};
+use crate::store::{copy, lost_writes};
 
 /// A new database with the recoverable content of a damaged one.
 pub struct Salvaged {
     /// The damaged database, locked.
     pub source: DbFile,
-    /// The verified new file, still unnamed, and the same file opened as a database.
-    pub new: (NewFile, DbFile),
+    /// The verified new file, still unnamed.
+    pub new: NewDatabase,
     /// The meta of the new database.
     pub meta: Meta,
     /// The state that was salvaged.
@@ -122,7 +123,7 @@ pub fn salvage(
     wait: Duration,
     progress: &Progress,
 ) -> Result<Salvaged> {
-    let source = database::open_file(path, false)?;
+    let source = database::open_file(path, OpenMode::Read)?;
     lock::take(&source, wait)?;
     let map = source.map().map_err(|e| {
         let what = format!("cannot map {}: {e}", path.maybe_quote());
@@ -190,7 +191,7 @@ struct Job<'a> {
 
 /// The new database.
 struct Written {
-    new: (NewFile, DbFile),
+    new: NewDatabase,
     meta: Meta,
     lost: SalvageLosses,
 }
@@ -199,11 +200,14 @@ impl Job<'_> {
     fn write(&self, salvage: Salvage<'_>, start: &Start) -> Result<Written, CommitError> {
         let written = self.progress.each(Phase::Salvaging, salvage.elements);
         let new = copy::start_empty(self.place)?;
-        let disk = Unsynced(&new.1);
-        let disk = Proved::empty(&disk, &any, self.progress);
+        let disk = Unsynced(&new.file);
+        let disk = VerifyingDisk::empty(&disk, &accept_all, self.progress);
         let meta = salvage.write(&disk, &mut || written());
-        let meta = disk.judge(meta.map_err(CommitError::from))?;
-        let map = new.1.map().map_err(|e| Error::io("map the new file", e))?;
+        let meta = disk.explain_refusal(meta.map_err(CommitError::from))?;
+        let map = new
+            .file
+            .map()
+            .map_err(|e| Error::io("map the new file", e))?;
         let result = Snapshot::open(map, OpenOptions::default())?;
 
         let mut older = Vec::from_iter(start.doubt.map(|doubt| doubt.to_string()));
@@ -261,13 +265,13 @@ pub fn open_copy(
     salvaged: Salvaged,
 ) -> Result<(DbFile, DbFile, Snapshot, SalvageLosses)> {
     let open = || -> Result<_, CommitError> {
-        let file = copy::stand_in(salvaged.new, &salvaged.source)?;
+        let file = salvaged.new.stand_in_for(&salvaged.source)?;
         let map = file.map().map_err(|e| Error::io("map the new file", e))?;
         Ok((file, Snapshot::open(map, OpenOptions::default())?))
     };
     let (file, snapshot) = open().map_err(|e| copy::failed(place, &e))?;
     // Reopened without the lock: the mount does not depend on the original.
-    let source = database::open_file(path, false)?;
+    let source = database::open_file(path, OpenMode::Read)?;
     Ok((source, file, snapshot, salvaged.lost))
 }
 

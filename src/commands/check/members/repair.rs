@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use os_display::Quotable;
 
 use crate::datadir::diagnosis::DirectoryFiles;
-use crate::datadir::plan::{Plan, Refusal};
+use crate::datadir::plan::{Overrides, Plan, Refusal};
 use crate::datadir::recovery::{RecoveryOptions, recover};
 use crate::etcd::membership::compare::{Choice, Comparison};
 use crate::etcd::rebuild::report::Unproved;
@@ -135,7 +135,11 @@ impl Planner<'_> {
         );
         let needs_backup =
             |one: &Refusal| matches!(one, Refusal::LostUsers | Refusal::LostDatabase);
-        let is_forced = |one: &Refusal| one.stands(false, true) && !needs_backup(one);
+        let given = Overrides {
+            force: false,
+            force_new_cluster: true,
+        };
+        let is_forced = |one: &Refusal| one.stands(given) && !needs_backup(one);
         if refusals.iter().any(needs_backup) {
             command.push_str(" --from SNAPSHOT");
         }
