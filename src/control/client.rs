@@ -1,12 +1,12 @@
 //! The client of the control socket: `boltfs umount`, `status`, `diff`, `commit` and `discard`.
 
 use std::io::{self, BufReader};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use serde_json::{Value, json};
 
@@ -77,8 +77,11 @@ pub struct Client {
     process: Option<OwnedFd>,
 }
 
-/// How long to wait for the daemon to exit after its report, in milliseconds.
-const ENDING: u16 = 10_000;
+/// How long to wait for the daemon to exit after its report.
+const EXIT_TIMEOUT: Timespec = Timespec {
+    tv_sec: 10,
+    tv_nsec: 0,
+};
 
 impl Client {
     /// Connects to the daemon of `mount`. Each step may take `patience`, if given.
@@ -94,7 +97,8 @@ impl Client {
         if peer.uid() != 0 && Some(peer.uid()) != mount.user_id() {
             return Err(Unreachable::Impostor);
         }
-        // The daemon has just answered, so its PID is not reused yet.
+        // The daemon has just answered, so its PID is not reused yet. The PID is 0 if the daemon is
+        // in another PID namespace, which rustix's `socket_peercred` cannot represent.
         let process = Pid::from_raw(peer.pid());
         client.process = process.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
         client.give_up_after(None)?;
@@ -211,9 +215,9 @@ impl Client {
         } = self;
         drop((requests, answers));
         if let Some(process) = process {
-            let mut ended = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
+            let mut ended = [PollFd::new(&process, PollFlags::IN)];
             // It may take longer if it still has to answer other clients.
-            let _ = poll(&mut ended, PollTimeout::from(ENDING));
+            let _ = poll(&mut ended, Some(&EXIT_TIMEOUT));
         }
     }
 

@@ -19,10 +19,10 @@ use std::thread;
 use std::time::Duration;
 
 use hmac::{Hmac, Mac};
-use nix::errno::Errno;
-use nix::sys::signal::Signal;
 use nix::unistd::{Gid, Uid};
 use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+use rustix::process::Signal;
 use rustix::rand::{GetRandomFlags, getrandom};
 use sha2::Sha256;
 
@@ -216,10 +216,10 @@ fn understood(answer: &str) -> Result<Secret, Unreachable> {
             Err(Unreachable::Covered(by.map(|mount| mount.point)))
         }
         Some("error") => {
-            let number = value.parse().unwrap_or(libc::EIO);
-            match number {
-                libc::ENOTCONN | libc::ECONNABORTED => Err(Unreachable::Dead),
-                _ => Err(Unreachable::Io(io::Error::from_raw_os_error(number))),
+            let e = io::Error::from_raw_os_error(value.parse().unwrap_or(Errno::IO.raw_os_error()));
+            match Errno::from_io_error(&e) {
+                Some(Errno::NOTCONN | Errno::CONNABORTED) => Err(Unreachable::Dead),
+                _ => Err(Unreachable::Io(e)),
             }
         }
         _ => Err(Unreachable::Io(io::ErrorKind::UnexpectedEof.into())),
@@ -230,17 +230,16 @@ fn understood(answer: &str) -> Result<Secret, Unreachable> {
 pub fn ask(arguments: &[OsString]) -> String {
     match asked(arguments) {
         Ok(answer) => answer,
-        Err(e) => format!("error {}", e as i32),
+        Err(e) => format!("error {}", e.raw_os_error()),
     }
 }
 
 fn asked(arguments: &[OsString]) -> Result<String, Errno> {
     let [point, id, user, group] = arguments else {
-        return Err(Errno::EINVAL);
+        return Err(Errno::INVAL);
     };
-    let errno = |e: rustix::io::Errno| Errno::from_raw(e.raw_os_error());
     let flags = OFlags::PATH | OFlags::CLOEXEC | OFlags::NOFOLLOW;
-    let root = rustix::fs::open(Path::new(point), flags, Mode::empty()).map_err(errno)?;
+    let root = rustix::fs::open(Path::new(point), flags, Mode::empty())?;
     // This comes first, since the mount need not answer it.
     let there = procfs::mount_of(&root).map(|id| id.to_string());
     if let Some(there) = there.filter(|there| id != there.as_str()) {
@@ -248,11 +247,11 @@ fn asked(arguments: &[OsString]) -> Result<String, Errno> {
     }
     become_owner(user, group)?;
     // The process that started this one may be killed meanwhile.
-    let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+    let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     let path = procfs::path_of_descriptor(&root);
-    let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::EINVAL)?;
+    let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::INVAL)?;
     let mut value = [0; BYTES + 1];
-    let length = rustix::fs::getxattr(path, SECRET_XATTR, &mut value[..]).map_err(errno)?;
+    let length = rustix::fs::getxattr(path, SECRET_XATTR, &mut value[..])?;
     Ok(format!(
         "secret {}",
         hex::encode(value.get(..length).unwrap_or_default())
@@ -265,16 +264,18 @@ fn become_owner(user: &OsString, group: &OsString) -> Result<(), Errno> {
     let (Some(user), Some(group)) = (id(user), id(group)) else {
         return Ok(());
     };
-    if !nix::unistd::geteuid().is_root() || user == 0 {
+    if !rustix::process::geteuid().is_root() || user == 0 {
         return Ok(());
     }
     let (user, group) = (Uid::from_raw(user), Gid::from_raw(group));
-    match nix::unistd::setresgid(group, group, group) {
+    // rustix can change the IDs of only one thread.
+    let errno = |e: nix::errno::Errno| Errno::from_raw_os_error(e as i32);
+    match nix::unistd::setresgid(group, group, group).map_err(errno) {
         // The user is not mapped in this user namespace, so the kernel decides.
-        Err(Errno::EINVAL | Errno::EPERM) => return Ok(()),
+        Err(Errno::INVAL | Errno::PERM) => return Ok(()),
         other => other?,
     }
-    nix::unistd::setresuid(user, user, user)
+    nix::unistd::setresuid(user, user, user).map_err(errno)
 }
 
 #[cfg(test)]

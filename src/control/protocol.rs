@@ -27,10 +27,9 @@
 //! hash.
 
 use std::io::{self, BufRead, Read, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 
-use nix::sys::socket::{self, MsgFlags};
+use rustix::net::SendFlags;
 use serde_json::{Value, json};
 
 use crate::host::terminal::progress::Phase;
@@ -56,8 +55,8 @@ pub fn send(stream: &mut impl Write, messages: &[&Value]) -> io::Result<()> {
 pub fn mention(stream: &UnixStream, message: &Value) {
     let line = format!("{message}\n");
     // The kernel accepts a line this short whole or not at all.
-    let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_NOSIGNAL;
-    let _ = socket::send(stream.as_raw_fd(), line.as_bytes(), flags);
+    let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+    let _ = rustix::net::send(stream, line.as_bytes(), flags);
 }
 
 /// Reads the next message, of at most `longest` bytes; `None` at the end of the stream.

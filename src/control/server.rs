@@ -4,13 +4,14 @@
 //! the mount's secret. Once the kernel has ended the mount, it replies with the report alone.
 
 use std::io::{self, BufReader, BufWriter, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use nix::sys::socket::{Shutdown, getsockopt, shutdown, sockopt::PeerCredentials};
+use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
+use rustix::io::Errno;
+use rustix::net::{Shutdown, shutdown};
 use serde_json::{Value, json};
 
 use crate::codec::hex;
@@ -156,7 +157,7 @@ impl Server {
     /// Stops accepting clients, and decides between commit and discard.
     pub fn end(self) -> Waiters {
         // Connections already made are still accepted; a later one is refused at once.
-        let _ = shutdown(self.listener.as_raw_fd(), Shutdown::Read);
+        let _ = shutdown(&self.listener, Shutdown::Read);
         let _ = self.acceptor.join();
         self.shared.reserve.release();
         let wish = self.shared.ending.conclude();
@@ -222,7 +223,8 @@ fn accept_each(listener: &UnixListener, shared: &Arc<Shared>) {
                 }
                 lent = None;
             }
-            Err(e) if e.raw_os_error() == Some(libc::EINVAL) => return,
+            // The listener was shut down.
+            Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => return,
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
             // Too many files are open.
             Err(_) if lent.is_none() => lent = Some(shared.reserve.lend()),
@@ -244,7 +246,7 @@ struct Conversation<'a> {
 impl Conversation<'_> {
     fn hold(&self) -> io::Result<()> {
         let user = getsockopt(self.stream, PeerCredentials)?.uid();
-        if user != 0 && user != nix::unistd::geteuid().as_raw() {
+        if user != 0 && user != rustix::process::geteuid().as_raw() {
             return Err(io::Error::other(format!("refused user {user}")));
         }
         self.stream.set_write_timeout(Some(SEND_TIMEOUT))?;

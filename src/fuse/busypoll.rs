@@ -11,10 +11,10 @@
 //! one in vain, at the caller's expense. So they stay [away](AWAY) until a request comes that takes
 //! long, or for a few milliseconds, in case a request turns out to take long.
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use parking_lot::{Condvar, Mutex};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::num::NonZero;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -90,9 +90,9 @@ impl BusyPoll {
             *away -= 1;
             return;
         }
-        let mut asked = [PollFd::new(device.as_fd(), PollFlags::POLLIN)];
+        let mut asked = [PollFd::new(device, PollFlags::IN)];
         // The end of the connection is an answer too.
-        while poll(&mut asked, PollTimeout::ZERO) == Ok(0) {
+        while poll(&mut asked, Some(&Timespec::default())) == Ok(0) {
             if self.start.elapsed().saturating_sub(now) > MOMENT {
                 break;
             }
@@ -103,6 +103,6 @@ impl BusyPoll {
 
 /// Returns true if the kernel has ended the connection.
 fn has_ended(device: &OwnedFd) -> bool {
-    let mut asked = [PollFd::new(device.as_fd(), PollFlags::empty())];
-    poll(&mut asked, PollTimeout::ZERO) != Ok(0)
+    let mut asked = [PollFd::new(device, PollFlags::empty())];
+    poll(&mut asked, Some(&Timespec::default())) != Ok(0)
 }

@@ -3,12 +3,14 @@
 use crate::overlay::{Ino, Kind};
 use crate::vfs::{Attr, Error, SetTime};
 use fuser::{Errno, FileAttr, FileType, Generation, INodeNo, TimeOrNow};
+use rustix::io::Errno as OsErrno;
 use std::time::Duration;
 
 /// How long the kernel may cache a name or an attribute: for ever.
 pub(super) const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
 /// Inode numbers are never reused, so the generation is always 0.
 pub(super) const GENERATION: Generation = Generation(0);
+
 /// Maps an error to its errno. This is the only such table.
 pub(super) fn errno(e: Error) -> Errno {
     match e {
@@ -37,13 +39,13 @@ pub(super) fn errno(e: Error) -> Errno {
         Error::Busy => Errno::EAGAIN,
         Error::Journal(e) => {
             log::warn!("an edit was refused, because the journal cannot be written: {e}");
-            match e.raw_os_error() {
-                Some(libc::ENOSPC) => Errno::ENOSPC,
-                Some(libc::EDQUOT) => Errno::EDQUOT,
-                Some(libc::EFBIG) => Errno::EFBIG,
-                Some(libc::EMFILE) => Errno::EMFILE,
-                Some(libc::ENFILE) => Errno::ENFILE,
-                Some(libc::ENOMEM) => Errno::ENOMEM,
+            match OsErrno::from_io_error(&e) {
+                Some(OsErrno::NOSPC) => Errno::ENOSPC,
+                Some(OsErrno::DQUOT) => Errno::EDQUOT,
+                Some(OsErrno::FBIG) => Errno::EFBIG,
+                Some(OsErrno::MFILE) => Errno::EMFILE,
+                Some(OsErrno::NFILE) => Errno::ENFILE,
+                Some(OsErrno::NOMEM) => Errno::ENOMEM,
                 _ => Errno::EIO,
             }
         }

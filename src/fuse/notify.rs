@@ -7,8 +7,8 @@
 //! ```
 
 use crate::overlay::Ino;
-use nix::errno::Errno;
 use parking_lot::RwLock;
+use rustix::io::Errno;
 use std::io::IoSlice;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -39,10 +39,10 @@ pub fn end_notifications() {
 ///
 /// # Errors
 /// `ENOENT`: the kernel does not have the inode. `ENODEV`: the process is about to exit.
-pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> nix::Result<()> {
+pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> rustix::io::Result<()> {
     let is_exiting = IS_EXITING.read();
     if *is_exiting {
-        return Err(Errno::ENODEV);
+        return Err(Errno::NODEV);
     }
     let mut header = [0u8; LEN];
     let len = (LEN + content.len()) as u32; // a header, and one file at most
@@ -52,13 +52,13 @@ pub(super) fn store(device: &OwnedFd, ino: Ino, content: &[u8]) -> nix::Result<(
     header[32..36].copy_from_slice(&(content.len() as u32).to_ne_bytes());
     // The content is a piece of its own, since the kernel reads the piece with the header before it
     // locks the folio.
-    nix::sys::uio::writev(device, &[IoSlice::new(&header), IoSlice::new(content)]).map(drop)
+    rustix::io::writev(device, &[IoSlice::new(&header), IoSlice::new(content)]).map(drop)
 }
 
 /// Returns true if the kernel does not have the inode. The probe is an empty store, which changes
 /// nothing.
 pub(super) fn is_unknown(device: &OwnedFd, ino: Ino) -> bool {
-    store(device, ino, &[]) == Err(Errno::ENOENT)
+    store(device, ino, &[]) == Err(Errno::NOENT)
 }
 
 /// Invalidates the cached attributes of `ino`. The kernel takes no lock for that which a request
@@ -83,5 +83,5 @@ fn forget(device: &OwnedFd, ino: Ino, offset: i64) {
     message[16..24].copy_from_slice(&ino.0.to_ne_bytes());
     message[24..32].copy_from_slice(&offset.to_ne_bytes());
     // ENOENT: the kernel does not know the node, so it has nothing to forget.
-    let _ = nix::unistd::write(device, &message);
+    let _ = rustix::io::write(device, &message);
 }

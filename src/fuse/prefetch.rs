@@ -47,8 +47,8 @@ use super::{kernel_allowlist, notify};
 use crate::bolt::{Map, PageSet};
 use crate::overlay::Ino;
 use crate::vfs::Vfs;
-use nix::errno::Errno;
 use parking_lot::{Condvar, Mutex};
+use rustix::io::Errno;
 use std::collections::{HashSet, VecDeque};
 use std::fs::File;
 use std::io;
@@ -414,9 +414,9 @@ impl Prefetch {
             }
             match stored {
                 Ok(()) => unknown = 0,
-                Err(Errno::ENOENT) => unknown += 1,
-                Err(Errno::ENODEV) => return Ok(false),
-                Err(Errno::EFAULT | Errno::EINTR | Errno::EAGAIN | Errno::ENOMEM) => {}
+                Err(Errno::NOENT) => unknown += 1,
+                Err(Errno::NODEV) => return Ok(false),
+                Err(Errno::FAULT | Errno::INTR | Errno::AGAIN | Errno::NOMEM) => {}
                 Err(e) => return Err(e.into()),
             }
             if unknown == UNKNOWN {

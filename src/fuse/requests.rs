@@ -14,6 +14,7 @@ use fuser::{
     ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow,
     Version, WriteFlags,
 };
+use rustix::fs::{FileType, XattrFlags};
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -122,7 +123,7 @@ impl Filesystem for Fuse {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        if mode & libc::S_IFMT != libc::S_IFREG {
+        if !FileType::from_raw_mode(mode).is_file() {
             return reply.error(errno(Error::NotPermitted));
         }
         let mode = mode & !umask;
@@ -415,9 +416,9 @@ impl Filesystem for Fuse {
         _position: u32,
         reply: ReplyEmpty,
     ) {
-        let how = match flags {
-            libc::XATTR_CREATE => SetXattr::Create,
-            libc::XATTR_REPLACE => SetXattr::Replace,
+        let how = match XattrFlags::from_bits_retain(flags.cast_unsigned()) {
+            XattrFlags::CREATE => SetXattr::Create,
+            XattrFlags::REPLACE => SetXattr::Replace,
             _ => SetXattr::Any,
         };
         let (name, value) = (name.as_bytes().to_vec(), value.to_vec());

@@ -176,7 +176,7 @@ impl Control for CommitDiscardHandler {
     }
 
     fn secret(&self, user: u32) -> Option<&[u8]> {
-        let may = user == 0 || user == nix::unistd::geteuid().as_raw();
+        let may = user == 0 || user == rustix::process::geteuid().as_raw();
         may.then(|| self.secret.bytes())
     }
 }

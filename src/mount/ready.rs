@@ -15,6 +15,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use os_display::Quotable;
+use rustix::io::Errno;
 
 use crate::fuse::{EVENT_LOOPS, ReadyBarrier};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -187,7 +188,7 @@ pub fn undo_mount(mount: &Mount, in_background: bool) -> String {
 
 /// Returns true if the process or the system has run out of file descriptors.
 pub fn is_out_of_files(e: &io::Error) -> bool {
-    matches!(e.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+    matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE))
 }
 
 /// Describes an error without its errno. If a resource limit caused it, names the limit.
@@ -195,7 +196,7 @@ pub fn describe_error(e: &io::Error) -> String {
     if is_out_of_files(e) {
         return "no more open files are allowed (ulimit -n)".to_owned();
     }
-    if e.raw_os_error() == Some(libc::EAGAIN) {
+    if Errno::from_io_error(e) == Some(Errno::AGAIN) {
         return "no more processes or threads are allowed (ulimit -u, or the pids limit of a cgroup)"
             .to_owned();
     }

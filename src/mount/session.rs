@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 
 use fuser::SessionACL;
-use nix::errno::Errno;
+use rustix::io::Errno;
 
 use crate::control::identity::Secret;
 use crate::control::server::Socket;
@@ -201,7 +201,7 @@ fn config(plan: &MountPlan, own_queues: bool) -> fuser::Config {
 /// Returns true if the kernel does not support an ioctl. Linux before 4.5 cannot clone the device.
 fn is_unsupported(e: &io::Error) -> bool {
     matches!(
-        e.raw_os_error().map(Errno::from_raw),
-        Some(Errno::ENOSYS | Errno::ENOTTY | Errno::EINVAL)
+        Errno::from_io_error(e),
+        Some(Errno::NOSYS | Errno::NOTTY | Errno::INVAL)
     )
 }

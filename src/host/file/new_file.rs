@@ -8,7 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
-use rustix::fs::{AtFlags, CWD, RenameFlags, SeekFrom};
+use rustix::fs::{AtFlags, CWD, OFlags, RenameFlags, SeekFrom};
 use rustix::io::Errno;
 
 use crate::host::file::xattr::{self, POSIX_ACL};
@@ -260,7 +260,7 @@ pub fn directory_to_fill(partial: &Path) -> io::Result<File> {
             Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),
             made => {
                 let mut options = OpenOptions::new();
-                options.custom_flags(libc::O_NOFOLLOW | libc::O_DIRECTORY);
+                options.custom_flags((OFlags::NOFOLLOW | OFlags::DIRECTORY).bits().cast_signed());
                 let directory = options.read(true).open(partial)?;
                 match (lock(&directory, partial)?, made) {
                     (true, Ok(())) => return Ok(directory),
@@ -311,7 +311,7 @@ fn copy_range(from: &File, to: &File, start: u64, end: u64) -> io::Result<()> {
 /// or if `/proc` is missing, which is needed to name the file later.
 #[cfg(target_os = "linux")]
 fn without_name(directory: &Path) -> io::Result<Option<File>> {
-    use rustix::fs::{Mode, OFlags};
+    use rustix::fs::Mode;
 
     if !Path::new("/proc/self/fd").exists() {
         return Ok(None);
@@ -404,7 +404,7 @@ pub fn remove_stale(place: &Path) -> io::Result<()> {
 
 fn remove_left(hidden: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
-    options.custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK);
+    options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
     let opened = match options.read(true).open(hidden) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         opened => opened,

@@ -33,19 +33,23 @@ fn pids_from_proc(path: &Path) -> Vec<u32> {
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn can_lease(file: &File) -> Option<bool> {
+    use std::io;
     use std::os::fd::AsRawFd;
 
     /// From `asm-generic/fcntl.h`.
     const F_SETSIG: libc::c_int = 10;
     let fcntl = |command, argument: libc::c_int| {
         // SAFETY: the descriptor is open, and both commands used here take a plain integer.
-        nix::errno::Errno::result(unsafe { libc::fcntl(file.as_raw_fd(), command, argument) })
+        match unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } {
+            -1 => Err(io::Error::last_os_error()),
+            _ => Ok(()),
+        }
     };
     // An open during the lease raises a signal. SIGIO would end this process; SIGURG is ignored.
     fcntl(F_SETSIG, libc::SIGURG).ok()?;
     match fcntl(libc::F_SETLEASE, libc::F_WRLCK) {
-        Ok(_) => fcntl(libc::F_SETLEASE, libc::F_UNLCK).ok().map(|_| true),
-        Err(nix::errno::Errno::EAGAIN) => Some(false),
+        Ok(()) => fcntl(libc::F_SETLEASE, libc::F_UNLCK).ok().map(|()| true),
+        Err(e) if e.kind() == io::ErrorKind::WouldBlock => Some(false),
         Err(_) => None,
     }
 }

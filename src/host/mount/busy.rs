@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 
 use os_display::Quotable;
+use rustix::fs::{Mode, OFlags};
 
 use crate::host::mount::mountinfo::{Device, Mount};
 use crate::host::process::procfs::{LEARN, all, argument, descriptors, mount_in, mount_of, name};
@@ -86,11 +86,7 @@ fn mapped_by(pid: u32, device: Device) -> Vec<u64> {
 
 /// Returns the ID of the mount that a link in `/proc` leads to. `O_PATH` sends no FUSE request.
 fn mount_behind(link: &str) -> Option<u64> {
-    let place: File = OpenOptions::new()
-        .read(true)
-        .custom_flags(libc::O_PATH)
-        .open(link)
-        .ok()?;
+    let place = rustix::fs::open(link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
     mount_of(&place)
 }
 

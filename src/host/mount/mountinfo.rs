@@ -7,6 +7,8 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Component, Path, PathBuf};
 
+use rustix::io::Errno;
+
 /// The file system type of boltfs mounts, also of those made by root.
 pub const FSTYPE: &str = "fuse.boltfs";
 
@@ -198,7 +200,7 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
             Err(_) => return Ok(resolved),
         }
     }
-    Err(io::Error::from_raw_os_error(libc::ELOOP))
+    Err(Errno::LOOP.into())
 }
 
 /// The place that a path leads to, according to the mount table.
@@ -241,13 +243,13 @@ pub fn locate(given: &Path, table: &[Mount]) -> io::Result<PathLocation> {
                 // As many links as the kernel follows.
                 links += 1;
                 if links > 40 {
-                    return Err(io::Error::from_raw_os_error(libc::ELOOP));
+                    return Err(Errno::LOOP.into());
                 }
                 at.pop();
                 ahead.extend(target.components().rev().map(owned));
             }
             // No link.
-            Err(e) if e.raw_os_error() == Some(libc::EINVAL) => {}
+            Err(e) if Errno::from_io_error(&e) == Some(Errno::INVAL) => {}
             // The last component need not exist: the mount table decides.
             Err(e) if e.kind() == io::ErrorKind::NotFound && ahead.is_empty() => {}
             Err(e) => return Err(e),

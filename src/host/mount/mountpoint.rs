@@ -224,8 +224,8 @@ fn unusable(given: &Path, e: &io::Error) -> Failure {
 
 /// Returns the error for an unreadable mount table, without which no mount is safe.
 pub fn no_table(e: &io::Error) -> Failure {
-    let next = match e.raw_os_error() {
-        Some(libc::EMFILE | libc::ENFILE) => "Allow more open files: ulimit -n 1024",
+    let next = match Errno::from_io_error(e) {
+        Some(Errno::MFILE | Errno::NFILE) => "Allow more open files: ulimit -n 1024",
         _ => "boltfs needs /proc: mount -t proc proc /proc",
     };
     Failure::new(format!("cannot read /proc/self/mountinfo: {e}"), next)
@@ -233,7 +233,7 @@ pub fn no_table(e: &io::Error) -> Failure {
 
 /// Returns the command with which this user unmounts `point` without its daemon.
 pub fn unmount_command(point: &Path) -> String {
-    let program = if nix::unistd::geteuid().is_root() {
+    let program = if rustix::process::geteuid().is_root() {
         "umount"
     } else {
         "fusermount3 -u"

@@ -139,7 +139,7 @@ impl OwnMount {
         if let Some(root) = root
             && let Ok(root) = File::open(procfs::path_of_descriptor(&root))
         {
-            let _ = nix::unistd::syncfs(root.as_fd());
+            let _ = rustix::fs::syncfs(&root);
         }
     }
 

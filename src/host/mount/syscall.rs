@@ -4,7 +4,7 @@
 //! fuser's own mount code is not used: its mounts by root have the type `fuse`, not `fuse.boltfs`,
 //! so `umount` would not find our helper.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::{CString, OsStr, OsString};
 use std::fs::OpenOptions;
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -14,9 +14,9 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use nix::errno::Errno;
-use nix::mount::{MntFlags, MsFlags};
 use os_display::Quotable;
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, UnmountFlags};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 
 use crate::host::failure::{Failure, FailureKind, Result};
@@ -62,10 +62,10 @@ const FUSERMOUNT: &str = "fusermount3";
 /// The mount failed; nothing is left mounted.
 pub fn mount(plan: &MountPlan) -> Result<(OwnedFd, Mount)> {
     let before = mountinfo::table().map_err(|e| no_table(&e))?;
-    let device = if nix::unistd::geteuid().is_root() {
+    let device = if rustix::process::geteuid().is_root() {
         match direct(plan) {
             // Root without the right to mount (in a container): the setuid helper may have it.
-            Err(Errno::EPERM) => through_fusermount(plan)?,
+            Err(Errno::PERM) => through_fusermount(plan)?,
             other => other.map_err(|e| no_fuse(plan, e))?,
         }
     } else {
@@ -128,14 +128,14 @@ pub fn read_ahead(device: Device, most: u32) {
 /// Mounts with mount(2).
 fn direct(plan: &MountPlan) -> Result<OwnedFd, Errno> {
     let device = open_device()?;
-    let mut flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    flags.set(MsFlags::MS_RDONLY, plan.read_only);
-    flags.set(MsFlags::MS_NOEXEC, plan.no_exec);
+    let mut flags = MountFlags::NOSUID | MountFlags::NODEV;
+    flags.set(MountFlags::RDONLY, plan.read_only);
+    flags.set(MountFlags::NOEXEC, plan.no_exec);
     let mut data = format!(
         "fd={},rootmode=40000,user_id={},group_id={}",
         device.as_raw_fd(),
-        nix::unistd::getuid(),
-        nix::unistd::getgid(),
+        rustix::process::getuid().as_raw(),
+        rustix::process::getgid().as_raw(),
     );
     // If only root has access, permissions restrict nothing but execution, which the kernel and
     // `access` check. With `default_permissions` the kernel would fetch a directory's attributes
@@ -143,12 +143,13 @@ fn direct(plan: &MountPlan) -> Result<OwnedFd, Errno> {
     if plan.allow != Allow::Owner {
         data.push_str(",default_permissions,allow_other");
     }
-    nix::mount::mount(
-        Some(plan.source.as_path()),
-        plan.point.handle().as_path(),
-        Some(mountinfo::FSTYPE),
+    let data = CString::new(data).map_err(|_| Errno::INVAL)?;
+    rustix::mount::mount(
+        &plan.source,
+        plan.point.handle(),
+        mountinfo::FSTYPE,
         flags,
-        Some(data.as_str()),
+        data.as_c_str(),
     )?;
     Ok(device)
 }
@@ -159,12 +160,17 @@ fn open_device() -> Result<OwnedFd, Errno> {
         .write(true)
         .open("/dev/fuse")
         .map(OwnedFd::from)
-        .map_err(|e| e.raw_os_error().map_or(Errno::EIO, Errno::from_raw))
+        .map_err(|e| Errno::from_io_error(&e).unwrap_or(Errno::IO))
 }
 
 /// Returns true if `/dev/fuse` can be opened, so that each event loop can have its own queue.
 pub fn device_opens() -> bool {
     open_device().is_ok()
+}
+
+/// Returns the description of `e`, which unlike `strerror(3)` does not depend on the C library.
+fn describe(e: Errno) -> &'static str {
+    nix::errno::Errno::from_raw(e.raw_os_error()).desc()
 }
 
 /// Returns the error for a system that cannot mount, with the commands that work without.
@@ -179,15 +185,15 @@ fn no_fuse(plan: &MountPlan, e: Errno) -> Failure {
     let what = format!(
         "cannot mount on {}: {}",
         plan.point.path().maybe_quote(),
-        e.desc()
+        describe(e)
     );
     match e {
-        Errno::ENOENT | Errno::ENODEV | Errno::ENXIO => without_mount(
+        Errno::NOENT | Errno::NODEV | Errno::NXIO => without_mount(
             what,
             "The kernel has no FUSE support loaded: run `modprobe fuse`, or give the container \
              --device /dev/fuse --cap-add SYS_ADMIN.",
         ),
-        Errno::EPERM | Errno::EACCES => without_mount(
+        Errno::PERM | Errno::ACCESS => without_mount(
             what,
             "Mounting is not permitted here: a container needs --device /dev/fuse --cap-add \
              SYS_ADMIN.",
@@ -261,7 +267,7 @@ fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -
         })
         .map_err(|e| match e.kind() {
             // Root needs it only without the right to mount.
-            io::ErrorKind::NotFound if nix::unistd::geteuid().is_root() => without_mount(
+            io::ErrorKind::NotFound if rustix::process::geteuid().is_root() => without_mount(
                 "mounting is not permitted here, not even to root".to_owned(),
                 "A container needs --device /dev/fuse --cap-add SYS_ADMIN.",
             ),
@@ -279,7 +285,7 @@ fn fusermount(args: &[OsString], to_mount: Option<(&UnixStream, &MountPoint)>) -
 fn fusermount_failed(plan: &MountPlan, output: &Output) -> Failure {
     let message = fusermount_message(output);
     if message.contains("could not determine username") {
-        let me = nix::unistd::getuid();
+        let me = rustix::process::getuid().as_raw();
         return Failure::new(
             format!("user id {me} is not in /etc/passwd, which fusermount3 needs"),
             "Run boltfs as root, or add the user.",
@@ -384,15 +390,15 @@ impl std::fmt::Display for Refused {
 /// # Errors
 /// The mount stays.
 pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
-    let mut flags = MntFlags::UMOUNT_NOFOLLOW;
-    flags.set(MntFlags::MNT_DETACH, manner == UnmountMode::Lazy);
-    flags.set(MntFlags::MNT_FORCE, manner == UnmountMode::Force);
-    match nix::mount::umount2(point, flags) {
+    let mut flags = UnmountFlags::NOFOLLOW;
+    flags.set(UnmountFlags::DETACH, manner == UnmountMode::Lazy);
+    flags.set(UnmountFlags::FORCE, manner == UnmountMode::Force);
+    match rustix::mount::unmount(point, flags) {
         Ok(()) => return Ok(()),
-        Err(Errno::EPERM) => {}
-        Err(Errno::EBUSY) => return Err(Refused::Busy),
-        Err(Errno::EINVAL | Errno::ENOENT) => return Err(Refused::NotMounted),
-        Err(e) => return Err(Refused::Other(e.desc().to_owned())),
+        Err(Errno::PERM) => {}
+        Err(Errno::BUSY) => return Err(Refused::Busy),
+        Err(Errno::INVAL | Errno::NOENT) => return Err(Refused::NotMounted),
+        Err(e) => return Err(Refused::Other(describe(e).to_owned())),
     }
     let mut args = vec![OsString::from("-u")];
     if manner == UnmountMode::Lazy {
@@ -424,11 +430,11 @@ pub fn unmount(point: &Path, manner: UnmountMode) -> Result<(), Refused> {
 /// The mount stays.
 pub fn detach(root: BorrowedFd<'_>, point: &Path) -> Result<(), Refused> {
     let root = procfs::path_of_descriptor(&root);
-    match nix::mount::umount2(&root, MntFlags::MNT_DETACH) {
+    match rustix::mount::unmount(&root, UnmountFlags::DETACH) {
         Ok(()) => Ok(()),
-        Err(Errno::EPERM) => unmount(point, UnmountMode::Lazy),
-        Err(Errno::EINVAL | Errno::ENOENT) => Err(Refused::NotMounted),
-        Err(e) => Err(Refused::Other(e.desc().to_owned())),
+        Err(Errno::PERM) => unmount(point, UnmountMode::Lazy),
+        Err(Errno::INVAL | Errno::NOENT) => Err(Refused::NotMounted),
+        Err(e) => Err(Refused::Other(describe(e).to_owned())),
     }
 }
 

@@ -129,7 +129,7 @@ pub fn leave_callers_files() {
         let _ = nix::unistd::close(number);
     }
     // Through /proc/self/exe the kernel named us "exe".
-    let _ = nix::sys::prctl::set_name(c"boltfs");
+    let _ = rustix::thread::set_name(c"boltfs");
 }
 
 /// Detaches the daemon from the terminal's session and directory, and reports the live mount.
@@ -141,7 +141,7 @@ pub fn leave_callers_files() {
 /// The parent was interrupted and no longer waits; the mount must be removed.
 pub fn is_live() -> io::Result<()> {
     // Fails only for a process group leader, which is detached from the terminal already.
-    let _ = nix::unistd::setsid();
+    let _ = rustix::process::setsid();
     std::env::set_current_dir("/")?;
     let null = std::fs::OpenOptions::new()
         .read(true)
@@ -149,10 +149,10 @@ pub fn is_live() -> io::Result<()> {
         .open("/dev/null")?;
     io::stdout().write_all(LIVE)?;
     io::stdout().flush()?;
-    nix::unistd::dup2_stdin(&null)?;
-    nix::unistd::dup2_stdout(&null)?;
+    rustix::stdio::dup2_stdin(&null)?;
+    rustix::stdio::dup2_stdout(&null)?;
     if !io::stderr().is_terminal() {
-        nix::unistd::dup2_stderr(&null)?;
+        rustix::stdio::dup2_stderr(&null)?;
     }
     Ok(())
 }

@@ -7,7 +7,8 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
 
 #[cfg(mounts)]
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::Signal;
 
 use crate::host::mount::mountinfo::Mount;
 use crate::view::visible::line;
@@ -43,7 +44,7 @@ pub fn is_stopped(pid: u32) -> bool {
 /// Returns true if the process was killed or is exiting, and still holds resources.
 pub fn is_ending(pid: u32) -> bool {
     const PF_EXITING: u64 = 0x4;
-    const SIGKILL: u64 = 1 << (libc::SIGKILL - 1);
+    const SIGKILL: u64 = 1 << (Signal::KILL.as_raw() - 1);
     let fields = stat(format!("/proc/{pid}/stat")).unwrap_or_default();
     // proc(5): the state is field 3, the flags are field 9.
     let flags = fields.split_whitespace().nth(9 - 3);
@@ -210,11 +211,11 @@ pub fn path_of_descriptor(place: &impl AsRawFd) -> PathBuf {
 /// Returns true if the peer of a connection, a process or the kernel, has not closed it.
 #[cfg(mounts)]
 pub fn is_connected(connection: &impl AsFd) -> bool {
-    let mut asked = [PollFd::new(connection.as_fd(), PollFlags::empty())];
-    let is_told = poll(&mut asked, PollTimeout::ZERO).is_ok_and(|n| n > 0);
-    let [asked] = asked;
-    let gone = PollFlags::POLLHUP | PollFlags::POLLERR;
-    !(is_told && asked.revents().is_some_and(|e| e.intersects(gone)))
+    let mut fds = [PollFd::new(connection, PollFlags::empty())];
+    let has_event = poll(&mut fds, Some(&Timespec::default())).is_ok_and(|ready| ready > 0);
+    let [fd] = fds;
+    let is_closed = has_event && fd.revents().intersects(PollFlags::HUP | PollFlags::ERR);
+    !is_closed
 }
 
 /// Parses the mount ID in an `fdinfo` file.

@@ -13,6 +13,7 @@ const TERMINAL: &str = "/dev/tty";
 /// Returns true if a user can answer a question: standard input and standard error are a terminal,
 /// and this process is its foreground job. A background job that reads would be stopped.
 pub fn is_possible() -> bool {
+    // A process group outside of our PID namespace has the ID 0, which rustix cannot represent.
     io::stderr().is_terminal() && unistd::tcgetpgrp(io::stdin()) == Ok(unistd::getpgrp())
 }
 
@@ -21,7 +22,7 @@ pub fn is_possible() -> bool {
 pub fn reattach_stdin() {
     if let Ok(terminal) = File::open(TERMINAL) {
         // Without a terminal on standard input, the command does not ask.
-        let _ = unistd::dup2_stdin(terminal);
+        let _ = rustix::stdio::dup2_stdin(terminal);
     }
 }
 

@@ -9,6 +9,7 @@
 //!    never reached the disk. The whole journal is written to a new file, which replaces the old.
 
 use os_display::Quotable;
+use rustix::io::Errno;
 
 use super::journal_file::{ActiveJournal, JournalFile};
 use crate::bolt::{self, Meta};
@@ -162,7 +163,7 @@ impl Vfs {
                     drop(journaled);
                     // fsync has no error for "not allowed".
                     let on_disk = self.journal_to_disk();
-                    return on_disk.map_err(|_| io::Error::from_raw_os_error(libc::EIO));
+                    return on_disk.map_err(|_| Errno::IO.into());
                 }
             }
         };
@@ -326,5 +327,5 @@ fn is_full(e: &io::Error) -> bool {
     matches!(
         e.kind(),
         StorageFull | QuotaExceeded | FileTooLarge | OutOfMemory
-    ) || matches!(e.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+    ) || matches!(Errno::from_io_error(e), Some(Errno::MFILE | Errno::NFILE))
 }
