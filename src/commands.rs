@@ -25,7 +25,6 @@ pub mod repair;
 mod rm;
 mod salvage;
 mod sequence;
-mod size;
 mod snapshot;
 pub mod source_args;
 mod stats;

@@ -29,6 +29,7 @@ pub mod name;
 pub mod number;
 pub mod plural;
 pub mod side_file;
+pub mod size;
 pub mod table;
 pub mod text;
 pub mod visible;

@@ -8,18 +8,15 @@ use clap::Args;
 use os_display::Quotable;
 
 use super::args::{LockArgs, WalArgs};
-use super::exit::SUCCESS;
+use super::exit::{SUCCESS, reported};
 use super::source_args::EditArgs;
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
 use crate::host::terminal::prompt;
-use crate::ops::direct::Source;
-use crate::ops::load::spool::{LowSequence, Spool};
-use crate::ops::load::{create, fill, input};
-use crate::overlay::ViewOptions;
+use crate::ops::load::spool::Spool;
+use crate::ops::load::{Load, Loaded, input};
 use crate::store::commit::destination::Destination;
-use crate::view::dump::write::sequence_advice;
 use crate::view::plural::count;
 
 /// Size of the input buffer in bytes.
@@ -68,24 +65,33 @@ impl LoadArgs {
         signals::survive_limits();
         let destination = self.edit.destination();
         let spool = self.read(destination.output().unwrap_or(&self.database))?;
-        let found = self.database.symlink_metadata();
-        if found.is_err_and(|e| e.kind() == io::ErrorKind::NotFound) {
-            return self.create(&spool, &destination);
-        }
-        let source = Source {
+        let load = Load {
             database: self.database,
-            view: ViewOptions {
-                raw: true,
-                wal: self.wal.options(),
-                ..ViewOptions::default()
-            },
+            destination,
+            policy: self.edit.policy(),
             wait: self.lock.wait,
-            force: false,
-            snapshot: false,
+            wal: self.wal.options(),
         };
-        self.edit.run_on(&source, |store| fill::stage(store, spool))
+        match load.run(spool)? {
+            Loaded::Filled(report) => Ok(reported(report)),
+            Loaded::Created { buckets, keys } => {
+                let verb = if load.destination == Destination::DryRun {
+                    "dry run: would create"
+                } else {
+                    "created"
+                };
+                say(&format!(
+                    "{verb} {}: {}, {}",
+                    load.database.maybe_quote(),
+                    count(buckets, "bucket"),
+                    count(keys, "key")
+                ));
+                Ok(SUCCESS)
+            }
+        }
     }
 
+    /// Validates the input into a temporary file next to `near`.
     fn read(&self, near: &Path) -> Result<Spool> {
         let Some(file) = self.file.as_deref().filter(|file| *file != Path::new("-")) else {
             if io::stdin().is_terminal() {
@@ -100,45 +106,4 @@ impl LoadArgs {
         let file = File::open(file).map_err(|e| input::unreadable(&name, &e))?;
         input::read(BufReader::with_capacity(INPUT_BUFFER, file), &name, near)
     }
-
-    fn create(&self, spool: &Spool, destination: &Destination) -> Result<u8> {
-        let shown = self.database.maybe_quote();
-        if destination.output().or(destination.backup()).is_some() {
-            return Err(Failure::new(
-                format!("{shown} does not exist, so there is nothing to copy"),
-                "Check the path; or, to create the database, leave out --output and --backup.",
-            ));
-        }
-        if let Some(low) = &spool.summary.low_sequence {
-            let damage = low_sequence(low);
-            if self.edit.policy().strict {
-                say(&"--strict: nothing was written");
-                return Err(damage);
-            }
-            log::warn!("{damage}");
-        }
-        let verb = if *destination == Destination::DryRun {
-            "dry run: would create"
-        } else {
-            create::create(&self.database, spool)?;
-            "created"
-        };
-        let buckets = count(spool.summary.buckets, "bucket");
-        let keys = count(spool.summary.keys, "key");
-        say(&format!("{verb} {shown}: {buckets}, {keys}"));
-        Ok(SUCCESS)
-    }
-}
-
-fn low_sequence(low: &LowSequence) -> Failure {
-    let sequence = low.sequence.map(|number| format!("the sequence {number}"));
-    Failure::new(
-        format!(
-            "{} has IDs up to {} but {}, so the application would assign them again",
-            low.path.maybe_quote(),
-            low.highest,
-            sequence.as_deref().unwrap_or("no sequence")
-        ),
-        format!("To raise it, {}", sequence_advice(&low.path, low.highest)),
-    )
 }

@@ -10,7 +10,6 @@ use clap::{ArgAction, Args};
 use serde_json::{Value, json};
 
 use super::source_args::{SnapshotArgs, SourceArgs};
-use crate::commands::size::size;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::host::terminal::stdout::{printed, wants_colours};
@@ -20,6 +19,7 @@ use crate::ops::direct::refused;
 use crate::ops::direct::value::content;
 use crate::store::open_store::Store;
 use crate::vfs::{self, Vfs};
+use crate::view::size::size;
 use crate::view::visible::line;
 
 /// List buckets and keys

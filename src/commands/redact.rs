@@ -7,16 +7,11 @@ use os_display::Quotable;
 
 use super::exit::copied;
 use crate::commands::args::{KeyFileArgs, LockArgs, WalArgs};
-use crate::datadir::key_files::read_keys_for;
 use crate::etcd::cluster::redact::{Remaining, Sensitive};
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
-use crate::open::{self, Access, WalMode};
-use crate::ops::redact::{Selection, redact};
-use crate::store::commit::destination::{NewFileOption, resolve_new};
-use crate::store::commit::output_lock;
-use crate::store::recovery::warn_of_edits;
+use crate::ops::redact::RedactRequest;
 use crate::view::plural;
 use crate::view::visible::line;
 
@@ -76,24 +71,15 @@ impl RedactArgs {
     /// cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let keys = read_keys_for(&self.database, &self.encryption.key_files)?;
-        let path = open::find(&self.database, &self.wal.options())?;
-        let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
-        let options = self.wal.opening(&self.lock);
-        let opened = open::open(&path, Access::Copy, WalMode::Replay, &options)?;
-        warn_of_edits(&path);
-        let _claim = output_lock::claim(&target)?;
-        let selection = Selection {
-            paths: &self.paths,
+        let request = RedactRequest {
+            database: self.database,
+            output: self.output,
+            paths: self.paths,
             all: self.all,
+            key_files: self.encryption.key_files,
+            options: self.wal.opening(&self.lock),
         };
-        let done = redact(
-            &path,
-            (&opened.file, &opened.snapshot),
-            &target,
-            selection,
-            keys,
-        )?;
+        let done = request.run()?;
         for (why, count) in &done.undecoded.values {
             let values = plural::subject(*count, "value");
             say(&format!(
@@ -104,14 +90,14 @@ impl RedactArgs {
         say(&format!(
             "{} is a copy of {} where {} replaced. Key names are unchanged: review them before \
              you send it",
-            target.maybe_quote(),
-            path.maybe_quote(),
+            done.output.maybe_quote(),
+            done.database.maybe_quote(),
             plural::subject(done.replaced, "value"),
         ));
         if !self.all {
             say(&still_readable(&done.remaining));
         }
-        Ok(copied(opened.is_inexact()))
+        Ok(copied(done.is_inexact))
     }
 }
 

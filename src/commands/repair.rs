@@ -1,19 +1,23 @@
 //! `boltfs repair DB`: makes a database file usable in one transaction, which mends its structure
 //! or rolls back to a complete state. A damaged etcd data directory gets a new `member` instead.
 
-mod directory;
 mod file;
-mod outcome;
 
 use std::path::PathBuf;
 
 use clap::Args;
+use serde_json::{Value, json};
 
-use self::directory::DirectoryArgs;
 use crate::commands::args::{LockArgs, WalArgs};
-use crate::host::failure::Result;
+use crate::commands::exit::SUCCESS;
+use crate::host::failure::{Failure, Result};
 use crate::host::process::signals;
-use crate::store::commit::transaction::TransactionRequest;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::stdout::print;
+use crate::ops::repair::{Repair, RepairReport, Repaired, Verdict};
+
+/// Exit status: the database was repaired, and the result is not provably exact.
+const NOT_EXACT: u8 = 1;
 
 /// Repair a database file or an etcd data directory
 ///
@@ -46,8 +50,18 @@ pub struct RepairArgs {
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    #[command(flatten)]
-    directory: DirectoryArgs,
+    /// An etcd snapshot or another member's data directory, to fill and verify the result; can be
+    /// repeated
+    #[arg(long, value_name = "SNAPSHOT", conflicts_with_all = ["meta", "ignore_wal"])]
+    from: Vec<PathBuf>,
+
+    /// Make this member of several the only member of a new cluster
+    #[arg(long, conflicts_with_all = ["meta", "ignore_wal"])]
+    force_new_cluster: bool,
+
+    /// Print the outcome and the plan as JSON
+    #[arg(long)]
+    json: bool,
 
     /// Show what would be done, and write nothing
     #[arg(long)]
@@ -75,16 +89,59 @@ impl RepairArgs {
         let mut options = self.wal.opening(&self.lock);
         options.state.meta = self.meta;
         signals::survive_limits();
-        let request = TransactionRequest {
+        let repair = Repair {
             database: self.database,
-            meta: self.meta,
-            backup: self.backup,
             output: self.output,
-            dry_run: self.dry_run,
+            backup: self.backup,
+            from: self.from,
+            force_new_cluster: self.force_new_cluster,
             force: self.force,
-            wait: self.lock.wait,
+            dry_run: self.dry_run,
+            options,
         };
-        let repair_file = || file::repair(&request, self.wal.options());
-        self.directory.run(&request, options, &repair_file)
+        let result = repair.run();
+        match &result {
+            Ok(Repaired::File { file, .. }) => say(&file::describe(file)),
+            // Standard output is for the JSON alone.
+            Ok(Repaired::Done { report, .. }) if self.json => say(&report.summary.join("\n")),
+            Ok(Repaired::Done { report, .. }) => print(&(report.summary.join("\n") + "\n"))?,
+            Ok(Repaired::Stopped { .. }) | Err(_) => {}
+        }
+        if self.json {
+            print(&format!("{:#}\n", to_json(&repair, &result)))?;
+        }
+        Ok(match result?.verdict().map_err(Failure::clone)? {
+            Verdict::WithLosses => NOT_EXACT,
+            Verdict::NothingToDo | Verdict::Exact | Verdict::RolledBack => SUCCESS,
+        })
     }
+}
+
+fn to_json(repair: &Repair, result: &Result<Repaired>) -> Value {
+    let verdict = result.as_ref().and_then(Repaired::verdict);
+    let outcome = match verdict {
+        Ok(Verdict::NothingToDo) => "nothing_to_repair",
+        Ok(Verdict::Exact) => "repaired_exactly",
+        Ok(Verdict::WithLosses | Verdict::RolledBack) => "repaired_with_losses",
+        Err(_) => "refused",
+    };
+    let failure = verdict
+        .err()
+        .map(|e| json!({"kind": e.kind().name(), "message": e.to_string()}));
+    let (plan, report) = match result {
+        Ok(Repaired::Done { plan, report }) => (Some(plan.json()), report),
+        Ok(Repaired::Stopped { plan, .. }) => (Some(plan.json()), &RepairReport::default()),
+        Ok(Repaired::File { .. }) | Err(_) => (None, &RepairReport::default()),
+    };
+    json!({
+        "database": repair.database.to_string_lossy(),
+        "outcome": outcome,
+        "dry_run": repair.dry_run,
+        "failure": failure,
+        "plan": plan,
+        "report": report.file.as_ref().map(|path| path.to_string_lossy()),
+        "old_member": report.old_member.as_ref().map(|path| path.to_string_lossy()),
+        "way_back": report.way_back,
+        "notes": report.notes,
+    })
 }

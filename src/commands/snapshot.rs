@@ -1,29 +1,19 @@
 //! `boltfs snapshot DB OUT`: creates a consistent copy of a database, even while an application
 //! writes to it.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use os_display::Quotable;
 
-use super::size::size;
-use crate::bolt::Disk;
 use crate::commands::args::{WalArgs, seconds};
-use crate::commands::exit::copied as copy_status;
-use crate::datadir::recovered::save;
+use crate::commands::exit::copied;
 use crate::host::failure::Result;
 use crate::host::process::signals;
 use crate::host::terminal::logging::say;
-use crate::host::terminal::progress::Progress;
-use crate::open::{self, Idle, Opened};
-use crate::store::commit::destination::{self, NewFileOption};
-use crate::store::commit::output_lock;
-use crate::store::copy::in_use::VerifiedCopy;
-use crate::store::copy::live::LiveCopy;
-use crate::store::copy::snapshot_hash::{SnapshotHash, WRONG_HASH};
-use crate::store::copy::{self, Placement};
-use crate::store::recovery::warn_of_edits;
+use crate::ops::snapshot::{SavedState, SnapshotRequest};
+use crate::view::size::size;
 
 /// Copy a database that is in use
 ///
@@ -61,58 +51,30 @@ impl SnapshotArgs {
     /// No consistent copy was obtained in time, or the new file cannot be written.
     pub fn run(self) -> Result<u8> {
         signals::survive_limits();
-        let path = open::find(&self.database, &self.wal.options())?;
-        let target = destination::resolve_new(&self.output, NewFileOption::Output, &path, None)?;
-        let _claim = output_lock::claim(&target)?;
-        warn_of_edits(&path);
-        let wal = self.wal.options();
-        let options = open::Options {
-            wal: wal.clone(),
-            ..open::Options::default()
+        let request = SnapshotRequest {
+            database: self.database,
+            output: self.output,
+            wait: self.wait,
+            freeze: self.freeze,
+            wal: self.wal.options(),
         };
-        let is_inexact = match open::diagnose_if_idle(&path, &options)? {
-            Idle::Recovered(opened) => return save_recovered(&opened, &target),
-            Idle::Replayable(plan) => !plan.is_complete(),
-            Idle::NoDamage => false,
-        };
-        let (taken, note) = open::snapshot(&path, &target, self.wait, self.freeze, &wal)?;
-        let VerifiedCopy {
-            source,
-            copied,
-            how,
-            trailer,
-        } = taken;
-        let LiveCopy { new, meta, .. } = copied;
-        let copy = new
-            .finish(
-                source.file(),
-                &meta,
-                trailer,
-                Placement::NewName,
-                &Progress::shown(&path),
-            )
-            .map_err(|e| copy::failed(&target, &e))?;
-        say(&format!(
-            "{} is transaction {} of {} ({}): {how}",
-            target.maybe_quote(),
-            meta.txid,
-            path.maybe_quote(),
-            size(copy.size().unwrap_or(0)),
-        ));
-        if let Some(note) = note {
-            say(&format!("note: {note}"));
+        let saved = request.run()?;
+        let output = saved.output.maybe_quote();
+        match &saved.state {
+            SavedState::Recovered => say(&format!("{output} has the recovered state")),
+            SavedState::Committed(copy) => {
+                say(&format!(
+                    "{output} is transaction {} of {} ({}): {}",
+                    copy.txid,
+                    saved.database.maybe_quote(),
+                    size(copy.size),
+                    copy.method,
+                ));
+                for note in &copy.notes {
+                    say(&format!("note: {note}"));
+                }
+            }
         }
-        if trailer == SnapshotHash::Wrong {
-            say(&format!("note: {WRONG_HASH}, and is left out"));
-        }
-        Ok(copy_status(is_inexact))
+        Ok(copied(saved.is_inexact))
     }
-}
-
-/// Saves the state that was recovered from a damaged data directory. Returns the exit status.
-fn save_recovered(opened: &Opened, target: &Path) -> Result<u8> {
-    let model = opened.original.as_ref().unwrap_or(&opened.file);
-    save(&opened.file, None, model, target, &Progress::shown(target))?;
-    say(&format!("{} has the recovered state", target.maybe_quote()));
-    Ok(copy_status(opened.is_inexact()))
 }

@@ -144,11 +144,6 @@ impl EditArgs {
     /// # Errors
     /// The database cannot be opened, or `stage` fails.
     pub fn run(&self, source: &SourceArgs, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        self.run_on(&source.source(), stage)
-    }
-
-    /// Like [`run`](Self::run), for a command that has no view options.
-    pub fn run_on(&self, source: &Source, stage: impl FnOnce(&Store) -> Result<()>) -> Result<u8> {
-        edit_and_commit(source, &self.destination(), self.policy(), stage).map(reported)
+        edit_and_commit(&source.source(), &self.destination(), self.policy(), stage).map(reported)
     }
 }

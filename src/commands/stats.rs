@@ -6,7 +6,6 @@ use clap::Args;
 use os_display::Quotable;
 use serde_json::{Value, json};
 
-use super::size::size;
 use super::source_args::SnapshotArgs;
 use crate::bolt::stats::{Large, Row, Stats, Totals, stats};
 use crate::bolt::{Bucket, Snapshot};
@@ -23,6 +22,7 @@ use crate::store::database;
 use crate::store::recovery::warn_of_edits;
 use crate::view::name::{self, Decoded, Parent};
 use crate::view::plural::count;
+use crate::view::size::size;
 use crate::view::table::right_aligned;
 use crate::view::visible::line;
 

@@ -6,16 +6,16 @@ use std::borrow::Cow;
 use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use os_display::Quotable;
 
 use crate::bolt::writer::{Shape, write_whole};
 use crate::bolt::{
-    self, Bucket, BucketEdit, CommitError, Damage, DbFile, Edit, Edits, Element, Error, Snapshot,
-    Source,
+    self, Bucket, BucketEdit, CommitError, Damage, Edit, Edits, Element, Error, Snapshot, Source,
 };
+use crate::datadir::key_files::read_keys_for;
 use crate::etcd::buckets::{KEY_BUCKET, USERS_BUCKET};
 use crate::etcd::cluster::discovery::Discovery;
 use crate::etcd::cluster::redact::{self, Redacted, RedactionContext, Remaining};
@@ -26,59 +26,100 @@ use crate::host::failure::{Failure, Result};
 use crate::host::terminal::progress::{Phase, Progress};
 use crate::k8s::encryption::{DecryptError, EncryptionKeys};
 use crate::k8s::object::MAGIC;
+use crate::open::{self, Access, Opened, WalMode};
+use crate::store::commit::destination::{NewFileOption, resolve_new};
+use crate::store::commit::output_lock;
 use crate::store::copy::{self, Placement, snapshot_hash};
 use crate::store::proof::{VerifyingDisk, accept_all};
+use crate::store::recovery::warn_of_edits;
 use crate::view::name::{self, Parent};
 
-/// The values to redact in addition to the secrets of etcd and Kubernetes.
-#[derive(Debug, Clone, Copy)]
-pub struct Selection<'a> {
-    /// Buckets, `BUCKET/KEY` paths, or prefixes of etcd keys.
-    pub paths: &'a [String],
+/// The parameters of a redaction. The secrets of etcd and Kubernetes are always redacted.
+#[derive(Debug, Clone)]
+pub struct RedactRequest {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The new file, as given.
+    pub output: PathBuf,
+    /// More values to redact: buckets, `BUCKET/KEY` paths, or prefixes of etcd keys.
+    pub paths: Vec<String>,
     /// Redact all values.
     pub all: bool,
+    /// The files with the keys that decrypt Kubernetes objects.
+    pub key_files: Vec<PathBuf>,
+    /// The WAL and lock options.
+    pub options: open::Options,
 }
 
 /// The result of a redaction.
 #[derive(Debug)]
 pub struct RedactionReport {
+    /// The database file.
+    pub database: PathBuf,
+    /// The new file.
+    pub output: PathBuf,
     /// Number of replaced values.
     pub replaced: u64,
     /// The values that were overwritten entirely.
     pub undecoded: Undecoded,
     /// The sensitive Kubernetes objects that are still readable in the copy.
     pub remaining: Remaining,
+    /// True if the database is in a damaged data directory, and the copy may lack writes.
+    pub is_inexact: bool,
 }
 
-/// Writes a redacted copy of the database at `path` to the new file `target`. Encrypted objects are
-/// decrypted with `keys`.
-///
-/// # Errors
-/// The database is damaged, a path matches nothing, there is nothing to redact, or the copy cannot
-/// be written. No file is created then.
-pub fn redact(
-    path: &Path,
-    (file, base): (&DbFile, &Snapshot),
-    target: &Path,
-    selection: Selection<'_>,
-    keys: Arc<EncryptionKeys>,
-) -> Result<RedactionReport> {
-    let shown = path.maybe_quote();
-    let mut api = Discovery::default();
-    if let Ok(index) = Index::latest(base) {
-        index.iter(base).for_each(|kv| api.add(kv.key, kv.value));
+impl RedactRequest {
+    /// Writes a redacted copy of the database.
+    ///
+    /// # Errors
+    /// The database is damaged, a path matches nothing, there is nothing to redact, or the copy
+    /// cannot be written. No file is created then.
+    pub fn run(&self) -> Result<RedactionReport> {
+        let keys = read_keys_for(&self.database, &self.key_files)?;
+        let path = open::find(&self.database, &self.options.wal)?;
+        let target = resolve_new(&self.output, NewFileOption::Output, &path, None)?;
+        let opened = open::open(&path, Access::Copy, WalMode::Replay, &self.options)?;
+        warn_of_edits(&path);
+        let _claim = output_lock::claim(&target)?;
+        let redaction = self.redaction(&opened.snapshot, keys);
+        write_copy(&redaction, &path, &opened, &target)?;
+        Ok(RedactionReport {
+            database: path,
+            output: target,
+            replaced: redaction.replaced.get(),
+            undecoded: redaction.undecoded.take(),
+            remaining: redaction.remaining.take(),
+            is_inexact: opened.is_inexact(),
+        })
     }
-    let context = RedactionContext { keys, api };
-    let redaction = Redaction {
-        is_etcd: is_etcd(base),
-        context,
-        undecoded: RefCell::default(),
-        remaining: RefCell::default(),
-        all: selection.all,
-        paths: selection.paths,
-        found: selection.paths.iter().map(|_| Cell::new(false)).collect(),
-        replaced: Cell::new(0),
-    };
+
+    fn redaction(&self, base: &Snapshot, keys: Arc<EncryptionKeys>) -> Redaction<'_> {
+        let mut api = Discovery::default();
+        if let Ok(index) = Index::latest(base) {
+            index.iter(base).for_each(|kv| api.add(kv.key, kv.value));
+        }
+        Redaction {
+            is_etcd: is_etcd(base),
+            context: RedactionContext { keys, api },
+            undecoded: RefCell::default(),
+            remaining: RefCell::default(),
+            all: self.all,
+            paths: &self.paths,
+            found: self.paths.iter().map(|_| Cell::new(false)).collect(),
+            replaced: Cell::new(0),
+        }
+    }
+}
+
+/// Writes the redacted content of `opened`, the database at `path`, to the new file `target`.
+fn write_copy(
+    redaction: &Redaction<'_>,
+    path: &Path,
+    opened: &Opened,
+    target: &Path,
+) -> Result<()> {
+    let (file, base) = (&opened.file, &opened.snapshot);
+    let shown = path.maybe_quote();
     let progress = Progress::shown(path);
     let failed = |e: CommitError| {
         Failure::new(
@@ -93,7 +134,7 @@ pub fn redact(
         fill: 100,
     };
     let each = progress.each(Phase::Copying, 0);
-    let content = redaction.content(base.root(), Place::root(selection.paths));
+    let content = redaction.content(base.root(), Place::root(redaction.paths));
     let disk = VerifyingDisk::empty(&new.file, &accept_all, &progress);
     let meta = write_whole(&disk, shape, content, &mut || each());
     let meta = disk
@@ -106,11 +147,7 @@ pub fn redact(
     let hash = snapshot_hash::of(base, &progress);
     new.finish(file.file(), &meta, hash, Placement::NewName, &progress)
         .map_err(failed)?;
-    Ok(RedactionReport {
-        replaced: redaction.replaced.get(),
-        undecoded: redaction.undecoded.take(),
-        remaining: redaction.remaining.take(),
-    })
+    Ok(())
 }
 
 /// Values that could not be decoded, and were therefore overwritten entirely.

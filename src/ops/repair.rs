@@ -1,5 +1,7 @@
-//! Repairs an etcd data directory: makes its plan, and restores a new `member` from the state.
+//! Repairs a database. A damaged etcd data directory gets a plan, and a new `member` that is
+//! restored from the recovered state; anything else is repaired as a file.
 
+mod file;
 mod full_disk;
 mod report;
 
@@ -7,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use os_display::Quotable;
 
+pub use self::file::{RepairCommit, RepairedFile, Trust};
 pub use self::report::RepairReport;
 use self::report::Reporter;
 use super::restore::{Bump, MemberOptions, Purpose, Restore};
@@ -24,16 +27,17 @@ use crate::host::terminal::logging::say;
 use crate::host::terminal::progress::Progress;
 use crate::open::{self, Options};
 use crate::store::commit::destination::NewFileOption;
+use crate::store::commit::transaction::TransactionRequest;
 use crate::store::copy;
 use crate::store::database::{OpenDatabase, OpenMode};
 use crate::view::plural::count;
 
-/// The parameters of `boltfs repair` for a data directory.
+/// The parameters of a repair.
 #[derive(Debug, Clone)]
-pub struct DirectoryRepair {
-    /// The data directory, as given.
-    pub directory: PathBuf,
-    /// A new data directory to create instead of replacing `member`.
+pub struct Repair {
+    /// The database or data directory, as given.
+    pub database: PathBuf,
+    /// A new file for the result, or a new data directory instead of a new `member`.
     pub output: Option<PathBuf>,
     /// A new file for a copy of the damaged database.
     pub backup: Option<PathBuf>,
@@ -41,20 +45,24 @@ pub struct DirectoryRepair {
     pub from: Vec<PathBuf>,
     /// Make this member of several the only one.
     pub force_new_cluster: bool,
-    /// Override the refusals of the plan that `--force` overrides.
+    /// Override the refusals that `--force` overrides.
     pub force: bool,
     /// Stop before anything is written.
     pub dry_run: bool,
-    /// The WAL and lock options.
+    /// The WAL and lock options, and the meta page to roll back to.
     pub options: Options,
 }
 
 /// The outcome of a repair.
 pub enum Repaired {
-    /// The directory needs no new `member`.
-    Sound,
-    /// The same, but owners or modes were corrected, or would be without `--dry-run`.
-    Access,
+    /// No new `member` was needed, so the database was repaired as a file.
+    File {
+        /// The outcome for the file.
+        file: Box<RepairedFile>,
+        /// True if owners or modes in its data directory were corrected, or would be without
+        /// `--dry-run`.
+        corrected_access: bool,
+    },
     /// The plan was not run, or its result was not put in place.
     Stopped {
         /// The plan.
@@ -71,12 +79,81 @@ pub enum Repaired {
     },
 }
 
-impl DirectoryRepair {
-    /// Repairs `directory`.
+/// The verdict on a repair that was not refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// No repair was needed.
+    NothingToDo,
+    /// The result provably has all content.
+    Exact,
+    /// The database has the older state that the user asked for, which passes all tests.
+    RolledBack,
+    /// The result lacks content, or is not proved to have all of it.
+    WithLosses,
+}
+
+impl Repaired {
+    /// Returns the verdict, or the failure of a plan that was stopped.
+    pub fn verdict(&self) -> std::result::Result<Verdict, &Failure> {
+        Ok(match self {
+            Repaired::Stopped { failure, .. } => return Err(failure),
+            Repaired::Done { plan, .. } if plan.is_exact() => Verdict::Exact,
+            Repaired::Done { .. } => Verdict::WithLosses,
+            Repaired::File {
+                file,
+                corrected_access,
+            } => match (&file.commit, file.trust) {
+                (_, Trust::Stale) | (Some(_), Trust::Unverified) => Verdict::WithLosses,
+                (Some(commit), Trust::Verified) if commit.plan.go_back => Verdict::RolledBack,
+                (Some(_), Trust::Verified) => Verdict::Exact,
+                (None, _) if *corrected_access => Verdict::Exact,
+                (None, _) => Verdict::NothingToDo,
+            },
+        })
+    }
+}
+
+/// The outcome of the first step, which looks at a data directory as a whole.
+enum DirectoryOutcome {
+    /// The directory needs no new `member`.
+    Sound { corrected_access: bool },
+    /// The directory needs a new `member`, and has a plan for that.
+    Planned(Repaired),
+}
+
+impl Repair {
+    /// Repairs the database.
     ///
     /// # Errors
-    /// No plan can be made. The directory is unchanged.
-    pub fn run(&self, directory: DataDir) -> Result<Repaired> {
+    /// The repair was refused or failed. Nothing was written, unless the message says that the
+    /// outcome is unknown. A failure after a plan was made is [`Repaired::Stopped`] instead.
+    pub fn run(&self) -> Result<Repaired> {
+        let corrected_access = match open::whole_directory(&self.database, &self.options) {
+            // The directory is unlocked again before its database is opened as a file.
+            Some(directory) => match self.repair_directory(directory)? {
+                DirectoryOutcome::Sound { corrected_access } => corrected_access,
+                DirectoryOutcome::Planned(repaired) => return Ok(repaired),
+            },
+            None if self.from.is_empty() && !self.force_new_cluster => false,
+            None => return Err(not_a_data_directory(&self.database)),
+        };
+        let request = TransactionRequest {
+            database: self.database.clone(),
+            meta: self.options.state.meta,
+            backup: self.backup.clone(),
+            output: self.output.clone(),
+            dry_run: self.dry_run,
+            force: self.force,
+            wait: self.options.wait,
+        };
+        Ok(Repaired::File {
+            file: Box::new(file::repair(&request, self.options.wal.clone())?),
+            corrected_access,
+        })
+    }
+
+    /// Diagnoses `directory`, and gives it a new `member` if it needs one.
+    fn repair_directory(&self, directory: DataDir) -> Result<DirectoryOutcome> {
         let is_replaced = self.output.is_none() && !self.dry_run;
         let mode = if is_replaced {
             OpenMode::Write
@@ -84,20 +161,20 @@ impl DirectoryRepair {
             OpenMode::Read
         };
         let files = open::directory_files(directory, mode, &self.options)?;
-        let progress = Progress::shown(&self.directory);
+        let progress = Progress::shown(&self.database);
         let diagnosis = files.diagnose(&files.read_wal()?, &progress);
         let is_split = self.force_new_cluster && diagnosis.members.iter().count() > 1;
         if diagnosis.faults.is_empty() && !is_split {
             self.refuse_unused_inputs(&files, &diagnosis, &progress)?;
             self.warn_of_obstacle(&files, &diagnosis)?;
-            if self.output.is_none() {
-                let note = files.directory.repair_access(self.dry_run)?;
-                if let Some(note) = note {
-                    say(&note);
-                    return Ok(Repaired::Access);
-                }
+            let mut corrected_access = false;
+            if self.output.is_none()
+                && let Some(note) = files.directory.repair_access(self.dry_run)?
+            {
+                say(&note);
+                corrected_access = true;
             }
-            return Ok(Repaired::Sound);
+            return Ok(DirectoryOutcome::Sound { corrected_access });
         }
         self.refuse_existing_output()?;
         let inputs = self.open_inputs(&files.directory)?;
@@ -112,10 +189,11 @@ impl DirectoryRepair {
         let recovered = recover(&files, &diagnosis, options, &progress);
         let recovered = recovered.map_err(|e| self.explain(e, &files, &inputs))?;
         let plan = Box::new(recovered.plan.clone());
-        Ok(match self.write(&files, &inputs, recovered, &progress) {
+        let repaired = match self.write(&files, &inputs, recovered, &progress) {
             Ok(report) => Repaired::Done { plan, report },
             Err(failure) => Repaired::Stopped { plan, failure },
-        })
+        };
+        Ok(DirectoryOutcome::Planned(repaired))
     }
 
     /// Runs the plan, unless one of its refusals stands.
@@ -135,7 +213,9 @@ impl DirectoryRepair {
         if let Some(refusal) = refusals.find(|one| one.stands(overrides)) {
             return Err(plan.failure(refusal, &given));
         }
-        if let (Some(path), Some(file), false) = (&self.backup, &files.database, self.dry_run) {
+        if !self.dry_run
+            && let (Some(path), Some(file)) = (&self.backup, &files.database)
+        {
             copy::unchanged(file, path, NewFileOption::Backup, progress)?;
         }
         let bump = if plan.is_exact() {
@@ -193,7 +273,7 @@ impl DirectoryRepair {
             options: self.options_of_plan(),
             files: files.collect(),
             backup: backups.max_by_key(|backup| backup.revision),
-            ..Invocation::new(&self.directory, &self.options.wal)
+            ..Invocation::new(&self.database, &self.options.wal)
         }
     }
 
@@ -202,7 +282,7 @@ impl DirectoryRepair {
         if failure.kind() != FailureKind::DiskFull {
             return failure;
         }
-        let mut words = vec![self.options.wal.command("repair", &self.directory)];
+        let mut words = vec![self.options.wal.command("repair", &self.database)];
         words.extend(self.options_of_plan());
         full_disk::failure(files, inputs, self.output.as_deref(), &words.join(" "))
             .unwrap_or(failure)
@@ -223,7 +303,7 @@ impl DirectoryRepair {
             Some(alarm) => format!("the alarm {} is active, so etcd refuses writes", alarm.kind),
             None => return Ok(()),
         };
-        let check = self.options.wal.command("check", &self.directory);
+        let check = self.options.wal.command("check", &self.database);
         log::warn!("{obstacle}. A repair does not change that. For the next step: {check}");
         Ok(())
     }
@@ -249,7 +329,7 @@ impl DirectoryRepair {
         let Some(first) = self.from.first() else {
             return Ok(());
         };
-        let shown = self.directory.maybe_quote();
+        let shown = self.database.maybe_quote();
         let what = format!(
             "{shown} is not damaged, so {} is not used",
             first.maybe_quote()
@@ -290,7 +370,7 @@ impl DirectoryRepair {
     /// Explains that the input `other` contradicts an undamaged directory. `alone` is the plan
     /// without the inputs.
     fn contradicted(&self, alone: &Plan, plan: &Plan, other: &Path, own: &DataDir) -> Failure {
-        let (shown, other) = (self.directory.maybe_quote(), other.maybe_quote());
+        let (shown, other) = (self.database.maybe_quote(), other.maybe_quote());
         let restore = format!("boltfs etcd restore {other} {}", own.arguments());
         let keep = format!("--force keeps {shown} as it is.");
         let behind = plan.highest_revision.saturating_sub(alone.revision);
@@ -338,8 +418,8 @@ impl DirectoryRepair {
         // The output gets a WAL of its own.
         wal.dir.take_if(|_| self.output.is_some());
         Restore {
-            source: self.directory.clone(),
-            directory: self.output.clone().unwrap_or(self.directory.clone()),
+            source: self.database.clone(),
+            directory: self.output.clone().unwrap_or(self.database.clone()),
             members: MemberOptions::default(),
             bump,
             skip_hash_check: false,
@@ -351,4 +431,11 @@ impl DirectoryRepair {
             wait: self.options.wait,
         }
     }
+}
+
+fn not_a_data_directory(path: &Path) -> Failure {
+    Failure::new(
+        format!("{} is not an etcd data directory", path.maybe_quote()),
+        "--from and --force-new-cluster need one: give the directory that contains member.",
+    )
 }

@@ -9,8 +9,7 @@ use crate::bolt::Snapshot;
 use crate::commands::args::{LockArgs, WalArgs};
 use crate::datadir::history::HistoryRange;
 use crate::etcd::meta::Compaction;
-use crate::etcd::mvcc::index::{Index, IndexError};
-use crate::host::failure::{Failure, Result};
+use crate::host::failure::Result;
 use crate::open::{Access, Opened, Options, WalMode, verify_etcd};
 use crate::store::recovery::warn_of_edits;
 
@@ -96,22 +95,4 @@ pub(super) fn open_with_history(
     file: &DatabaseArgs,
 ) -> Result<(Snapshot, Option<Arc<HistoryRange>>)> {
     with_history(open_with_wal(file)?)
-}
-
-/// Builds the index of the keys at `revision`, or at the latest revision.
-pub(super) fn index(snapshot: &Snapshot, revision: Option<i64>) -> Result<Index> {
-    let index = match revision {
-        Some(revision) => Index::at(snapshot, revision),
-        None => Index::latest(snapshot),
-    };
-    index.map_err(|e| no_index(&e))
-}
-
-/// Adds advice to an error from building the index.
-pub(super) fn no_index(e: &IndexError) -> Failure {
-    let next = match e {
-        IndexError::Compacted { .. } | IndexError::Future { .. } => "Give another revision.",
-        IndexError::NotEtcd | IndexError::Damaged(_) => "Look for damage: boltfs check DB",
-    };
-    Failure::new(e.to_string(), next)
 }

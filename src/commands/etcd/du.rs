@@ -8,11 +8,11 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::database_args::{DatabaseArgs, open_with_wal};
-use crate::commands::size::size;
 use crate::etcd::mvcc::usage::{Amount, Group, KeyUsage, Usage, usage};
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::stdout::print;
 use crate::view::plural::count;
+use crate::view::size::size;
 use crate::view::table::right_aligned;
 use crate::view::visible::{self, line};
 

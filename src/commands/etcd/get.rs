@@ -12,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 pub use self::args::GetArgs;
 use self::args::{Format, Output};
 use self::selection::Selection;
-use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
+use super::database_args::{DatabaseArgs, open_with_wal, state_for};
 use super::not_found::{Past, missing, no_namespace};
 use crate::bolt::Snapshot;
 use crate::datadir::history::HistoryRange;
@@ -23,6 +23,7 @@ use crate::etcd::mvcc::index::Index;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::k8s::object_key::Roots;
+use crate::ops::key_index::index;
 use crate::view::plural;
 use crate::view::visible::{self, line};
 

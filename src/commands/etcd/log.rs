@@ -12,7 +12,7 @@ use os_display::Quotable;
 
 use self::format::Change;
 use self::selection::Selection;
-use super::database_args::{DatabaseArgs, index, open_as_recorded, with_history};
+use super::database_args::{DatabaseArgs, open_as_recorded, with_history};
 use crate::commands::args::KeyFileArgs;
 use crate::datadir::history::{Unapplied, old_member};
 use crate::datadir::key_files::read_keys_for;
@@ -25,6 +25,7 @@ use crate::etcd::wal::history::unapplied::RequestedWrite;
 use crate::host::failure::{Failure, Result};
 use crate::host::terminal::logging::say;
 use crate::k8s::encryption::EncryptionKeys;
+use crate::ops::key_index::index;
 use crate::view::plural;
 
 /// List the changes of etcd's keys, newest first

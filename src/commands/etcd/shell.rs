@@ -8,7 +8,7 @@ use clap::Args;
 use os_display::Quotable;
 use tokio::sync::oneshot;
 
-use super::database_args::{DatabaseArgs, index, open_with_wal, state_for};
+use super::database_args::{DatabaseArgs, open_with_wal, state_for};
 use crate::commands::args::KeyFileArgs;
 use crate::commands::exit::FAILURE_WITH_COMMAND;
 use crate::datadir::key_files::read_keys_for;
@@ -16,6 +16,7 @@ use crate::host::failure::{Failure, Result};
 use crate::host::process::command::{Exit, Running};
 use crate::host::process::signals::{self, Interrupt};
 use crate::host::terminal::logging::say;
+use crate::ops::key_index::index;
 use crate::ops::kube_api::handler::Api;
 use crate::ops::kube_api::http::Server;
 use crate::ops::kube_api::kubeconfig::{self, PrivateDirectory, Secret};

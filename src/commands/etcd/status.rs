@@ -6,14 +6,15 @@ use clap::Args;
 use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 
-use super::database_args::{DatabaseArgs, index, open_with_wal};
-use crate::commands::size::size;
+use super::database_args::{DatabaseArgs, open_with_wal};
 use crate::datadir::state::WalSummary;
 use crate::etcd::meta::Cluster;
 use crate::etcd::mvcc::index::Index;
 use crate::host::failure::Result;
 use crate::host::terminal::stdout::print;
+use crate::ops::key_index::index;
 use crate::view::plural;
+use crate::view::size::size;
 
 /// The default of etcd's `--quota-backend-bytes`.
 const QUOTA: u64 = 2 << 30;

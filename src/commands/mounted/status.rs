@@ -9,7 +9,6 @@ use os_display::Quotable;
 use serde_json::{Value, json};
 
 use super::connect::{self, ForeignMount, NoAnswer};
-use crate::commands::size::size;
 use crate::control::client::Client;
 use crate::host::failure::{Failure, Result};
 use crate::host::mount::mountinfo::{self, Mount};
@@ -19,6 +18,7 @@ use crate::host::terminal::stdout::{self, printed};
 use crate::ops::diff::list::{self, MAX_LISTED};
 use crate::overlay::diff::shown_change::{self, ShownChange};
 use crate::view::plural::count;
+use crate::view::size::size;
 use crate::view::visible::line;
 
 /// The file that lists the edits, relative to the mount point.

@@ -1,0 +1,299 @@
+//! Compacts and defragments the database of an etcd that is down, and clears its NOSPACE alarm.
+
+mod defragment;
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use self::defragment::Defragmentation;
+use super::key_index::no_index;
+use super::remaining_values;
+use crate::bolt::check::Severity;
+use crate::bolt::{CommitError, Error, Snapshot};
+use crate::etcd::directory::DataDir;
+use crate::etcd::meta::{AlarmKind, Cluster};
+use crate::etcd::mvcc::compact::{CompactError, plan};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file;
+use crate::host::terminal::progress::Progress;
+use crate::open::{self, Access, Opened, WalMode, verify_etcd};
+use crate::store::archive;
+use crate::store::commit::destination::{Destination, NewFileOption};
+use crate::store::commit::errors::space_advice;
+use crate::store::commit::output_lock;
+use crate::store::copy;
+use crate::store::copy::snapshot_hash::{self, SnapshotHash, WRONG_HASH};
+use crate::store::recovery::{refuse_if_journal_exists, warn_of_edits};
+use crate::view::size::size;
+
+/// The parameters of an MVCC compaction.
+#[derive(Debug, Clone)]
+pub struct EtcdCompaction {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// The place of the result, as given.
+    pub destination: Destination,
+    /// The oldest revision to keep; `None` for the latest.
+    pub revision: Option<i64>,
+    /// Override the refusals that `--force` overrides.
+    pub force: bool,
+    /// The WAL and lock options.
+    pub options: open::Options,
+}
+
+/// The outcome of an MVCC compaction, or of its dry run.
+#[derive(Debug)]
+pub struct EtcdCompacted {
+    /// The database file.
+    pub database: PathBuf,
+    /// The file that was written, if any.
+    pub effect: Effect,
+    /// The oldest revision that is kept.
+    pub revision: i64,
+    /// Number of dropped MVCC records.
+    pub dropped: u64,
+    /// Number of MVCC records that are kept.
+    pub kept: u64,
+    /// The size of the database in bytes.
+    pub size_before: u64,
+    /// True if the database has a NOSPACE alarm, and the result has none.
+    pub clears_alarm: bool,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+    /// True if the result is a copy of a damaged data directory, and may lack writes.
+    pub is_inexact: bool,
+}
+
+/// The effect of a compaction on the disk. Sizes are in bytes.
+#[derive(Debug)]
+pub enum Effect {
+    /// The database is as small as it can be, and has no alarm to clear.
+    NothingToDo,
+    /// Nothing was written.
+    DryRun {
+        /// The size that the result would have, if it can be computed.
+        size: Option<u64>,
+    },
+    /// The result has replaced the database.
+    Replaced {
+        /// The size of the result.
+        size: u64,
+    },
+    /// The result is a new file.
+    Copied {
+        /// The new file.
+        output: PathBuf,
+        /// The size of the result.
+        size: u64,
+    },
+}
+
+impl EtcdCompaction {
+    /// Compacts the database.
+    ///
+    /// # Errors
+    /// The compaction was refused or failed; the message says whether the database has changed.
+    pub fn run(&self) -> Result<EtcdCompacted> {
+        let path = open::find(&self.database, &self.options.wal)?;
+        let destination = self.destination.resolve(&path, None)?;
+        let opened = self.open(&path, &destination)?;
+        let (file, base) = (&opened.file, &opened.snapshot);
+        let keeps_alarm = stays_in_cluster(&path, &destination, base);
+        let progress = Progress::shown(&path);
+        refuse_damaged(&path, base, &progress)?;
+        verify_etcd(&path, base)?;
+        let plan = plan(base, self.revision).map_err(|e| refused(&e))?;
+        let alarms = Cluster::read(base).alarms;
+        let has_alarm = alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace);
+        let job = Defragmentation {
+            file,
+            base,
+            plan: &plan,
+            disarm: has_alarm && !keeps_alarm,
+        };
+        let size_before = file.file().metadata().map_or(0, |metadata| metadata.len());
+        let mut notes = alarm_notes(&job);
+        let output = destination.output();
+        let effect = if output.is_none() && gains_nothing(&job) {
+            Effect::NothingToDo
+        } else if destination == Destination::DryRun {
+            Effect::DryRun { size: job.size() }
+        } else {
+            let size = write(&job, &destination, &progress, &mut notes)?;
+            match output {
+                Some(output) => Effect::Copied {
+                    output: output.to_owned(),
+                    size,
+                },
+                None => Effect::Replaced { size },
+            }
+        };
+        notes.extend(match output {
+            Some(_) => opened.note_on_copy(),
+            None => remaining_values::in_data_dir(&path, &self.options.wal),
+        });
+        Ok(EtcdCompacted {
+            database: path,
+            effect,
+            revision: plan.revision,
+            dropped: plan.dropped,
+            kept: plan.kept,
+            size_before,
+            clears_alarm: job.disarm,
+            notes,
+            is_inexact: output.is_some() && opened.is_inexact(),
+        })
+    }
+
+    /// Opens and locks the database, and refuses a destination that has uncommitted edits.
+    fn open(&self, path: &Path, destination: &Destination) -> Result<Opened> {
+        let access = if destination.writes_database() {
+            Access::Rewrite
+        } else {
+            Access::Copy
+        };
+        let leaves_wal =
+            open::peek(path).is_some_and(|state| stays_in_cluster(path, destination, &state));
+        let wal = if leaves_wal {
+            WalMode::Leave
+        } else {
+            WalMode::Replay
+        };
+        let options = open::Options {
+            overwrite_lost_commit: self.force || destination.backup().is_some(),
+            force: self.force,
+            ..self.options.clone()
+        };
+        let opened = open::open(path, access, wal, &options)?;
+        match destination {
+            Destination::DryRun => {
+                archive::warn_of_dry_run(&opened.file);
+                warn_of_edits(path);
+            }
+            Destination::Database { .. } => refuse_if_journal_exists(path)?,
+            Destination::Output { file, .. } => {
+                if !self.force {
+                    open::refuse_untested(path, &opened.snapshot)?;
+                }
+                refuse_if_journal_exists(file)?;
+                warn_of_edits(path);
+            }
+        }
+        Ok(opened)
+    }
+}
+
+/// Returns true if a member of a multi-member cluster is compacted in place.
+///
+/// Such a member keeps its alarm, which raft replicates: without it, this member would apply writes
+/// that the others refuse. Its WAL is left to etcd, which knows what the others have committed.
+fn stays_in_cluster(path: &Path, destination: &Destination, state: &Snapshot) -> bool {
+    destination.output().is_none()
+        && DataDir::of_database(path).is_some()
+        && Cluster::read(state).members.len() > 1
+}
+
+/// Returns true if `job` drops no record, clears no alarm, and frees no space.
+fn gains_nothing(job: &Defragmentation<'_>) -> bool {
+    job.plan.is_empty(job.base)
+        && !job.disarm
+        && job
+            .size()
+            .is_some_and(|size| size >= len_without_hash(job.base))
+}
+
+/// Returns the size of the database in bytes, without the hash of a snapshot.
+fn len_without_hash(base: &Snapshot) -> u64 {
+    if snapshot_hash::is_snapshot(base) {
+        base.file_len() - snapshot_hash::LEN as u64
+    } else {
+        base.file_len()
+    }
+}
+
+fn refuse_damaged(path: &Path, base: &Snapshot, progress: &Progress) -> Result<()> {
+    let report = snapshot_hash::check(base, progress);
+    if report.findings.count(Severity::Error) == 0 && !base.map().has_lost_since(0) {
+        return Ok(());
+    }
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!("{shown} is damaged"),
+        format!("Nothing was written. See where, and what to do: boltfs check {shown}"),
+    ))
+}
+
+/// Writes the backup and the result. Returns the size of the result in bytes.
+fn write(
+    job: &Defragmentation<'_>,
+    destination: &Destination,
+    progress: &Progress,
+    notes: &mut Vec<String>,
+) -> Result<u64> {
+    let (file, path) = (job.file, job.file.path());
+    let _claim = destination.output().map(output_lock::claim).transpose()?;
+    if let Some(backup) = destination.backup() {
+        copy::unchanged(file, backup, NewFileOption::Backup, progress)?;
+        let backup = backup.maybe_quote();
+        notes.push(format!("the database as it was before is kept in {backup}"));
+    }
+    if destination.writes_database() {
+        // A killed process may have left a partial result, which uses disk space.
+        let _ = new_file::remove_stale(path);
+        notes.extend(copy::note_other_names(file.file(), path));
+    }
+    let trailer = snapshot_hash::of(job.base, progress);
+    if trailer == SnapshotHash::Wrong {
+        notes.push(format!(
+            "{WRONG_HASH}, and is left out: restore needs --skip-hash-check"
+        ));
+    }
+    let target = destination.output().unwrap_or(path);
+    job.write(destination.output(), trailer, progress)
+        .map_err(|e| match &e {
+            CommitError::NotCommitted(Error::Io { source, .. })
+                if space_advice(source).is_some() =>
+            {
+                let needed = job.size().map_or("more".to_owned(), size);
+                Failure::new(
+                    format!("the compacted database needs {needed} of free room: {source}"),
+                    format!(
+                        "{} is unchanged. Make room, or write the result to another disk: \
+                         --output FILE",
+                        path.maybe_quote()
+                    ),
+                )
+            }
+            e => copy::failed(target, e),
+        })
+}
+
+/// Names the alarms that stay.
+fn alarm_notes(job: &Defragmentation<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    for alarm in Cluster::read(job.base).alarms {
+        match alarm.kind {
+            AlarmKind::NoSpace if job.disarm => {}
+            AlarmKind::NoSpace => notes.push(
+                "the NOSPACE alarm stays: all members of a cluster must clear it together. Compact \
+                 the other members too, start them, and run: etcdctl alarm disarm"
+                    .to_owned(),
+            ),
+            kind => notes.push(format!(
+                "the alarm {kind} stays. When its cause is fixed: etcdctl alarm disarm"
+            )),
+        }
+    }
+    notes.dedup();
+    notes
+}
+
+fn refused(e: &CompactError) -> Failure {
+    let next = match e {
+        CompactError::Index(e) => return no_index(e),
+        CompactError::Done { .. } => "Give a later revision, or none for the latest.",
+        CompactError::Edit(_) | CompactError::Damaged(_) => "Look for damage: boltfs check DB",
+    };
+    Failure::new(e.to_string(), next)
+}

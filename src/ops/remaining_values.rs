@@ -1,0 +1,38 @@
+//! Notes on the deleted values that etcd still has after free pages are wiped or dropped.
+
+use std::path::Path;
+
+use os_display::Quotable;
+
+use crate::bolt::Snapshot;
+use crate::datadir::notices::deleted_values_remain;
+use crate::etcd::directory::DataDir;
+use crate::etcd::mvcc::compact::plan;
+use crate::keyspace::wal::WalOptions;
+use crate::view::plural;
+
+/// Names the old MVCC records in the database at `path` and, with `wal`, the other files of its
+/// data directory. Returns nothing for a database that is not etcd's.
+pub fn notes(path: &Path, snapshot: &Snapshot, wal: Option<&WalOptions>) -> Vec<String> {
+    let Ok(plan) = plan(snapshot, None) else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    if plan.dropped > 0 {
+        let shown = path.maybe_quote();
+        notes.push(format!(
+            "etcd keeps {} of deleted keys and earlier values in {shown}. To be rid of them: \
+             boltfs etcd compact {shown}",
+            plural::count(plan.dropped, "old record")
+        ));
+    }
+    notes.extend(wal.and_then(|wal| in_data_dir(path, wal)));
+    notes
+}
+
+/// Reports where the data directory of the database at `path` still has deleted values.
+pub fn in_data_dir(path: &Path, wal: &WalOptions) -> Option<String> {
+    let directory = DataDir::of_database(&path.with_file_name("db"))?;
+    let directory = directory.with_wal_dir(wal.dir.as_deref());
+    Some(deleted_values_remain(&directory))
+}

@@ -1,0 +1,308 @@
+//! Repairs a database file in one transaction: its structure, or by a rollback to the newest state
+//! that passes all tests.
+
+use std::path::{Path, PathBuf};
+
+use os_display::Quotable;
+
+use crate::bolt::check::{Finding, Kind, Report, Severity};
+use crate::bolt::recovery::{Cure, Evidence, Examination, Rollback};
+use crate::bolt::repair::Plan;
+use crate::bolt::{OpenOptions, Snapshot};
+use crate::datadir::member::backup_name;
+use crate::etcd::is_etcd;
+use crate::host::failure::{Failure, Result};
+use crate::keyspace::wal::WalOptions;
+use crate::open;
+use crate::store::commit::notes::unlisted_pages;
+use crate::store::commit::transaction::{Transaction, TransactionRequest};
+use crate::store::lost_writes;
+use crate::view::plural::count;
+use crate::view::size::size;
+
+/// The outcome of the repair of a database file.
+pub struct RepairedFile {
+    /// The database file.
+    pub database: PathBuf,
+    /// The new file that has the result, if the database stays as it is.
+    pub output: Option<PathBuf>,
+    /// True if nothing was written.
+    pub is_dry_run: bool,
+    /// How far the result can be trusted.
+    pub trust: Trust,
+    /// True if the check of the state to keep has warnings.
+    pub has_warnings: bool,
+    /// True if the file had no freelist and is not etcd's, which is known to need none.
+    pub may_need_freelist: bool,
+    /// The transaction; `None` if there was nothing to repair.
+    pub commit: Option<RepairCommit>,
+}
+
+/// The transaction that has repaired a file.
+pub struct RepairCommit {
+    /// The steps.
+    pub plan: Plan,
+    /// The change of state, if there is one.
+    pub rollback: Option<Box<Rollback>>,
+    /// The transaction whose content is kept.
+    pub old_txid: u64,
+    /// The transaction of the repair.
+    pub new_txid: u64,
+    /// Number of readable keys.
+    pub keys: u64,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+}
+
+/// Repairs the database file of `request`.
+///
+/// # Errors
+/// The repair was refused or failed.
+pub fn repair(request: &TransactionRequest, wal: WalOptions) -> Result<RepairedFile> {
+    let transaction = open::transaction(request, wal)?;
+    let database = transaction.path().to_owned();
+    let repair = FileRepair::decide(transaction, request);
+    let repair = repair.map_err(|refusal| refused(&database, &refusal))?;
+    let transaction = &repair.transaction;
+    let findings = &transaction.report.findings;
+    let lacks_freelist = findings.iter().any(|found| found.kind == Kind::NoFreelist);
+    let mut repaired = RepairedFile {
+        database,
+        output: transaction.output().map(Path::to_owned),
+        is_dry_run: transaction.is_dry_run(),
+        trust: repair.trust,
+        has_warnings: findings.count(Severity::Warning) > 0,
+        may_need_freelist: lacks_freelist && !is_etcd(&transaction.base),
+        commit: None,
+    };
+    if repair.plan.is_empty() {
+        transaction.copy_unchanged()?;
+    } else {
+        repaired.commit = Some(repair.write(request)?);
+    }
+    Ok(repaired)
+}
+
+/// A repair that is decided, and not yet written.
+struct FileRepair {
+    /// The transaction, which starts from the state to keep.
+    transaction: Transaction,
+    /// The steps. An empty plan means that there is nothing to repair.
+    plan: Plan,
+    /// The change of state, if there is one.
+    rollback: Option<Box<Rollback>>,
+    /// How far the result can be trusted.
+    trust: Trust,
+    /// True if the file has errors or warnings, so that it is evidence.
+    is_damaged: bool,
+}
+
+/// How far the content of a repaired database can be trusted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trust {
+    /// The state that was asked for passes every test of a sound file.
+    Verified,
+    /// The file may have lost a write, and a stale page cannot be ruled out.
+    Unverified,
+    /// A page is stale, and `--force` keeps it.
+    Stale,
+}
+
+/// The reason why a file is not repaired.
+enum Refusal {
+    /// Content is damaged, and no other state passes the tests.
+    Damaged {
+        /// The worst finding.
+        first: Option<Finding>,
+        /// Number of errors.
+        errors: u64,
+        /// True if every key can be read, so that `--force` can repair the structure.
+        can_be_forced: bool,
+    },
+    /// The rollback would lose far more than the damage did.
+    Excessive(Box<Rollback>),
+}
+
+impl FileRepair {
+    /// Decides how to repair the database of `transaction`. `--force` overrides the refusals
+    /// that leave a choice.
+    fn decide(
+        mut transaction: Transaction,
+        request: &TransactionRequest,
+    ) -> Result<FileRepair, Refusal> {
+        let force = request.force;
+        let (base, progress) = (&transaction.base, &transaction.progress);
+        let found = lost_writes::examine_checked(base, transaction.report.duplicate(), progress);
+        let mut is_damaged = has_findings(&found);
+        let structure = Plan::of(base, &transaction.report);
+        let mut trust = trust_in(&found);
+        let mut rollback = None;
+        match lost_writes::cure(base, &found, request.meta, progress) {
+            Cure::Keep => {}
+            Cure::RollBack(other) | Cure::Salvage(Some(other)) => {
+                trust = Trust::Unverified;
+                rollback = Some(other);
+            }
+            Cure::Salvage(None) if force && structure.is_some() => trust = Trust::Stale,
+            Cure::Salvage(None) => return Err(damaged(&found, structure.is_some())),
+        }
+        if let Some(current) = newer_state(base) {
+            let now = lost_writes::examine(&current, progress);
+            let chosen = Rollback::new(&current, &now, base.clone(), found);
+            is_damaged |= has_findings(&now);
+            // The disk that lost a write of the newer state may have lost one of this state, too.
+            if trust == Trust::Verified
+                && !now.is_verified()
+                && chosen.evidence != Evidence::Freelist
+            {
+                trust = Trust::Unverified;
+            }
+            rollback = Some(Box::new(chosen));
+        } else if let Some(other) = &rollback {
+            transaction.base = other.state.clone();
+            transaction.report = other.examination.report.duplicate();
+        }
+        if let Some(excessive) = rollback.take_if(|other| other.is_excessive && !force) {
+            return Err(Refusal::Excessive(excessive));
+        }
+        Ok(FileRepair {
+            // A state is only kept or chosen if its check leaves no doubt about the pages in use.
+            plan: Plan::of(&transaction.base, &transaction.report).unwrap_or_default(),
+            transaction,
+            rollback,
+            trust,
+            is_damaged,
+        })
+    }
+
+    /// Keeps the original and commits. The result is read back, and must have the keys of the
+    /// state to keep.
+    fn write(self, request: &TransactionRequest) -> Result<RepairCommit> {
+        let (base, report) = (&self.transaction.base, &self.transaction.report);
+        let mut notes = Vec::from_iter(self.keep_original(request)?);
+        let keys = report.counts.keys;
+        let has_all_keys = |_: &Snapshot, now: &Report| {
+            if now.counts.keys != keys {
+                return Err(format!("it has {} keys, {keys} before", now.counts.keys));
+            }
+            Ok(())
+        };
+        let result = self
+            .transaction
+            .commit(|disk| self.plan.commit(disk, base, report), &has_all_keys)?;
+        notes.extend(result.notes);
+        notes.extend(unlisted_pages(result.committed.pages_unlisted));
+        if report.findings.dropped() > 0 {
+            notes.push("there are more errors than one check lists: repair it again".to_owned());
+        }
+        if self.trust != Trust::Verified {
+            notes.extend(lost_writes::id_gaps(base, &[]));
+        }
+        Ok(RepairCommit {
+            plan: self.plan,
+            rollback: self.rollback,
+            old_txid: base.meta().txid,
+            new_txid: result.committed.meta.txid,
+            keys,
+            notes,
+        })
+    }
+
+    /// Copies a damaged database to `DB.old-DATE` before it is repaired in place, unless the user
+    /// has named a backup. Returns a note on the copy. Only `--force` continues without one.
+    fn keep_original(&self, request: &TransactionRequest) -> Result<Option<String>> {
+        if !self.is_damaged || !self.transaction.loses_original() {
+            return Ok(None);
+        }
+        let place = backup_name(self.transaction.path());
+        match self.transaction.back_up(&place) {
+            Ok(()) => Ok(Some(format!(
+                "the database as it was before is kept in {}",
+                place.maybe_quote()
+            ))),
+            Err(why) if request.force => {
+                Ok(Some(format!("the original is not kept: {}", why.what())))
+            }
+            Err(why) => Err(no_copy(&self.transaction, &why)),
+        }
+    }
+}
+
+fn has_findings(found: &Examination) -> bool {
+    found.count(Severity::Error) + found.count(Severity::Warning) > 0
+}
+
+fn trust_in(found: &Examination) -> Trust {
+    if found.is_verified() {
+        Trust::Verified
+    } else {
+        Trust::Unverified
+    }
+}
+
+fn damaged(found: &Examination, can_be_forced: bool) -> Refusal {
+    Refusal::Damaged {
+        first: found.report.findings.iter().next().cloned(),
+        errors: found.count(Severity::Error),
+        can_be_forced,
+    }
+}
+
+/// Returns the current state of the file, if `base` is the older one and the current one opens.
+fn newer_state(base: &Snapshot) -> Option<Snapshot> {
+    base.newer()?;
+    let options = OpenOptions {
+        meta: None,
+        allow_truncated: true,
+    };
+    Snapshot::open(base.map().clone(), options).ok()
+}
+
+fn refused(path: &Path, refusal: &Refusal) -> Failure {
+    let shown = path.maybe_quote();
+    let (what, force) = match refusal {
+        Refusal::Damaged {
+            first,
+            errors,
+            can_be_forced,
+        } => {
+            let first = first.as_ref();
+            let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+            let what = format!(
+                "content of {shown} is damaged ({}), and no complete state was found{first}",
+                count(*errors, "error")
+            );
+            (what, can_be_forced.then_some("keeps the stale content"))
+        }
+        Refusal::Excessive(rollback) => {
+            let what = format!(
+                "a rollback of {shown} to {} loses more than the damage did, and leaves {}",
+                lost_writes::name(rollback),
+                lost_writes::cost(rollback)
+            );
+            (what, Some("rolls back"))
+        }
+    };
+    let force = force.map_or(String::new(), |effect| format!("; --force {effect}"));
+    Failure::new(
+        what,
+        format!(
+            "Nothing was written{force}. Save what can be read in a new database: boltfs salvage \
+             {shown} OUT"
+        ),
+    )
+}
+
+/// Returns the refusal to repair a damaged file in place without a copy of it.
+fn no_copy(transaction: &Transaction, why: &Failure) -> Failure {
+    let shown = transaction.path().maybe_quote();
+    Failure::new(
+        format!(
+            "a repair keeps a copy of the damaged {shown}, which needs {}, and {}",
+            size(transaction.base.file_len()),
+            why.what()
+        ),
+        "Nothing was written. Add --backup FILE for a copy elsewhere, or make room; --force \
+         repairs without a copy.",
+    )
+}

@@ -1,0 +1,131 @@
+//! The file that `boltfs salvage --report` writes.
+
+use std::io::Write;
+use std::path::Path;
+
+use os_display::Quotable;
+use serde_json::{Value, json};
+
+use crate::bolt::DbFile;
+use crate::bolt::salvage::{self, Missing, Stray};
+use crate::datadir::recovered::Recovered;
+use crate::etcd::mvcc::record::Revision;
+use crate::etcd::rebuild::report::RevisionRange;
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file::{NewFile, PutError, Replace};
+use crate::store::commit::errors::space_advice;
+use crate::store::copy::salvaged::SalvageLosses;
+use crate::view::name::{self, Parent};
+
+/// Writes `report` on the salvaged database `target` to the new file `place`. The report names
+/// keys, so the file gets the owner and the mode of `source`.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn write(place: &Path, report: &Value, source: &DbFile, target: &Path) -> Result<()> {
+    let write = || -> Result<(), PutError> {
+        let new = NewFile::start(place).map_err(PutError::Not)?;
+        let text = format!("{report:#}\n");
+        let mut file = new.file();
+        file.write_all(text.as_bytes()).map_err(PutError::Not)?;
+        new.look_like(source.file()).map_err(PutError::Not)?;
+        new.put(Replace::Nothing)
+    };
+    write().map_err(|e| {
+        let (PutError::Not(e) | PutError::Unknown(e)) = e;
+        Failure::new(
+            format!(
+                "{} was created, but the report {} cannot be written: {e}",
+                target.maybe_quote(),
+                place.maybe_quote()
+            ),
+            space_advice(&e).unwrap_or("Give another file."),
+        )
+    })
+}
+
+/// Returns the report on a database file. `txid` is the transaction of the new file, and `root` the
+/// page that the salvage started from.
+pub fn of_file(
+    database: &Path,
+    output: &Path,
+    txid: u64,
+    root: u64,
+    lost: &SalvageLosses,
+) -> Value {
+    json!({
+        "database": database.display().to_string(),
+        "output": output.display().to_string(),
+        "transaction": txid,
+        "root": root,
+        "whole": lost.is_complete(),
+        "damaged_buckets": lost.damaged_buckets.iter().map(named_path).collect::<Vec<_>>(),
+        "missing": lost.missing.iter().map(missing_json).collect::<Vec<_>>(),
+        "older": lost.older,
+        "lost+found": lost.strays.iter().map(stray_json).collect::<Vec<_>>(),
+    })
+}
+
+/// Returns the report on a data directory: the keys of [`of_file`], and the plan.
+pub fn of_directory(recovered: &Recovered, database: &Path, output: &Path) -> Value {
+    let plan = &recovered.plan;
+    let first_of = |main: i64| named(&Revision::first_of(main).to_bytes());
+    let missing = plan.report.missing.iter().map(|range| {
+        let RevisionRange { first, last } = *range;
+        json!({
+            "bucket": ["key"],
+            "from": first_of(first),
+            "to": first_of(last.saturating_add(1)),
+            "page": null,
+            "keys": null,
+            "why": format!("neither a page nor the WAL has revisions {first} to {last}"),
+            "found": null,
+        })
+    });
+    json!({
+        "database": database.display().to_string(),
+        "output": output.display().to_string(),
+        "transaction": recovered.snapshot.meta().txid,
+        "root": recovered.snapshot.meta().root,
+        "whole": plan.is_exact(),
+        "missing": Vec::from_iter(missing),
+        "lost+found": [],
+        "older": plan.describe(usize::MAX),
+        "plan": plan.json(),
+    })
+}
+
+/// Returns the file name of `key`.
+fn named(key: &[u8]) -> Value {
+    String::from_utf8_lossy(&name::encode(key, Parent::Other)).into()
+}
+
+fn named_path(path: &salvage::Path) -> Value {
+    path.iter().map(|name| named(name)).collect()
+}
+
+fn missing_json(missing: &Missing) -> Value {
+    let found = missing.found.as_ref();
+    json!({
+        "bucket": named_path(&missing.bucket),
+        "from": missing.from.as_deref().map(named),
+        "to": missing.to.as_deref().map(named),
+        "page": missing.page,
+        "keys": missing.keys,
+        "why": missing.why,
+        "found": found.map(|found| json!({
+            "pages": found.pages,
+            "why": found.rule.to_string(),
+        })),
+    })
+}
+
+fn stray_json(stray: &Stray) -> Value {
+    json!({
+        "name": named(&stray.name),
+        "page": stray.page,
+        "first": named(&stray.keys.0),
+        "last": named(&stray.keys.1),
+        "why": stray.kind.why(),
+    })
+}

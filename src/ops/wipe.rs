@@ -1,0 +1,234 @@
+//! Overwrites the deleted data in a database with zeros.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use os_display::Quotable;
+
+use super::remaining_values;
+use crate::bolt::check::{Report, Severity};
+use crate::bolt::wipe::{Unused, overwrite, renew};
+use crate::bolt::{Disk, Error, Snapshot};
+use crate::host::failure::{Failure, Result};
+use crate::host::file::new_file;
+use crate::host::terminal::logging::say;
+use crate::host::terminal::progress::Phase;
+use crate::keyspace::wal::WalOptions;
+use crate::open;
+use crate::store::commit::errors::space_advice;
+use crate::store::commit::transaction::{Transaction, TransactionRequest};
+use crate::store::copy::snapshot_hash;
+use crate::store::lost_writes;
+use crate::view::plural::count;
+
+/// The parameters of a wipe.
+#[derive(Debug, Clone)]
+pub struct Wipe {
+    /// The database, as given.
+    pub database: PathBuf,
+    /// A new file for a copy of the database, with its deleted data.
+    pub backup: Option<PathBuf>,
+    /// Only measure the deleted data.
+    pub dry_run: bool,
+    /// Override the refusals that `--force` overrides.
+    pub force: bool,
+    /// How long to wait for the database's lock.
+    pub wait: Duration,
+    /// The WAL options.
+    pub wal: WalOptions,
+}
+
+/// The outcome of a wipe.
+#[derive(Debug)]
+pub struct Wiped {
+    /// The database file.
+    pub database: PathBuf,
+    /// The data that was overwritten, if any.
+    pub effect: Effect,
+    /// Number of pages in use that have stale bytes after their content. Those bytes remain.
+    pub pages_with_slack: u64,
+    /// Notes for the user.
+    pub notes: Vec<String>,
+}
+
+/// The effect of a wipe on the file.
+#[derive(Debug, Clone, Copy)]
+pub enum Effect {
+    /// The unused space has no data.
+    NothingToDo,
+    /// Nothing was written.
+    DryRun {
+        /// The size of the data that would be overwritten.
+        bytes: u64,
+    },
+    /// The unused space was overwritten.
+    Overwritten {
+        /// The size of the overwritten space.
+        bytes: u64,
+        /// The transaction before the wipe.
+        old_txid: u64,
+        /// The transaction that has the same content now.
+        new_txid: u64,
+    },
+}
+
+impl Wipe {
+    /// Overwrites the unreferenced parts of the database.
+    ///
+    /// # Errors
+    /// The wipe was refused or is incomplete. The current content is intact in either case.
+    pub fn run(&self) -> Result<Wiped> {
+        let request = TransactionRequest {
+            database: self.database.clone(),
+            meta: None,
+            backup: self.backup.clone(),
+            output: None,
+            dry_run: self.dry_run,
+            force: self.force,
+            wait: self.wait,
+        };
+        let transaction = open::transaction(&request, self.wal.clone())?;
+        let (base, report) = (&transaction.base, &transaction.report);
+        let path = transaction.path();
+        if report.findings.count(Severity::Error) > 0 {
+            return Err(refused(path, report));
+        }
+        if !self.force {
+            lost_writes::refuse_stale(path, base, report)?;
+        }
+        remove_leftover(path, self.dry_run)?;
+        let is_snapshot = snapshot_hash::is_snapshot(base);
+        let hash_len = if is_snapshot {
+            snapshot_hash::LEN as u64
+        } else {
+            0
+        };
+        let len = base.file_len().saturating_sub(hash_len);
+        let mut advance = transaction.progress.of(Phase::Reading);
+        let mut tick = |done| advance(done, len);
+        let unused = Unused::find(transaction.file(), base, report, len, &mut tick)
+            .map_err(|e| unreadable(path, &e))?;
+        if base.map().has_lost_since(0) {
+            return Err(unreadable(path, &Error::lost()));
+        }
+        let mut notes = Vec::new();
+        let effect = if unused.free == 0 {
+            Effect::NothingToDo
+        } else if self.dry_run {
+            Effect::DryRun { bytes: unused.free }
+        } else {
+            // An etcd snapshot is replaced by a new file, so its hard links would keep the data.
+            if is_snapshot {
+                refuse_other_names(path, new_file::other_names(transaction.file().file()))?;
+            }
+            commit(&transaction, &unused, &mut notes)?
+        };
+        notes.extend(remaining_values::notes(path, base, Some(&self.wal)));
+        Ok(Wiped {
+            database: path.to_owned(),
+            effect,
+            pages_with_slack: unused.slack,
+            notes,
+        })
+    }
+}
+
+/// Commits the content again, and then overwrites the space that the new state does not use.
+fn commit(transaction: &Transaction, unused: &Unused, notes: &mut Vec<String>) -> Result<Effect> {
+    let (base, report) = (&transaction.base, &transaction.report);
+    // A failure to overwrite comes after the commit, so it must not be reported as a failed commit.
+    let overwritten = RefCell::new(Ok(0));
+    let write = |disk: &dyn Disk| {
+        let committed = renew(disk, base, report)?;
+        let mut advance = transaction.progress.of(Phase::Wiping);
+        let mut tick = |done| advance(done, unused.free);
+        *overwritten.borrow_mut() = overwrite(disk, base, report, &committed, &mut tick);
+        Ok(committed)
+    };
+    let has_all_keys = |_: &Snapshot, now: &Report| {
+        let (keys, before) = (now.counts.keys, report.counts.keys);
+        if keys != before {
+            return Err(format!("it has {keys} keys, {before} before"));
+        }
+        Ok(())
+    };
+    let result = transaction.commit(write, &has_all_keys)?;
+    let bytes = overwritten
+        .into_inner()
+        .map_err(|e| incomplete(transaction.path(), &e))?;
+    notes.extend(result.notes);
+    Ok(Effect::Overwritten {
+        bytes,
+        old_txid: base.meta().txid,
+        new_txid: result.committed.meta.txid,
+    })
+}
+
+/// Removes the hidden copy of the database that a killed command has left next to it. That file
+/// contains deleted data too.
+fn remove_leftover(path: &Path, dry_run: bool) -> Result<()> {
+    let hidden = new_file::hidden_name(path).ok();
+    let Some(hidden) = hidden.filter(|hidden| hidden.symlink_metadata().is_ok()) else {
+        return Ok(());
+    };
+    let leftover = format!(
+        "{}, a copy that an interrupted command left behind",
+        hidden.maybe_quote()
+    );
+    if dry_run {
+        say(&format!("dry run: would remove {leftover}"));
+        return Ok(());
+    }
+    new_file::remove_stale(path).map_err(|e| {
+        let next = "Nothing was written. Remove that file, then wipe again.";
+        Failure::new(format!("cannot remove {leftover}: {e}"), next)
+    })?;
+    say(&format!("removed {leftover}"));
+    Ok(())
+}
+
+/// Returns the refusal for a damaged database, whose lost data may be on pages that look free.
+fn refused(path: &Path, report: &Report) -> Failure {
+    let shown = path.maybe_quote();
+    let first = report.findings.iter().next();
+    let first = first.map_or(String::new(), |f| format!(": {}: {}", f.place, f.text));
+    Failure::new(
+        format!("{shown} is damaged, and lost data may be on pages that look free{first}"),
+        format!("Nothing was written. See what to do: boltfs check {shown}"),
+    )
+}
+
+/// Refuses an etcd snapshot with hard links, which would keep the deleted data.
+fn refuse_other_names(path: &Path, others: u64) -> Result<()> {
+    if others == 0 {
+        return Ok(());
+    }
+    let shown = path.maybe_quote();
+    Err(Failure::new(
+        format!(
+            "{shown} has {} (hard links), which would keep the deleted data",
+            count(others, "other name")
+        ),
+        format!(
+            "Nothing was written. Find them with `find / -samefile {shown}`, and remove them first."
+        ),
+    ))
+}
+
+fn unreadable(path: &Path, e: &Error) -> Failure {
+    let what = format!("not all of {} can be read: {e}", path.maybe_quote());
+    Failure::new(what, "Nothing was written. Copy it to another disk first.")
+}
+
+fn incomplete(path: &Path, e: &Error) -> Failure {
+    let shown = path.maybe_quote();
+    let room = match e {
+        Error::Io { source, .. } => space_advice(source),
+        _ => None,
+    };
+    Failure::new(
+        format!("{shown} has all of its content, but some deleted data remains: {e}"),
+        room.map_or_else(|| format!("Try again: boltfs wipe {shown}"), str::to_owned),
+    )
+}
