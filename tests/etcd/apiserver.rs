@@ -20,8 +20,7 @@ use serde_json::{Value, json};
 
 use self::server::{ApiServer, await_widgets, start_again, start_new};
 use crate::common::{Mount, TempDir};
-use crate::support::keys::open;
-use crate::tree::edit::values;
+use crate::support::keys::{live_values, open};
 
 const OBJECTS: &str = include_str!("apiserver/objects.yaml");
 /// One of each other kind.
@@ -173,7 +172,7 @@ fn every_kind_is_edited_as_yaml_and_served() {
 
     let edited = edit_every_object(&file);
     // Stored as those beside it, and as this version stores them.
-    let widgets = values(&file).into_iter();
+    let widgets = live_values(&file).into_iter();
     let mut widgets = widgets.filter(|(key, _)| key.contains("/widgets/shop/"));
     assert!(widgets.all(|(_, value)| value.starts_with(cbor::MAGIC) == (minor >= 32)));
     let server = start_again(&dir, &file);

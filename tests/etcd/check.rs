@@ -7,7 +7,7 @@ use boltfs::etcd::check::{Finding, Severity, check};
 use boltfs::etcd::mvcc::record::{KeyValue, RecordKey, Revision};
 
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{change, commit_to, open, save, served, unpack, writable};
+use crate::support::keys::{change, commit_to, open, save, served_revision, unpack, writable};
 
 /// The edit that puts one key into a bucket.
 pub fn put<'a>(bucket: &'static [u8], key: &[u8], value: &[u8]) -> Edits<'a> {
@@ -62,7 +62,7 @@ fn each_thing_that_is_wrong_is_found() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 40);
     etcd.ask(&["put", "/known", "1"]);
-    let (_, revision) = served(&etcd, None);
+    let revision = served_revision(&etcd);
     etcd.ask(&["compact", &(revision - 10).to_string()]);
     let file = dir.join("snapshot.db");
     let snapshot = save(&etcd, &file);

@@ -15,7 +15,6 @@ mod yaml_input;
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use boltfs::etcd::mvcc::index::Index;
 use boltfs::k8s::display::{Form, Saved, Shown, read, save};
 use boltfs::k8s::format::protobuf_decode::DecodeError;
 use boltfs::k8s::format::{json, yaml_read, yaml_write};
@@ -24,18 +23,12 @@ use boltfs::k8s::schema::Schema;
 use boltfs::k8s::{apply_form, object};
 
 use crate::common::{Rng, TempDir};
-use crate::support::keys::{open, unpack};
+use crate::support::keys::{live_values, unpack};
 
 /// Every value of a database, by its key.
 fn values(name: &str) -> BTreeMap<String, Vec<u8>> {
     let dir = TempDir::new("kubernetes");
-    let snapshot = open(&unpack(name, &dir));
-    let index = Index::latest(&snapshot).unwrap();
-    let text = |key: &[u8]| String::from_utf8(key.to_vec()).expect("keys of Kubernetes are text");
-    index
-        .iter(&snapshot)
-        .map(|kv| (text(kv.key), kv.value.to_vec()))
-        .collect()
+    live_values(&unpack(name, &dir))
 }
 
 /// The stored objects that are protobuf.

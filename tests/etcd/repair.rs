@@ -18,97 +18,62 @@ mod silent_corruption;
 mod trials;
 mod wal_truncation;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::common::Etcd;
 use crate::common::case::Case;
-use crate::common::process::{Output, free_port, wait_until};
+use crate::common::process::Output;
+use crate::support::assert_contains;
+use crate::support::data_dirs::{DataDirs, wait_until_serving};
 use crate::support::gateway::{Gateway, number, text};
-use crate::support::keys::{Keys, Seen, from_base64};
+use crate::support::keys::{KeyState, Keys, from_base64};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Flags with which a single member elects itself at once.
-const QUICK: [&str; 3] = [
-    "--heartbeat-interval=10",
-    "--election-timeout=100",
-    "--bcrypt-cost=4",
-];
-
-/// A directory for the data directories of one etcd member, and for their copies.
-struct Site {
-    case: Case,
-    peer: String,
-}
-
-impl Site {
-    fn new() -> Site {
-        Site {
-            case: Case::with(|_| {}),
-            peer: format!("http://127.0.0.1:{}", free_port()),
-        }
-    }
-
-    /// Starts etcd without waiting. A directory that does not exist becomes a new cluster.
-    fn launch(&self, directory: &str, flags: &[&str]) -> Etcd {
-        let cluster = format!("--initial-cluster=one={}", self.peer);
-        let flags = [&QUICK, &[&*cluster][..], flags].concat();
-        Etcd::launch(&self.case.join(directory), "one", &self.peer, &flags)
-    }
-
-    /// Starts etcd, which must answer.
-    #[track_caller]
-    fn start(&self, directory: &str, flags: &[&str]) -> Etcd {
-        let mut etcd = self.launch(directory, flags);
-        assert!(comes_up(&mut etcd), "etcd does not start from {directory}");
-        etcd
-    }
-
+/// The checks of a directory by `boltfs check` and by etcd itself.
+impl DataDirs {
     /// Starts etcd on a copy of the directory, without waiting.
     fn launch_copy(&self, directory: &str) -> Etcd {
-        self.copy(directory, "judged");
-        self.launch("judged", &[])
+        self.copy(directory, "trial-copy");
+        self.launch("trial-copy")
     }
 
     /// Returns the keys that etcd serves from a copy of the directory; `None` if it does not start.
     fn keys_if_started(&self, directory: &str) -> Option<Keys> {
         let mut etcd = self.launch_copy(directory);
-        let is_up = comes_up(&mut etcd);
-        is_up.then(|| try_read(&Gateway::new(&etcd)))?.map(|s| s.0)
+        if !wait_until_serving(&mut etcd) {
+            return None;
+        }
+        let (keys, _) = try_read(&Gateway::new(&etcd))?;
+        Some(keys)
     }
 
     /// Returns the keys and the revision of a copy of the directory, on which etcd must start and
     /// take a write.
     #[track_caller]
     fn serve(&self, directory: &str) -> (Keys, i64) {
-        self.copy(directory, "judged");
-        let gateway = |etcd| Gateway::new(etcd);
-        let etcd = self.start("judged", &[]);
-        let state = read(&gateway(&etcd));
-        put(&gateway(&etcd), "/written", "x");
+        self.copy(directory, "trial-copy");
+        let etcd = self.start("trial-copy");
+        let gateway = Gateway::new(&etcd);
+        let state = read(&gateway);
+        put(&gateway, "/written", "x");
         state
     }
 
+    /// Returns the keys of [`serve`](Self::serve).
     #[track_caller]
-    fn copy(&self, from: &str, to: &str) {
-        self.sh(&format!("rm -rf {to}; cp -a --sparse=always {from} {to}"));
+    fn keys_served(&self, directory: &str) -> Keys {
+        let (keys, _) = self.serve(directory);
+        keys
     }
 
-    /// Creates a data directory from a snapshot with etcd's own tool. Its WAL lacks the writes
-    /// before the snapshot, as in every cluster that has purged a segment.
+    /// Returns the revision of [`serve`](Self::serve).
     #[track_caller]
-    fn restore(&self, snapshot: &str, directory: &str) {
-        let path = |name| self.case.join(name);
-        crate::common::etcd::restore(&path(snapshot), &path(directory), "one", &self.peer);
-    }
-
-    /// Runs lines of bash that must succeed. Returns all that they print.
-    #[track_caller]
-    fn sh(&self, lines: &str) -> String {
-        let lines = format!("exec 2>&1; {lines}");
-        self.case.sh(&lines).expect_success().text()
+    fn revision_served(&self, directory: &str) -> i64 {
+        let (_, revision) = self.serve(directory);
+        revision
     }
 
     /// Runs boltfs, which must exit with `status`. Returns all that it prints.
@@ -134,7 +99,7 @@ impl Site {
             return;
         }
         let mut etcd = self.launch_copy(directory);
-        comes_up(&mut etcd);
+        wait_until_serving(&mut etcd);
         let log = etcd.log();
         assert!(
             messages.iter().any(|message| log.contains(message)),
@@ -204,24 +169,6 @@ fn assert_healthy(case: &Case, arguments: &str) {
     assert_contains(&report, "nothing to repair");
 }
 
-#[track_caller]
-fn assert_contains(report: &str, words: &str) {
-    assert!(report.contains(words), "{words:?} is not in:\n{report}");
-}
-
-/// Waits until etcd answers a linearizable read. Returns false if it exits or hangs instead.
-fn comes_up(etcd: &mut Etcd) -> bool {
-    let (gateway, started) = (Gateway::new(etcd), Instant::now());
-    let mut is_up = false;
-    wait_until("etcd answers or exits", PATIENCE * 2, || {
-        // etcd accepts connections before it serves them, so a request could block for ever.
-        is_up = etcd.log().contains("ready to serve client requests")
-            && gateway.call("kv/range", &json!({"key": text("x")})).is_ok();
-        is_up || etcd.has_exited() || started.elapsed() > PATIENCE
-    });
-    is_up
-}
-
 /// Sends a request that etcd must accept.
 #[track_caller]
 fn call(gateway: &Gateway, path: &str, request: Value) -> Value {
@@ -258,6 +205,18 @@ fn read(gateway: &Gateway) -> (Keys, i64) {
     try_read(gateway).expect("etcd serves its keys")
 }
 
+#[track_caller]
+fn read_keys(gateway: &Gateway) -> Keys {
+    let (keys, _) = read(gateway);
+    keys
+}
+
+#[track_caller]
+fn read_revision(gateway: &Gateway) -> i64 {
+    let (_, revision) = read(gateway);
+    revision
+}
+
 fn try_read(gateway: &Gateway) -> Option<(Keys, i64)> {
     let all = json!({"key": text([0]), "range_end": text([0])});
     let answer = gateway.call("kv/range", &all).ok()??;
@@ -268,7 +227,7 @@ fn try_read(gateway: &Gateway) -> Option<(Keys, i64)> {
 fn keys_of(answer: &Value) -> Keys {
     let bytes = |value: &Value| from_base64(value.as_str().unwrap_or(""));
     let keys = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
-        let seen = Seen {
+        let seen = KeyState {
             value: bytes(&kv["value"]),
             create_revision: number(&kv["create_revision"]),
             mod_revision: number(&kv["mod_revision"]),
@@ -281,7 +240,11 @@ fn keys_of(answer: &Value) -> Keys {
 }
 
 /// Returns the keys that only one side has, or that `is_same` finds different.
-fn differences(truth: &Keys, served: &Keys, is_same: fn(&Seen, &Seen) -> bool) -> Vec<String> {
+fn differences(
+    truth: &Keys,
+    served: &Keys,
+    is_same: fn(&KeyState, &KeyState) -> bool,
+) -> Vec<String> {
     let extra = served.keys().filter(|key| !truth.contains_key(*key));
     let wrong = truth.iter().filter_map(|(key, seen)| {
         let is_right = served.get(key).is_some_and(|other| is_same(seen, other));
@@ -300,6 +263,6 @@ fn wrong_values(truth: &Keys, served: &Keys) -> Vec<String> {
 /// Checks keys, values, revisions, versions and leases.
 #[track_caller]
 fn assert_exact(truth: &Keys, served: &Keys) {
-    let wrong = differences(truth, served, Seen::eq);
+    let wrong = differences(truth, served, KeyState::eq);
     assert!(wrong.is_empty(), "{} wrong keys: {wrong:?}", wrong.len());
 }

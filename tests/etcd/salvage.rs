@@ -17,7 +17,9 @@ use crate::common::disk::MemDisk;
 use crate::common::etcd::etcdctl;
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::support::keys::{change, open, save, served, shown, start_restored, unpack};
+use crate::support::keys::{
+    change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
+};
 
 /// Every record of bucket `key`.
 fn records(snapshot: &Snapshot) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -193,7 +195,7 @@ fn what_a_compaction_has_kept_can_be_put_back() {
         }
         in_one_transaction(&etcd, &changes);
         if round % 5 == 4 {
-            let (_, revision) = served(&etcd, None);
+            let revision = served_revision(&etcd);
             etcd.ask(&["compact", "--physical", &(revision - 2).to_string()]);
         }
     }
@@ -233,7 +235,7 @@ fn a_real_etcd_serves_what_was_salvaged() {
         etcd.ask(&["put", &format!("/large/{number}"), &large]);
     }
     change(&etcd, &mut rng, 40);
-    let (_, middle) = served(&etcd, None);
+    let middle = served_revision(&etcd);
     etcd.ask(&["compact", &middle.to_string()]);
     for number in 0..30 {
         etcd.ask(&["put", &format!("/late/{number}"), &large]);
@@ -245,7 +247,7 @@ fn a_real_etcd_serves_what_was_salvaged() {
     lose_each_branch(&file);
 
     // The last leaf is lost, with the latest records.
-    let (_, latest) = served(&etcd, None);
+    let latest = served_revision(&etcd);
     let last = records(&sound).into_keys().next_back().unwrap();
     let bucket = sound.root().bucket(b"key").unwrap().unwrap();
     let element = bucket.get(&last).unwrap().unwrap();
@@ -259,10 +261,10 @@ fn a_real_etcd_serves_what_was_salvaged() {
     let output = boltfs().arg("salvage").arg(&damaged).arg(&made).run();
     assert_eq!(output.code(), Some(1), "{output}");
     let restored = start_restored(&dir, "restored", &made);
-    let (now, revision) = served(&restored, None);
+    let (now, revision) = served(&restored);
     // All that is there is as it was at that revision: what was deleted is gone.
     assert!(latest - revision < 20, "{revision} of {latest}: {output}");
-    let (then, _) = served(&etcd, Some(revision));
+    let then = served_keys_at(&etcd, revision);
     assert_eq!(now, then, "{output}");
     restored.ask(&["put", "/after", "1"]);
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::Output;
-use crate::support::keys::served;
+use crate::support::keys::served_keys;
 
 /// Shell functions for the scripts. `object KEY API KIND METADATA [MEMBERS]` stores an object below
 /// `/registry/`, and encrypts a Secret with the key in `enc.yaml`.
@@ -76,7 +76,7 @@ impl Cluster {
 
     /// Returns the values that etcd serves, except for the key that `compact` writes.
     fn values(&mut self) -> Values {
-        let keys = served(self.etcd(), None).0.into_iter();
+        let keys = served_keys(self.etcd()).into_iter();
         let keys = keys.map(|(key, kv)| (String::from_utf8(key).unwrap(), kv.value));
         keys.filter(|(key, _)| key != "/tick").collect()
     }

@@ -17,7 +17,7 @@ mod layer;
 mod log_command;
 mod malformed_entries;
 mod recovery;
-pub mod replay;
+mod replay;
 mod restore;
 mod undelete;
 

@@ -4,7 +4,7 @@ use super::server::{ApiServer, await_widgets, start_new};
 use super::{OBJECTS, everything, known_to, resources};
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, TempDir};
-use crate::repair::damage::Victim;
+use crate::repair::damage::MemberFiles;
 
 /// The WAL has a gap and both meta pages are lost, so the keys must come from the pages.
 #[test]
@@ -25,7 +25,7 @@ fn every_object_of_a_repaired_directory_is_served() {
     let (data, peer) = (server.etcd.data.clone(), server.etcd.peer().to_owned());
     server.save_and_end(&dir.join("unused.snapshot"));
 
-    let victim = Victim(data.clone());
+    let victim = MemberFiles(data.clone());
     victim.garble_record("/registry/namespaces/shop");
     victim.zero_meta_pages();
     let log = Etcd::launch(&data, "one", &peer, &[]).wait_for_exit();

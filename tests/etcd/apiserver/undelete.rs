@@ -11,7 +11,7 @@ use super::server::ApiServer;
 use crate::common::mount::boltfs;
 use crate::common::process::{PATIENCE, wait_until};
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::served;
+use crate::support::keys::served_revision;
 
 const OBJECTS: &str = include_str!("undelete.yaml");
 const INCIDENTS: &str = include_str!("incidents.yaml");
@@ -172,7 +172,7 @@ fn a_namespace_comes_back_with_its_volumes_bound() {
     server
         .etcd
         .ask(&["snapshot", "save", snapshot.to_str().unwrap()]);
-    let revision = served(&server.etcd, None).1.to_string();
+    let revision = served_revision(&server.etcd).to_string();
     server.etcd.ask(&["compact", "--physical", &revision]);
     let peer = server.etcd.peer().to_owned();
     drop(server);
@@ -257,7 +257,7 @@ fn incidents_are_undone_with_the_listed_commands_and_stay_undone() {
     let data = dir.join("etcd");
     let server = ApiServer::start(Etcd::start_new(&data, "one"), &dir.join("before"));
     let expected = make_three_mistakes(&server, &dir);
-    let revision = served(&server.etcd, None).1.to_string();
+    let revision = served_revision(&server.etcd).to_string();
     server.etcd.ask(&["compact", "--physical", &revision]);
     let peer = server.etcd.peer().to_owned();
     drop(server);

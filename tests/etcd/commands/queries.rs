@@ -10,8 +10,7 @@ use serde_json::Value;
 use crate::common::TempDir;
 use crate::common::mount::boltfs;
 use crate::common::process::Output;
-use crate::support::keys::unpack;
-use crate::tree::edit::values;
+use crate::support::keys::{live_values, unpack};
 
 fn database(dir: &TempDir) -> PathBuf {
     unpack("k136.snap.db", dir)
@@ -161,7 +160,7 @@ fn what_fills_etcd_is_told_by_resource_and_by_key() {
         .expect_success()
         .text();
     let json: Value = serde_json::from_str(&json).expect("it is JSON");
-    let live = values(&file).len();
+    let live = live_values(&file).len();
     assert_eq!(json["total"]["live"], live);
     let groups = json["groups"].as_array().expect("a list").iter();
     let sum: u64 = groups
@@ -190,7 +189,7 @@ fn what_fills_etcd_is_told_by_resource_and_by_key() {
 #[test]
 fn what_etcdctl_prints_is_decoded_and_encoded_again() {
     let dir = TempDir::new("asked-decode");
-    let all = values(&database(&dir));
+    let all = live_values(&database(&dir));
     let key = "/registry/configmaps/default/cm-1";
     let value = &all[key];
     let Shown::Object(expected) = Shown::of(value, Form::Yaml) else {
@@ -238,7 +237,7 @@ fn what_etcdctl_prints_is_decoded_and_encoded_again() {
 fn encrypted_values_are_decoded_and_encoded_with_the_keys() {
     let dir = TempDir::new("asked-sealed");
     fs::create_dir(dir.join("sealed")).expect("a directory can be made");
-    let all = values(&unpack("sealed/providers.db", &dir));
+    let all = live_values(&unpack("sealed/providers.db", &dir));
     let keys = "tests/fixtures/etcd/sealed/providers.keys.yaml";
     let keys = Path::new(env!("CARGO_MANIFEST_DIR")).join(keys);
     let option = format!("--encryption-config={}", keys.display());

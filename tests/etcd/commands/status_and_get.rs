@@ -12,7 +12,9 @@ use crate::common::case::Case;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Etcd, Fixture, Rng, TempDir};
-use crate::support::keys::{change, commit_to, open, save, served, unpack, writable};
+use crate::support::keys::{
+    change, commit_to, open, save, served, served_revision, unpack, writable,
+};
 
 /// Runs `boltfs etcd COMMAND DATABASE`, with the other arguments after them.
 pub fn boltfs(arguments: &[&str], database: &Path) -> Output {
@@ -40,7 +42,7 @@ fn status_tells_what_etcd_tells() {
     let (dir, mut rng) = (TempDir::new("etcd-status"), Rng::new(29));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 20);
-    let (keys, revision) = served(&etcd, None);
+    let (keys, revision) = served(&etcd);
     etcd.ask(&["compact", &(revision - 5).to_string()]);
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
@@ -185,7 +187,7 @@ fn check_tells_what_is_wrong_with_etcds_records() {
     let dir = TempDir::new("etcd-check-command");
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/known", "1"]);
-    let (_, revision) = served(&etcd, None);
+    let revision = served_revision(&etcd);
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
     let check = || run(Command::new(BOLTFS).arg("check").arg(&file));

@@ -10,12 +10,13 @@ use serde_json::json;
 
 use super::generations::ids;
 use super::nospace::{QUOTA, fill, large};
-use super::{assert_says, keys, put};
+use super::{keys, put};
 use crate::common::Etcd;
 use crate::common::case::Case;
 use crate::common::process::{free_port, wait_until};
+use crate::support::assert_contains;
 use crate::support::gateway::{Gateway, text};
-use crate::support::keys::served;
+use crate::support::keys::{served, served_keys, served_revision};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -131,7 +132,7 @@ fn a_killed_cluster_is_edited_on_one_member_and_grows_again_with_every_write() {
         .split("\n\n")
         .find(|block| block.starts_with("    boltfs /var/lib/etcd"));
     let said = cluster.sh(&recipe.expect("the recipe").replace("/var/lib/etcd", "m0"));
-    assert_says(&said, "the only member of a new cluster");
+    assert_contains(&said, "the only member of a new cluster");
     let first = cluster.start(0);
     assert_ne!(ids(&first)[0], old_ids[0]);
     first.ask(&["put", "/after", "1"]);
@@ -171,7 +172,7 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     lagging.stop();
     first.wait_until_healthy();
     put(&first, "/b", 5);
-    let seen = served(&first, None).1;
+    let seen = served_revision(&first);
     drop((first, second));
     assert!(
         !cluster
@@ -180,9 +181,9 @@ fn an_edit_of_a_lagging_follower_repeats_no_revision() {
     );
     cluster.sh("echo new | boltfs put m2 .etcd/a/1");
     let etcd = cluster.start(2);
-    assert!(served(&etcd, None).0[&b"/a/1"[..]].mod_revision > seen);
+    assert!(served_keys(&etcd)[&b"/a/1"[..]].mod_revision > seen);
     let stale = etcd.ctl(&["get", "/a/1", &format!("--rev={seen}")]);
-    assert_says(&stale.expect_failure().stderr, "compacted");
+    assert_contains(&stale.expect_failure().stderr, "compacted");
 }
 
 // Proves K18.
@@ -215,7 +216,7 @@ fn a_database_received_from_the_leader_is_the_database() {
     for path in ["m2", "copy", "salvaged", "compacted"] {
         assert_eq!(count(path).trim(), wanted.len().to_string(), "{path}");
     }
-    assert_says(&cluster.sh("echo x | boltfs put m2 cluster/x"), ".snap.db");
+    assert_contains(&cluster.sh("echo x | boltfs put m2 cluster/x"), ".snap.db");
     assert_eq!(keys(&cluster.start(2)), wanted);
 }
 
@@ -227,11 +228,11 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
     let members = cluster.grow(cluster.start(0));
     fill(&members[0]);
     for member in &members {
-        assert_says(&member.ask(&["alarm", "list"]), "NOSPACE");
+        assert_contains(&member.ask(&["alarm", "list"]), "NOSPACE");
     }
     members.into_iter().for_each(Etcd::stop);
     let said = cluster.sh("for member in m0 m1 m2; do boltfs etcd compact $member; done");
-    assert_says(&said, "etcdctl alarm disarm");
+    assert_contains(&said, "etcdctl alarm disarm");
     let members = [0, 1, 2].map(|n| cluster.launch(n));
     wait_until("the cluster has quorum", PATIENCE, || {
         members[0].ctl(&["get", "x"]).is_success()
@@ -242,6 +243,6 @@ fn a_full_cluster_is_compacted_member_by_member_and_stays_one_cluster() {
         member.ask(&["put", member.name(), &large()]);
     }
     for member in &members {
-        assert_eq!(served(member, None), served(&members[0], None));
+        assert_eq!(served(member), served(&members[0]));
     }
 }

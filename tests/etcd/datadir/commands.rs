@@ -6,8 +6,11 @@ mod stale_page;
 
 use std::collections::BTreeSet;
 
-use super::{ALL, Dead, advised, assert_says, keys};
+use super::{ALL, advised, keys, killed_etcd};
 use crate::common::case::signal;
+use crate::support::assert_contains;
+use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::support::keys::served_revision;
 
 /// What a command must do about the three writes in the WAL.
 enum Expected {
@@ -178,36 +181,36 @@ const TABLE: &[(&str, &str, Expected)] = &[
 ];
 
 /// Returns the commands that `--help` lists, and `mount`.
-fn all_commands(dead: &Dead) -> BTreeSet<String> {
-    let help = dead.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
+fn all_commands(dirs: &DataDirs) -> BTreeSet<String> {
+    let help = dirs.sh("boltfs --help | sed -n '/^Look:/,/^Usage:/s/^  //p' | sed 's/  .*//'");
     help.lines().chain(["mount"]).map(str::to_owned).collect()
 }
 
 // Proves K18.
 #[test]
 fn every_command_includes_the_wal_or_counts_what_it_leaves_out() {
-    let dead = Dead::killed(&[]);
+    let dirs = killed_etcd(&[]);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
-    assert_eq!(listed, all_commands(&dead), "each command needs a row");
+    assert_eq!(listed, all_commands(&dirs), "each command needs a row");
 
-    dead.sh("mv d killed");
+    dirs.sh("mv d killed");
     for (command, lines, expected) in TABLE {
         println!("{lines}");
         let fresh = "rm -rf d new out files; cp -a --sparse=always killed d";
-        let said = dead.sh(&format!("{fresh}; {lines}"));
+        let said = dirs.sh(&format!("{fresh}; {lines}"));
         match expected {
-            Prints(words) => assert_says(&said, words),
+            Prints(words) => assert_contains(&said, words),
             Copies(file) => {
-                let found = dead.sh(&format!("boltfs etcd get {file} -o keys"));
+                let found = dirs.sh(&format!("boltfs etcd get {file} -o keys"));
                 assert!(found.lines().eq(ALL), "{lines}: {found}");
             }
-            Serves(directory) => assert_eq!(keys(&dead.start(directory)), ALL, "{lines}"),
+            Serves(directory) => assert_eq!(keys(&dirs.start(directory)), ALL, "{lines}"),
             Leaves => {
-                assert_says(&said, "without the 3 writes that only the WAL");
-                assert_eq!(keys(&dead.start("d")), ALL, "{lines}");
+                assert_contains(&said, "without the 3 writes that only the WAL");
+                assert_eq!(keys(&dirs.start("d")), ALL, "{lines}");
             }
             Unconcerned => {
-                let help = dead.sh(&format!("boltfs {command} --help"));
+                let help = dirs.sh(&format!("boltfs {command} --help"));
                 assert!(!help.contains("--wait"), "{command} locks a database");
             }
         }
@@ -217,18 +220,18 @@ fn every_command_includes_the_wal_or_counts_what_it_leaves_out() {
 // Proves K18.
 #[test]
 fn a_snapshot_of_a_running_etcd_has_every_acknowledged_write() {
-    let dead = Dead::killed(&[]);
-    let etcd = dead.start_with("d", super::RARELY);
+    let dirs = killed_etcd(&[]);
+    let etcd = dirs.start_with("d", RARE_COMMITS);
     etcd.ask(&["put", "/running", "v"]);
-    let found = dead.sh("boltfs snapshot d out 2>/dev/null; boltfs etcd get out -o keys");
+    let found = dirs.sh("boltfs snapshot d out 2>/dev/null; boltfs etcd get out -o keys");
     assert!(found.lines().eq(keys(&etcd)), "{found}");
 }
 
 // Proves K18.
 #[test]
 fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
-    let dead = Dead::killed(&[]);
-    let segment = dead
+    let dirs = killed_etcd(&[]);
+    let segment = dirs
         .case
         .join("d/member/wal/0000000000000000-0000000000000000.wal");
     let mut bytes = std::fs::read(&segment).unwrap();
@@ -237,74 +240,74 @@ fn a_damaged_or_ignored_wal_is_named_and_the_revision_is_raised() {
     std::fs::write(&segment, bytes).unwrap();
 
     // The damaged end is named, and the revision passes the lost write.
-    assert_says(
-        &dead.refused("boltfs snapshot d out"),
+    assert_contains(
+        &dirs.refused("boltfs snapshot d out"),
         "the WAL was cut off or damaged",
     );
-    assert_says(&dead.sh("boltfs etcd get out -o keys"), "/new/2");
-    let said = dead.sh("boltfs rm d .etcd/old/1 --ignore-wal");
-    assert_says(&said, "without the 2 writes that only the WAL");
-    let etcd = dead.start("d");
+    assert_contains(&dirs.sh("boltfs etcd get out -o keys"), "/new/2");
+    let said = dirs.sh("boltfs rm d .etcd/old/1 --ignore-wal");
+    assert_contains(&said, "without the 2 writes that only the WAL");
+    let etcd = dirs.start("d");
     assert_eq!(keys(&etcd), ["/old/2"]);
-    assert!(crate::support::keys::served(&etcd, None).1 > 1_000_000_000);
+    assert!(served_revision(&etcd) > 1_000_000_000);
 }
 
 // Proves K33.
 #[test]
 fn wipe_and_compact_name_the_files_that_still_hold_a_deleted_value() {
-    let dead = Dead::after(&[], |etcd| {
+    let dirs = DataDirs::stopped_after(&[], |etcd| {
         etcd.ask(&["put", "/password", "hunter2"]);
         etcd.ask(&["del", "/password"]);
         etcd.ask(&["put", "/a", "1"]);
     });
-    dead.sh("boltfs rm d .etcd/a");
-    let backup = dead.backups().remove(0);
+    dirs.sh("boltfs rm d .etcd/a");
+    let backup = dirs.backups().remove(0);
     for command in ["etcd compact", "wipe", "compact --in-place"] {
-        let said = dead.sh(&format!("boltfs {command} d"));
-        assert_says(&said, "d/member/wal");
-        assert_says(&said, backup.to_str().unwrap());
+        let said = dirs.sh(&format!("boltfs {command} d"));
+        assert_contains(&said, "d/member/wal");
+        assert_contains(&said, backup.to_str().unwrap());
     }
     // The advice, followed, removes it.
-    let said = dead.sh("grep -rq hunter2 d; boltfs wipe d");
-    dead.sh(advised(&said, "directories: "));
-    dead.sh("rm -r d/*.old-*; not grep -r hunter2 d");
-    assert!(keys(&dead.start("d")).is_empty());
+    let said = dirs.sh("grep -rq hunter2 d; boltfs wipe d");
+    dirs.sh(advised(&said, "directories: "));
+    dirs.sh("rm -r d/*.old-*; not grep -r hunter2 d");
+    assert!(keys(&dirs.start("d")).is_empty());
 }
 
 // Proves K18.
 #[test]
 fn edits_of_a_killed_mount_are_recovered_with_the_same_wal_options() {
-    let dead = Dead::killed(&[]);
-    dead.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
-    signal("KILL", &dead.case.daemon().to_string());
-    dead.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
-    let said = dead.refused("boltfs d mnt --recover");
-    assert_says(
+    let dirs = killed_etcd(&[]);
+    dirs.sh("boltfs d mnt --ignore-wal; rm mnt/.etcd/old/1");
+    signal("KILL", &dirs.case.daemon().to_string());
+    dirs.sh("boltfs ls d --wait 60; boltfs umount mnt || true");
+    let said = dirs.refused("boltfs d mnt --recover");
+    assert_contains(
         &said,
         "If that mount had --include-uncommitted or --ignore-wal",
     );
-    assert_says(
-        &dead.refused("boltfs etcd restore before.db d"),
+    assert_contains(
+        &dirs.refused("boltfs etcd restore before.db d"),
         "--recover",
     );
-    dead.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
-    assert_eq!(keys(&dead.start("d")), ["/old/2"]);
+    dirs.sh("boltfs d mnt --recover --ignore-wal; boltfs umount mnt");
+    assert_eq!(keys(&dirs.start("d")), ["/old/2"]);
 }
 
 // Proves T40.
 #[test]
 fn the_journal_of_a_partial_recovery_is_still_there_after_the_commit() {
-    let dead = Dead::killed(&[]);
-    dead.sh("boltfs d mnt; rm mnt/.etcd/old/1; printf mine > mnt/.etcd/old/2");
-    signal("KILL", &dead.case.daemon().to_string());
-    dead.sh(
+    let dirs = killed_etcd(&[]);
+    dirs.sh("boltfs d mnt; rm mnt/.etcd/old/1; printf mine > mnt/.etcd/old/2");
+    signal("KILL", &dirs.case.daemon().to_string());
+    dirs.sh(
         "boltfs ls d --wait 60; boltfs umount mnt || true; mv d/member/snap/db.boltfs-journal away
          printf theirs | boltfs put d /old/2; mv away d/member/snap/db.boltfs-journal",
     );
-    let said = dead.sh("boltfs --recover-partial d -- true 2>&1");
-    assert_says(&said, "not recovered: the write to .etcd/old/2");
-    dead.sh(advised(&said, "as files: "));
-    assert_says(&dead.sh("cat DIR/.etcd/old/2"), "mine");
-    let keys = keys(&dead.start("d"));
+    let said = dirs.sh("boltfs --recover-partial d -- true 2>&1");
+    assert_contains(&said, "not recovered: the write to .etcd/old/2");
+    dirs.sh(advised(&said, "as files: "));
+    assert_contains(&dirs.sh("cat DIR/.etcd/old/2"), "mine");
+    let keys = keys(&dirs.start("d"));
     assert!(keys.contains(&"/old/2".to_owned()) && !keys.contains(&"/old/1".to_owned()));
 }

@@ -4,10 +4,11 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use super::{Dead, assert_says, put};
+use super::{killed_etcd, put};
 use crate::common::Etcd;
 use crate::common::process::free_port;
-use crate::support::keys::served;
+use crate::support::assert_contains;
+use crate::support::keys::served_revision;
 
 /// The cluster ID and the member ID that etcd answers with.
 pub fn ids(etcd: &Etcd) -> [u64; 2] {
@@ -19,35 +20,35 @@ pub fn ids(etcd: &Etcd) -> [u64; 2] {
 // Proves K19, K20.
 #[test]
 fn ids_are_new_and_revisions_rise_in_every_generation() {
-    let dead = Dead::killed(&[]);
+    let dirs = killed_etcd(&[]);
     let (mut known, mut seen) = (HashSet::new(), 0);
     let (restore, edit) = (
         "boltfs etcd restore before.db d",
         "echo x | boltfs put d .etcd/x",
     );
     for line in ["true", edit, restore, restore, edit, restore] {
-        dead.sh(line);
-        let etcd = dead.start("d");
+        dirs.sh(line);
+        let etcd = dirs.start("d");
         assert!(ids(&etcd).iter().all(|&id| known.insert(id)), "{line}");
-        let revision = served(&etcd, None).1;
+        let revision = served_revision(&etcd);
         assert!(revision > seen, "{line}: {revision} after {seen}");
         put(&etcd, "/more", 3);
-        seen = served(&etcd, None).1;
+        seen = served_revision(&etcd);
         etcd.stop();
     }
-    let said = dead.sh("boltfs etcd restore before.db d --keep-revisions");
-    assert_says(&said, "the revision goes back");
+    let said = dirs.sh("boltfs etcd restore before.db d --keep-revisions");
+    assert_contains(&said, "the revision goes back");
 }
 
 // Proves K20.
 #[test]
 fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
-    let dead = Dead::killed(&[]);
+    let dirs = killed_etcd(&[]);
     let urls = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
     let cluster = format!("a={},b={}", urls[0], urls[1]);
     let restore = |name: &str, more: &str| {
         let options = format!("--name {name} --initial-cluster {cluster} {more}");
-        dead.sh(&format!("boltfs etcd restore before.db {name} {options}"))
+        dirs.sh(&format!("boltfs etcd restore before.db {name} {options}"))
     };
     let (mut known, mut seen) = (HashSet::new(), 0);
     for generation in 0..3 {
@@ -58,19 +59,19 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
             restore("b", "");
         } else {
             // An empty directory knows no revision: the first member's report has the option.
-            dead.sh("rm -r b");
+            dirs.sh("rm -r b");
             let option = "--bump-revision 3000000000";
-            assert_says(&said, option);
+            assert_contains(&said, option);
             restore("b", option);
         }
         let members = [("a", &urls[0]), ("b", &urls[1])]
-            .map(|(name, url)| Etcd::launch(&dead.case.join(name), name, url, &[]));
+            .map(|(name, url)| Etcd::launch(&dirs.case.join(name), name, url, &[]));
         members.iter().for_each(Etcd::wait_until_healthy);
         let [a, b] = members.each_ref().map(ids);
         assert_eq!(a[0], b[0]);
         assert!([a[0], a[1], b[1]].iter().all(|&id| known.insert(id)));
         put(&members[0], "/more", 2);
-        let revision = served(&members[1], None).1;
+        let revision = served_revision(&members[1]);
         assert!(revision > seen + 2, "{revision} after {seen}");
         seen = revision;
     }
@@ -79,10 +80,10 @@ fn members_restored_one_by_one_agree_and_differ_from_the_last_restore() {
 // Proves K20.
 #[test]
 fn a_token_that_brings_back_an_old_id_needs_force() {
-    let dead = Dead::killed(&[]);
-    let old = ids(&dead.start("d"));
+    let dirs = killed_etcd(&[]);
+    let old = ids(&dirs.start("d"));
     let line = "boltfs etcd restore before.db new --token etcd-cluster";
-    assert_says(&dead.refused(line), "again");
-    dead.sh(&format!("test ! -e new; {line} --force"));
-    assert_eq!(ids(&dead.start("new")), old);
+    assert_contains(&dirs.refused(line), "again");
+    dirs.sh(&format!("test ! -e new; {line} --force"));
+    assert_eq!(ids(&dirs.start("new")), old);
 }

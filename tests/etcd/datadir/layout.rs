@@ -1,53 +1,54 @@
 //! A WAL or a `member` on another disk stays there, and owners and modes are kept.
 
-use super::{ALL, Dead, advised, assert_says, keys};
+use super::{ALL, advised, keys, killed_etcd};
 use crate::common::process::needs_root;
+use crate::support::assert_contains;
 
 const WAL_DIR: &[&str] = &["--wal-dir={}/wal"];
 
 // Proves K34.
 #[test]
 fn with_wal_dir_etcd_starts_with_its_usual_flags_and_undoes_nothing() {
-    let dead = Dead::killed(WAL_DIR);
-    assert_says(&dead.sh("boltfs etcd get d -o keys"), "--wal-dir");
-    assert_says(&dead.refused("boltfs rm d .etcd/old/1"), "--wal-dir");
-    assert_says(
-        &dead.refused("boltfs etcd restore before.db d"),
+    let dirs = killed_etcd(WAL_DIR);
+    assert_contains(&dirs.sh("boltfs etcd get d -o keys"), "--wal-dir");
+    assert_contains(&dirs.refused("boltfs rm d .etcd/old/1"), "--wal-dir");
+    assert_contains(
+        &dirs.refused("boltfs etcd restore before.db d"),
         "--wal-dir",
     );
-    assert_says(
-        &dead.refused("boltfs rm d .etcd/old/1 --wal-dir mnt"),
+    assert_contains(
+        &dirs.refused("boltfs rm d .etcd/old/1 --wal-dir mnt"),
         "no *.wal",
     );
 
-    dead.sh(
+    dirs.sh(
         "boltfs d mnt --wal-dir wal; rm mnt/.etcd/old/1; boltfs commit mnt; rm mnt/.etcd/old/2
          boltfs umount mnt; test $(ls -d wal.old-* | wc -l) = 1",
     );
     // The backup has its WAL.
-    let old = dead.sh("boltfs etcd get d/member.old-* -o keys");
+    let old = dirs.sh("boltfs etcd get d/member.old-* -o keys");
     assert!(old.lines().eq(ALL), "{old}");
-    let etcd = dead.start("d");
+    let etcd = dirs.start("d");
     assert_eq!(keys(&etcd), ALL[..3]);
     for target in ["d", "elsewhere"] {
         let line = format!("boltfs etcd restore before.db {target} --wal-dir wal");
-        assert_says(&dead.refused(&line), "in use by etcd");
+        assert_contains(&dirs.refused(&line), "in use by etcd");
     }
     etcd.stop();
 
     // The WAL of an earlier generation does not belong to this database.
-    let said = dead.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
-    assert_says(&said, "is the WAL of member");
-    dead.sh("boltfs etcd restore before.db d --wal-dir wal");
-    assert_eq!(keys(&dead.start("d")), ALL[3..]);
+    let said = dirs.refused("boltfs rm d .etcd/new/1 --wal-dir wal.old-*");
+    assert_contains(&said, "is the WAL of member");
+    dirs.sh("boltfs etcd restore before.db d --wal-dir wal");
+    assert_eq!(keys(&dirs.start("d")), ALL[3..]);
 }
 
 // Proves K34.
 #[test]
 fn a_restore_to_another_path_takes_the_wal_dir_along() {
-    let dead = Dead::killed(WAL_DIR);
-    dead.sh("boltfs etcd restore d new --wal-dir wal");
-    assert_eq!(keys(&dead.start("new")), ALL);
+    let dirs = killed_etcd(WAL_DIR);
+    dirs.sh("boltfs etcd restore d new --wal-dir wal");
+    assert_eq!(keys(&dirs.start("new")), ALL);
 }
 
 /// Two directories cannot be exchanged in one step. Wherever boltfs is killed, etcd serves the old
@@ -55,12 +56,12 @@ fn a_restore_to_another_path_takes_the_wal_dir_along() {
 // Proves K34.
 #[test]
 fn a_kill_between_member_and_wal_dir_never_mixes_them() {
-    let dead = Dead::killed(WAL_DIR);
-    dead.sh("mv d killed; mv wal killed-wal");
+    let dirs = killed_etcd(WAL_DIR);
+    dirs.sh("mv d killed; mv wal killed-wal");
     let mut guarded = Vec::new();
     for (call, count) in [("renameat2", 1..=5), ("?unlink,unlinkat", 1..=6)] {
         for number in count {
-            let said = dead.sh(&format!(
+            let said = dirs.sh(&format!(
                 "rm -rf d wal wal.old-* .wal.*; cp -a --sparse=always killed d
                  cp -a --sparse=always killed-wal wal
                  strace -f -o /dev/null -e inject={call}:signal=KILL:when={number} \
@@ -69,12 +70,12 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
             ));
             let is_guarded = said.contains("was interrupted");
             if is_guarded {
-                dead.launch("d", &[]).wait_for_exit();
-                dead.refused("boltfs rm d .etcd/old/2 --wal-dir wal");
+                dirs.launch("d").wait_for_exit();
+                dirs.refused("boltfs rm d .etcd/old/2 --wal-dir wal");
                 let cure = said.lines().find(|line| line.starts_with("    "));
-                dead.sh(cure.expect("a command"));
+                dirs.sh(cure.expect("a command"));
             }
-            let found = keys(&dead.start("d"));
+            let found = keys(&dirs.start("d"));
             let is_new = found == ["/new/1", "/new/2", "/new/3", "/old/2"];
             assert!(is_new || found == ALL, "{call} {number}: {found:?}");
             guarded.extend(is_guarded.then_some(is_new));
@@ -89,8 +90,8 @@ fn a_kill_between_member_and_wal_dir_never_mixes_them() {
 // Proves K34.
 #[test]
 fn linked_directories_stay_on_their_disks_with_their_modes() {
-    let dead = Dead::killed(&[]);
-    dead.sh(
+    let dirs = killed_etcd(&[]);
+    dirs.sh(
         "mkdir fast faster; mv d/member fast; ln -s ../fast/member d/member
          mv fast/member/wal faster; ln -s ../../faster/wal fast/member/wal
          chmod 750 fast/member fast/member/snap faster/wal
@@ -104,7 +105,7 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
          done",
     );
     assert_eq!(
-        keys(&dead.start("d")),
+        keys(&dirs.start("d")),
         ["/new/1", "/new/2", "/new/3", "/old/2"]
     );
 }
@@ -112,16 +113,16 @@ fn linked_directories_stay_on_their_disks_with_their_modes() {
 // Proves K34.
 #[test]
 fn a_linked_database_is_read_with_its_wal_and_not_edited() {
-    let dead = Dead::killed(&[]);
-    dead.sh("mv d/member/snap/db elsewhere; ln -s $PWD/elsewhere d/member/snap/db");
+    let dirs = killed_etcd(&[]);
+    dirs.sh("mv d/member/snap/db elsewhere; ln -s $PWD/elsewhere d/member/snap/db");
     for path in ["d", "d/member/snap/db"] {
         assert!(
-            dead.sh(&format!("boltfs etcd get {path} -o keys"))
+            dirs.sh(&format!("boltfs etcd get {path} -o keys"))
                 .lines()
                 .eq(ALL)
         );
-        assert_says(
-            &dead.refused(&format!("boltfs {path} mnt")),
+        assert_contains(
+            &dirs.refused(&format!("boltfs {path} mnt")),
             "symbolic link",
         );
     }
@@ -131,16 +132,16 @@ fn a_linked_database_is_read_with_its_wal_and_not_edited() {
 #[test]
 fn a_mount_point_is_refused_before_any_edit_as_root() {
     needs_root!();
-    let dead = Dead::killed(&[]);
+    let dirs = killed_etcd(&[]);
     for part in ["member", "member/wal", "member/snap"] {
-        let output = dead.case.sh_in_namespace(&format!(
+        let output = dirs.case.sh_in_namespace(&format!(
             "exec 2>&1; mount --bind d/{part} d/{part}
              not boltfs d mnt; not boltfs etcd restore before.db d"
         ));
         let said = output.expect_success().text();
         assert_eq!(said.matches("is a mount point").count(), 2, "{said}");
     }
-    assert!(dead.backups().is_empty());
+    assert!(dirs.backups().is_empty());
 }
 
 // Proves K19, K34.
@@ -152,33 +153,33 @@ fn the_printed_command_goes_back_to_the_previous_state() {
         (&[], link, ""),
         (WAL_DIR, ":", "--wal-dir wal"),
     ] {
-        let dead = Dead::killed(flags);
-        let said = dead.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
-        dead.start("d").stop();
-        dead.sh(advised(&said, "to go back, stop etcd and run: "));
-        assert_eq!(keys(&dead.start("d")), ALL);
+        let dirs = killed_etcd(flags);
+        let said = dirs.sh(&format!("{before}; boltfs rm d .etcd/old/1 {option}"));
+        dirs.start("d").stop();
+        dirs.sh(advised(&said, "to go back, stop etcd and run: "));
+        assert_eq!(keys(&dirs.start("d")), ALL);
     }
 }
 
 // Proves K34.
 #[test]
 fn a_member_that_was_put_back_without_its_wal_is_told_where_that_is() {
-    let dead = Dead::killed(WAL_DIR);
-    dead.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
-    let said = dead.sh("boltfs etcd status d --wal-dir wal");
-    dead.sh(advised(&said, "before etcd starts: "));
-    assert_eq!(keys(&dead.start("d")), ALL);
+    let dirs = killed_etcd(WAL_DIR);
+    dirs.sh("boltfs rm d .etcd/old/1 --wal-dir wal; rm -r d/member; mv d/member.old-* d/member");
+    let said = dirs.sh("boltfs etcd status d --wal-dir wal");
+    dirs.sh(advised(&said, "before etcd starts: "));
+    assert_eq!(keys(&dirs.start("d")), ALL);
 }
 
 // Proves K34.
 #[test]
 fn an_edit_of_a_copy_leaves_the_linked_wal_of_the_original_alone() {
-    let dead = Dead::killed(&[]);
-    dead.sh("mv d/member/wal wal; ln -s $PWD/wal d/member/wal; cp -a d copy; cp -aL d whole");
-    assert_says(
-        &dead.refused("boltfs rm copy .etcd/old/1"),
+    let dirs = killed_etcd(&[]);
+    dirs.sh("mv d/member/wal wal; ln -s $PWD/wal d/member/wal; cp -a d copy; cp -aL d whole");
+    assert_contains(
+        &dirs.refused("boltfs rm copy .etcd/old/1"),
         "looks like a copy",
     );
-    dead.sh("boltfs rm whole .etcd/old/1");
-    assert_eq!(keys(&dead.start("d")), ALL);
+    dirs.sh("boltfs rm whole .etcd/old/1");
+    assert_eq!(keys(&dirs.start("d")), ALL);
 }

@@ -1,8 +1,10 @@
 //! The cure for `mvcc: database space exceeded`.
 
-use super::{Dead, assert_says, recipe};
+use super::recipe;
 use crate::common::Etcd;
 use crate::common::process::needs_root;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::keys::served;
 
 pub const QUOTA: &str = "--quota-backend-bytes=2000000";
@@ -21,26 +23,26 @@ pub fn fill(etcd: &Etcd) {
 #[test]
 fn the_documented_command_alone_cures_a_full_etcd() {
     let recipe = recipe("etcd is full");
-    let dead = Dead::after(&[QUOTA], |_| {});
+    let dirs = DataDirs::stopped_after(&[QUOTA], |_| {});
     for is_killed in [false, true] {
-        let etcd = dead.start("d");
+        let etcd = dirs.start("d");
         fill(&etcd);
-        let (before, ids) = (served(&etcd, None), super::generations::ids(&etcd));
+        let (before, ids) = (served(&etcd), super::generations::ids(&etcd));
         if is_killed {
             etcd.kill()
         } else {
             etcd.stop()
         }
-        dead.sh(&recipe);
+        dirs.sh(&recipe);
         for _ in 0..2 {
-            let etcd = dead.start("d");
+            let etcd = dirs.start("d");
             assert_eq!(etcd.ask(&["alarm", "list"]).trim(), "");
             assert_eq!(
-                (served(&etcd, None), super::generations::ids(&etcd)),
+                (served(&etcd), super::generations::ids(&etcd)),
                 (before.clone(), ids)
             );
         }
-        let etcd = dead.start("d");
+        let etcd = dirs.start("d");
         for _ in 0..5 {
             etcd.ask(&["put", "/large", &large()]);
         }
@@ -52,10 +54,10 @@ fn the_documented_command_alone_cures_a_full_etcd() {
 #[test]
 fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
     needs_root!();
-    let dead = Dead::after(&[QUOTA], fill);
+    let dirs = DataDirs::stopped_after(&[QUOTA], fill);
     // Unlike a disk, tmpfs allocates a hole that is read through a mapping. etcd 3.5 leaves the end
     // of its database sparse, so the copy is written in full.
-    let output = dead.case.sh_in_namespace(
+    let output = dirs.case.sh_in_namespace(
         "exec 2>&1; mkdir small; mount -t tmpfs -o size=16m tmpfs small
          cp -a --sparse=always d small; cp --sparse=never d/member/snap/db small/d/member/snap/db
          head -c 300K /dev/zero > small/spare
@@ -68,16 +70,16 @@ fn it_needs_room_for_the_result_alone_and_says_how_much_as_root() {
         .split_once("the compacted database needs ")
         .expect(&said);
     let (needed, _) = needed.split_once(" of free room").expect(&said);
-    assert_says(&said, &format!(" before, {needed} after"));
+    assert_contains(&said, &format!(" before, {needed} after"));
 }
 
 // Proves K19, K20.
 #[test]
 fn a_new_cluster_that_inherits_the_alarm_says_so() {
-    let dead = Dead::after(&[QUOTA], fill);
+    let dirs = DataDirs::stopped_after(&[QUOTA], fill);
     for line in ["boltfs etcd restore d new", "boltfs rm d .etcd/large"] {
-        assert_says(&dead.sh(line), "the alarm NOSPACE is still active");
+        assert_contains(&dirs.sh(line), "the alarm NOSPACE is still active");
     }
-    dead.sh("boltfs etcd compact d");
-    dead.start("d").ask(&["put", "/after", "1"]);
+    dirs.sh("boltfs etcd compact d");
+    dirs.start("d").ask(&["put", "/after", "1"]);
 }

@@ -5,10 +5,12 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use super::{Dead, assert_says, keys, put, recipe};
+use super::{keys, killed_etcd, put, recipe};
 use crate::common::Etcd;
 use crate::common::process::free_port;
 use crate::common::rng::seeded;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 
 /// Sends a request of the v2 API. Returns the answer's JSON.
 fn v2(etcd: &Etcd, method: &str, path: &str) -> Value {
@@ -31,7 +33,7 @@ fn v2_keys_are_counted_as_etcd_counts_them_and_not_dropped_unasked() {
     seeded(1, |_, rng| {
         let mut count = 0;
         // Some keys are in a raft snapshot, and some only in the WAL.
-        let dead = Dead::after(&["--enable-v2", "--snapshot-count=70"], |etcd| {
+        let dirs = DataDirs::stopped_after(&["--enable-v2", "--snapshot-count=70"], |etcd| {
             put(etcd, "/v3", 2);
             for _ in 0..200 {
                 let (directory, value) = (format!("/d{}", rng.below(6)), rng.below(2));
@@ -55,37 +57,37 @@ fn v2_keys_are_counted_as_etcd_counts_them_and_not_dropped_unasked() {
             count = count_keys(&v2(etcd, "GET", "/?recursive=true")["node"]);
         });
         assert!(count > 5, "{count}");
-        let status = dead.sh("boltfs etcd status d --json 2>/dev/null | jq .v2Keys");
+        let status = dirs.sh("boltfs etcd status d --json 2>/dev/null | jq .v2Keys");
         assert_eq!(status.trim(), count.to_string());
         let words = format!("{count} keys in etcd's v2 store");
-        assert_says(&dead.sh("boltfs etcd get d -o keys"), &words);
+        assert_contains(&dirs.sh("boltfs etcd get d -o keys"), &words);
         for line in ["rm d .etcd/v3/1", "etcd restore d new", "etcd restore d d"] {
-            assert_says(&dead.refused(&format!("boltfs {line}")), "would lose");
+            assert_contains(&dirs.refused(&format!("boltfs {line}")), "would lose");
         }
-        dead.sh(
+        dirs.sh(
             "boltfs d mnt; rm mnt/.etcd/v3/1; not boltfs umount mnt; boltfs umount --discard mnt",
         );
-        assert!(dead.backups().is_empty());
+        assert!(dirs.backups().is_empty());
 
         // A compaction keeps them.
-        dead.sh("boltfs etcd compact d");
-        let etcd = dead.start("d");
+        dirs.sh("boltfs etcd compact d");
+        let etcd = dirs.start("d");
         assert_eq!(
             count_keys(&v2(&etcd, "GET", "/?recursive=true")["node"]),
             count
         );
         etcd.stop();
-        assert_says(
-            &dead.sh("boltfs rm d .etcd/v3/1 --force"),
+        assert_contains(
+            &dirs.sh("boltfs rm d .etcd/v3/1 --force"),
             "v2 store are gone",
         );
-        assert_eq!(keys(&dead.start("d")), ["/v3/2"]);
+        assert_eq!(keys(&dirs.start("d")), ["/v3/2"]);
     });
 }
 
 /// An etcd that has lost its quorum to a member that never started.
-fn without_quorum() -> Dead {
-    Dead::after(&[], |etcd| {
+fn without_quorum() -> DataDirs {
+    DataDirs::stopped_after(&[], |etcd| {
         put(etcd, "/a", 2);
         let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
         etcd.ask(&["member", "add", "other", &url]);
@@ -95,8 +97,8 @@ fn without_quorum() -> Dead {
 // Proves K36.
 #[test]
 fn an_edit_of_the_members_is_stored_or_refused() {
-    let dead = without_quorum();
-    dead.sh("boltfs d mnt");
+    let dirs = without_quorum();
+    dirs.sh("boltfs d mnt");
     let (own, other) = (
         "$(grep -l '\"name\"' mnt/members/*)",
         "$(grep -L '\"name\"' mnt/members/*)",
@@ -108,24 +110,24 @@ fn an_edit_of_the_members_is_stored_or_refused() {
         "printf removed > mnt/members_removed/1234".to_owned(),
         "printf 12345678 > mnt/meta/consistent_index".to_owned(),
     ] {
-        dead.sh(&edit);
-        assert_says(&dead.refused("boltfs umount mnt"), "it would not store");
-        dead.sh("boltfs discard mnt");
+        dirs.sh(&edit);
+        assert_contains(&dirs.refused("boltfs umount mnt"), "it would not store");
+        dirs.sh("boltfs discard mnt");
     }
-    let said = dead.sh(&format!("rm {other}; boltfs umount mnt"));
-    assert_says(&said, "It has the older revisions");
-    let etcd = dead.start("d");
+    let said = dirs.sh(&format!("rm {other}; boltfs umount mnt"));
+    assert_contains(&said, "It has the older revisions");
+    let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     let members = etcd.ask(&["member", "list"]);
     let id = members.split(',').next().expect("a member ID");
     assert_eq!(members.lines().count(), 1, "{members}");
-    assert_says(&said, &format!("member ID {id},"));
+    assert_contains(&said, &format!("member ID {id},"));
 }
 
 // Proves K36.
 #[test]
 fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
-    let dead = without_quorum();
+    let dirs = without_quorum();
     for line in [
         "boltfs d mnt; boltfs umount mnt",
         "boltfs --dry-run d -- true",
@@ -133,34 +135,34 @@ fn every_way_to_split_a_cluster_gives_the_same_warning_first() {
         "boltfs etcd restore d d --dry-run",
         "boltfs etcd restore d new",
     ] {
-        let said = dead.sh(line);
+        let said = dirs.sh(line);
         let warning = "is from a cluster of 2 members. A commit or a restore creates a new \
                        one-member cluster, without the other members. If they still have quorum, \
                        do not do that: replace this member with `etcdctl member remove`";
-        assert_says(said.lines().next().unwrap_or_default(), warning);
-        assert!(dead.backups().is_empty(), "{line}");
+        assert_contains(said.lines().next().unwrap_or_default(), warning);
+        assert!(dirs.backups().is_empty(), "{line}");
     }
-    assert!(!dead.sh("boltfs ls d").contains("warning"));
+    assert!(!dirs.sh("boltfs ls d").contains("warning"));
 }
 
 // Proves K20.
 #[test]
 fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
-    let dead = Dead::killed(&[]);
-    let calls = dead.sh("mv d killed; cp -a --sparse=always killed d
+    let dirs = killed_etcd(&[]);
+    let calls = dirs.sh("mv d killed; cp -a --sparse=always killed d
          strace -f -o calls -e trace=fsync boltfs etcd restore before.db d 2>/dev/null
          grep -c 'fsync(' calls");
     let mut outcomes = Vec::new();
     for number in 1..=calls.trim().parse().unwrap() {
-        let said = dead.refused(&format!(
+        let said = dirs.refused(&format!(
             "rm -r d; cp -a --sparse=always killed d
              strace -f -o /dev/null -e inject=fsync:error=EIO:when={number} \
                  boltfs etcd restore before.db d"
         ));
-        let is_replaced = dead.sh("boltfs etcd get d -o keys").lines().count() == 2;
+        let is_replaced = dirs.sh("boltfs etcd get d -o keys").lines().count() == 2;
         assert_eq!(said.contains("is unchanged"), !is_replaced, "{said}");
         assert_eq!(said.contains("member.old-"), is_replaced, "{said}");
-        assert_eq!(dead.backups().len(), usize::from(is_replaced));
+        assert_eq!(dirs.backups().len(), usize::from(is_replaced));
         outcomes.push(is_replaced);
     }
     assert!(outcomes.contains(&true) && outcomes.contains(&false));
@@ -169,9 +171,9 @@ fn a_restore_says_unchanged_only_if_nothing_was_replaced() {
 // Proves K20.
 #[test]
 fn the_documented_command_restores_quorum_without_an_edit() {
-    let dead = without_quorum();
-    dead.sh(&recipe("Lost quorum"));
-    let etcd = dead.start("d");
+    let dirs = without_quorum();
+    dirs.sh(&recipe("Lost quorum"));
+    let etcd = dirs.start("d");
     etcd.ask(&["put", "/after", "1"]);
     assert_eq!(keys(&etcd), ["/a/1", "/a/2", "/after"]);
 }

@@ -12,51 +12,46 @@ use boltfs::etcd::mvcc::index::Index;
 use boltfs::etcd::wal::read::{Segment, Wal};
 use serde_json::Value;
 
-use super::{Dead, advised, assert_says, keys, put};
-use crate::common::case::Case;
+use super::{advised, keys, put};
 use crate::common::process::free_port;
-use crate::support::keys::{Keys, Seen, open, served, shown};
-use crate::wal::replay::RARELY;
+use crate::support::assert_contains;
+use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
+use crate::support::keys::{KeyState, Keys, open, served_keys, shown};
 
 const RELEASES: [&str; 3] = ["3.6", "3.7", "3.8"];
 const BEHIND: &str = "failed to find database snapshot file";
 
 /// Unpacks the fixture `name`.
-fn unpack(name: &str) -> Dead {
+fn unpack(name: &str) -> DataDirs {
     println!("{name}");
-    let flags = ["--heartbeat-interval=10", "--election-timeout=100"];
-    let dead = Dead {
-        case: Case::with(|_| {}),
-        peer: format!("http://127.0.0.1:{}", free_port()),
-        flags: flags.map(str::to_owned).to_vec(),
-    };
+    let dirs = DataDirs::new();
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/etcd/releases");
-    dead.sh(&format!(
+    dirs.sh(&format!(
         "tar --no-same-owner -xSf '{fixtures}/{name}.tar.xz'"
     ));
-    dead
+    dirs
 }
 
 /// Makes `d` a copy of the directory `name`, and runs `lines`.
-fn copy(dead: &Dead, name: &str, lines: &str) {
-    dead.sh(&format!(
+fn copy(dirs: &DataDirs, name: &str, lines: &str) {
+    dirs.sh(&format!(
         "rm -rf d; cp -a --sparse=always {name} d; {lines}"
     ));
 }
 
-fn json(dead: &Dead, arguments: &str) -> Value {
-    let text = dead.sh(&format!("boltfs {arguments} --json 2>/dev/null"));
+fn json(dirs: &DataDirs, arguments: &str) -> Value {
+    let text = dirs.sh(&format!("boltfs {arguments} --json 2>/dev/null"));
     serde_json::from_str(&text).expect("JSON")
 }
 
 /// Returns the state that the release served from `name`, and its keys.
-fn expected(dead: &Dead, name: &str) -> (Value, Keys) {
-    let file = fs::read(dead.case.join(&format!("{name}.expected.json"))).unwrap();
+fn expected(dirs: &DataDirs, name: &str) -> (Value, Keys) {
+    let file = fs::read(dirs.case.join(&format!("{name}.expected.json"))).unwrap();
     let state: Value = serde_json::from_slice(&file).unwrap();
     let keys = state["keys"].as_array().unwrap().iter().map(|kv| {
         let bytes = |name: &str| kv[name].as_str().unwrap().as_bytes().to_vec();
         let number = |name: &str| kv[name].as_i64().unwrap();
-        let seen = Seen {
+        let seen = KeyState {
             value: bytes("value"),
             create_revision: number("create_revision"),
             mod_revision: number("mod_revision"),
@@ -70,49 +65,49 @@ fn expected(dead: &Dead, name: &str) -> (Value, Keys) {
 }
 
 /// Returns the keys that boltfs reads from `path`.
-fn read(dead: &Dead, path: &str) -> Keys {
-    dead.sh(&format!("rm -f read.db; boltfs snapshot {path} read.db"));
-    let state = open(&dead.case.join("read.db"));
+fn read(dirs: &DataDirs, path: &str) -> Keys {
+    dirs.sh(&format!("rm -f read.db; boltfs snapshot {path} read.db"));
+    let state = open(&dirs.case.join("read.db"));
     shown(&state, &Index::latest(&state).unwrap())
 }
 
 /// Checks that the new `member` of `d` has `keys`, and all that `release` needs for its start.
 /// Since 3.7 that is a committed snapshot record with the members, at the database's index.
 #[track_caller]
-fn assert_new_member(dead: &Dead, release: &str, keys: &Keys) {
+fn assert_new_member(dirs: &DataDirs, release: &str, keys: &Keys) {
     let name = "0000000000000000-0000000000000000.wal";
-    let bytes = dead
+    let bytes = dirs
         .case
         .sh(&format!("head -c 64K d/member/wal/{name} >start.wal"));
     bytes.expect_success();
-    let bytes = &fs::read(dead.case.join("start.wal")).unwrap();
+    let bytes = &fs::read(dirs.case.join("start.wal")).unwrap();
     let wal = Wal::read(vec![Segment { name, bytes }]);
-    let cluster = Cluster::read(&open(&dead.case.join("d/member/snap/db")));
+    let cluster = Cluster::read(&open(&dirs.case.join("d/member/snap/db")));
     let ids = Vec::from_iter(cluster.members.iter().map(|member| member.id));
     assert_eq!(ids, [wal.metadata.member]);
     let recorded = wal.members_at_snapshot(wal.hard_state.commit);
     assert_eq!(recorded, Some((cluster.consistent_index.unwrap(), ids)));
     assert_eq!(cluster.term, Some(1));
     assert_eq!(cluster.cluster_version, Some(format!("{release}.0")));
-    assert_eq!(json(dead, "check d")["warnings"], 0);
-    assert_eq!(&served(&dead.start("d"), None).0, keys);
+    assert_eq!(json(dirs, "check d")["warnings"], 0);
+    assert_eq!(&served_keys(&dirs.start("d")), keys);
 }
 
 // Proves K69, K70.
 #[test]
 fn readers_show_what_each_release_served() {
     for release in RELEASES {
-        let dead = unpack(release);
+        let dirs = unpack(release);
         for name in ["single", "restored", "purged", "auth", "learner-updated"] {
             println!("{name}");
-            let (state, keys) = expected(&dead, name);
-            assert_eq!(read(&dead, name), keys);
-            let listed = dead.sh(&format!("boltfs etcd get {name} -o keys"));
+            let (state, keys) = expected(&dirs, name);
+            assert_eq!(read(&dirs, name), keys);
+            let listed = dirs.sh(&format!("boltfs etcd get {name} -o keys"));
             assert!(
                 listed.lines().map(str::as_bytes).eq(keys.keys()),
                 "{listed}"
             );
-            let status = json(&dead, &format!("etcd status {name}"));
+            let status = json(&dirs, &format!("etcd status {name}"));
             assert_eq!(status["revision"], state["revision"]);
             assert_eq!(status["leases"], state["leases"].as_array().unwrap().len());
             let members = |list: &Value, learner: &str| {
@@ -121,12 +116,12 @@ fn readers_show_what_each_release_served() {
                 std::collections::BTreeSet::from_iter(all)
             };
             assert_eq!(members(&status, "isLearner"), members(&state, "learner"));
-            let check = json(&dead, &format!("check {name}"));
+            let check = json(&dirs, &format!("check {name}"));
             assert_eq!(check["warnings"], 0, "{check}");
             assert_eq!(check["data_directory"]["oldest_release"], release);
         }
-        let said = dead.sh("boltfs check single");
-        assert_says(&said, &format!("It needs release {release} or newer"));
+        let said = dirs.sh("boltfs check single");
+        assert_contains(&said, &format!("It needs release {release} or newer"));
     }
 }
 
@@ -134,15 +129,15 @@ fn readers_show_what_each_release_served() {
 #[test]
 fn edits_and_restores_make_a_member_for_each_release() {
     for release in RELEASES {
-        let dead = unpack(release);
-        let (_, mut keys) = expected(&dead, "single");
-        dead.sh("boltfs etcd restore single.snapshot.db d --log single");
-        assert_new_member(&dead, release, &keys);
+        let dirs = unpack(release);
+        let (_, mut keys) = expected(&dirs, "single");
+        dirs.sh("boltfs etcd restore single.snapshot.db d --log single");
+        assert_new_member(&dirs, release, &keys);
 
         let (removed, _) = keys.pop_first().unwrap();
         let removed = String::from_utf8(removed).unwrap();
-        copy(&dead, "single", &format!("boltfs rm d .etcd{removed}"));
-        assert_new_member(&dead, release, &keys);
+        copy(&dirs, "single", &format!("boltfs rm d .etcd{removed}"));
+        assert_new_member(&dirs, release, &keys);
     }
 }
 
@@ -150,15 +145,15 @@ fn edits_and_restores_make_a_member_for_each_release() {
 #[test]
 fn a_lost_or_outdated_database_is_repaired_exactly() {
     for release in RELEASES {
-        let dead = unpack(release);
-        let (_, keys) = expected(&dead, "single");
+        let dirs = unpack(release);
+        let (_, keys) = expected(&dirs, "single");
         let snap_files = if release == "3.6" { "" } else { "*.snap" };
         for damage in ["cp single.early-db d/member/snap/db", "rm d/member/snap/db"] {
             let lines = format!("{damage}; find d -name '{snap_files}' -delete");
-            copy(&dead, "single", &lines);
-            assert_says(&dead.refused("boltfs check d"), BEHIND);
-            dead.sh("boltfs repair d");
-            assert_new_member(&dead, release, &keys);
+            copy(&dirs, "single", &lines);
+            assert_contains(&dirs.refused("boltfs check d"), BEHIND);
+            dirs.sh("boltfs repair d");
+            assert_new_member(&dirs, release, &keys);
         }
     }
 }
@@ -167,21 +162,21 @@ fn a_lost_or_outdated_database_is_repaired_exactly() {
 #[test]
 fn only_releases_before_3_7_need_snap_files() {
     for release in RELEASES {
-        let dead = unpack(release);
-        let without_snap_files = |name| copy(&dead, name, "find d -name '*.snap' -delete");
+        let dirs = unpack(release);
+        let without_snap_files = |name| copy(&dirs, name, "find d -name '*.snap' -delete");
         without_snap_files("restored");
-        dead.sh("boltfs check d");
+        dirs.sh("boltfs check d");
         without_snap_files("purged");
         if release == "3.6" {
-            assert_says(&dead.refused("boltfs check d"), "wal: file not found");
+            assert_contains(&dirs.refused("boltfs check d"), "wal: file not found");
         } else {
-            dead.sh("boltfs check d");
-            assert_says(&dead.sh("boltfs repair d"), "nothing to repair");
+            dirs.sh("boltfs check d");
+            assert_contains(&dirs.sh("boltfs repair d"), "nothing to repair");
         }
         // Nothing is left that names the release.
-        dead.sh("rm d/member/snap/db");
-        let said = dead.refused("boltfs check d");
-        assert_says(&said, BEHIND);
+        dirs.sh("rm d/member/snap/db");
+        let said = dirs.refused("boltfs check d");
+        assert_contains(&said, BEHIND);
         assert!(!said.contains(".snap file"), "{said}");
     }
 }
@@ -190,39 +185,39 @@ fn only_releases_before_3_7_need_snap_files() {
 #[test]
 fn a_cluster_of_each_release_continues_with_every_acknowledged_write() {
     for release in RELEASES {
-        let dead = unpack(release);
+        let dirs = unpack(release);
         for member in ["m0", "m1", "m2"] {
-            let check = json(&dead, &format!("check three/{member}"));
+            let check = json(&dirs, &format!("check three/{member}"));
             assert_eq!(check["warnings"], 0, "{check}");
         }
-        let said = dead.sh("boltfs check three/m0 three/m1 three/m2");
+        let said = dirs.sh("boltfs check three/m0 three/m1 three/m2");
         let arguments = advised(&said, "boltfs repair ");
-        dead.sh(&format!("boltfs repair {arguments} --output d"));
-        let (found, (_, served)) = (read(&dead, "d"), expected(&dead, "three"));
-        for key in dead.sh("cat three.acknowledged.txt").lines() {
+        dirs.sh(&format!("boltfs repair {arguments} --output d"));
+        let (found, (_, served)) = (read(&dirs, "d"), expected(&dirs, "three"));
+        for key in dirs.sh("cat three.acknowledged.txt").lines() {
             assert_eq!(found[key.as_bytes()], served[key.as_bytes()]);
         }
-        assert_new_member(&dead, release, &found);
+        assert_new_member(&dirs, release, &found);
     }
 }
 
 // Proves K70.
 #[test]
 fn a_restored_database_is_intact_although_its_wal_repeats_its_writes() {
-    let dead = Dead::after(&[], |etcd| put(etcd, "/old", 3));
-    dead.sh("boltfs etcd restore d d --keep-revisions");
-    let etcd = dead.start("d");
+    let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 3));
+    dirs.sh("boltfs etcd restore d d --keep-revisions");
+    let etcd = dirs.start("d");
     put(&etcd, "/old", 2);
     etcd.stop();
-    dead.sh("rm d/member/snap/*.snap; boltfs check d");
-    assert_eq!(keys(&dead.start("d")), ["/old/1", "/old/2", "/old/3"]);
+    dirs.sh("rm d/member/snap/*.snap; boltfs check d");
+    assert_eq!(keys(&dirs.start("d")), ["/old/1", "/old/2", "/old/3"]);
 }
 
 // Proves K69.
 #[test]
 fn an_updated_learner_does_not_count_for_quorum() {
-    let dead = Dead::after(&[], |etcd| put(etcd, "/old", 1));
-    let etcd = dead.start_with("d", RARELY);
+    let dirs = DataDirs::stopped_after(&[], |etcd| put(etcd, "/old", 1));
+    let etcd = dirs.start_with("d", RARE_COMMITS);
     let url = || format!("--peer-urls=http://127.0.0.1:{}", free_port());
     let added = etcd.ask(&["member", "add", "two", "--learner", &url()]);
     let id = advised(&added, "Member ")
@@ -232,6 +227,6 @@ fn an_updated_learner_does_not_count_for_quorum() {
     etcd.ask(&["member", "update", id, &url()]);
     put(&etcd, "/new", 2);
     etcd.kill();
-    let listed = dead.sh("boltfs check d >/dev/null 2>&1; boltfs etcd get d -o keys");
-    assert!(listed.lines().eq(keys(&dead.start("d"))), "{listed}");
+    let listed = dirs.sh("boltfs check d >/dev/null 2>&1; boltfs etcd get d -o keys");
+    assert!(listed.lines().eq(keys(&dirs.start("d"))), "{listed}");
 }

@@ -16,8 +16,7 @@ use super::{mutate, values};
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Mount, Rng, TempDir};
-use crate::support::keys::{open, unpack};
-use crate::tree::edit;
+use crate::support::keys::{live_values, open, unpack};
 
 const GADGETS: &str = "/registry/example.com/gadgets/shop/";
 
@@ -93,7 +92,7 @@ fn what_kube_apiserver_stores_as_cbor_is_what_it_serves() {
 fn they_are_edited_as_yaml_and_new_ones_are_stored_as_their_neighbours() {
     let dir = TempDir::new("cbor");
     let file = unpack("k134-cbor.db", &dir);
-    let before = edit::values(&file);
+    let before = live_values(&file);
     let mount = Mount::new(&file, &["--etcd"]);
     mount.sh(
         "cd registry/example.com/gadgets/shop; cp all ../all; cat ../all >all; rm ../all
@@ -111,7 +110,7 @@ fn they_are_edited_as_yaml_and_new_ones_are_stored_as_their_neighbours() {
     let put = boltfs().arg("put").arg(&file);
     let put = put.arg(format!(".etcd{GADGETS}put")).arg(&manifest);
     put.run().expect_success();
-    let after = edit::values(&file);
+    let after = live_values(&file);
     for (key, value) in &after {
         assert_eq!(verify(Schema::get(), value), Ok(()), "{key}");
         let Some(name) = key.strip_prefix(GADGETS) else {
@@ -152,7 +151,7 @@ fn one_that_was_deleted_comes_back_byte_for_byte() {
     let position = index.find(&snapshot, key.as_bytes()).unwrap();
     let was = index.get(&snapshot, position).unwrap().value;
     assert!(was.starts_with(cbor::MAGIC));
-    assert_eq!(edit::values(&file)[&key], was);
+    assert_eq!(live_values(&file)[&key], was);
 }
 
 /// An older kube-apiserver reads no CBOR.
@@ -167,7 +166,7 @@ fn one_that_is_copied_to_where_others_are_json_becomes_json() {
     let key = "/registry/example.com/widgets/default/two";
     let put = boltfs().arg("put").arg(&file).arg(format!(".etcd{key}"));
     put.arg(&two).arg("--force").run().expect_success();
-    let value = &edit::values(&file)[key];
+    let value = &live_values(&file)[key];
     let text = std::str::from_utf8(value).unwrap();
     assert!(
         text.starts_with("{\"apiVersion\":\"example.com/v1\",\"kind\":\"Gadget\""),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::client::{Shell, TABLE, names};
 use super::{config_map, database, example, put, sample};
 use crate::common::{Etcd, TempDir};
-use crate::support::keys::{served, unpack};
+use crate::support::keys::{live_values, served_revision, unpack};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
@@ -49,7 +49,7 @@ fn every_object_is_reached_through_discovery_in_a_list_and_by_name() {
             }
         }
     }
-    let stored = crate::tree::edit::values(&file).into_iter();
+    let stored = live_values(&file).into_iter();
     let stored = stored.filter_map(|(key, value)| Some((key, boltfs::k8s::object::read(&value)?)));
     let stored = stored.map(|(key, object)| (key, object.text_at(&["metadata", "uid"]).to_owned()));
     let missing: Vec<_> = stored
@@ -253,7 +253,7 @@ fn a_compacted_revision_is_served_from_the_wal_with_etcds_resource_versions() {
         "/registry/configmaps/shop/kept",
         &config_map("kept", "1"),
     );
-    let before = served(&etcd, None).1;
+    let before = served_revision(&etcd);
     etcd.ask(&["del", "/registry/configmaps/shop/gone"]);
     put(
         &etcd,

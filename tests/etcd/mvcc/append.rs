@@ -8,7 +8,8 @@ use boltfs::etcd::mvcc::index::Index;
 
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::keys::{
-    Keys, Seen, change, commit_to, open, save, served, shown, some_key, start_restored, writable,
+    KeyState, Keys, change, commit_to, open, save, served, served_keys_at, shown, some_key,
+    start_restored, writable,
 };
 
 pub type Edits = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -38,7 +39,7 @@ pub fn expected(keys: &Keys, revision: i64, edits: &Edits) -> (Keys, i64) {
             }
             (None, Some(value)) => {
                 main += 1;
-                let seen = Seen {
+                let seen = KeyState {
                     value: value.clone(),
                     create_revision: main,
                     mod_revision: main,
@@ -77,7 +78,7 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
     let (dir, mut rng) = (TempDir::new("etcd-edit"), Rng::new(11));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
-    let (before, revision) = served(&etcd, None);
+    let (before, revision) = served(&etcd);
     let file = dir.join("snapshot.db");
     let snapshot = save(&etcd, &file);
     drop(etcd);
@@ -104,13 +105,13 @@ fn edits_are_served_with_their_revisions_versions_and_leases() {
     check(&snapshot, &mut |finding| panic!("{finding:?}"));
 
     let etcd = start_restored(&dir, "restored", &file);
-    assert_eq!(served(&etcd, None), (keys.clone(), last));
-    assert_eq!(served(&etcd, Some(revision)).0, before);
+    assert_eq!(served(&etcd), (keys.clone(), last));
+    assert_eq!(served_keys_at(&etcd, revision), before);
     // It lives on: a put, a compaction, a defragmentation, and again the same.
     etcd.ask(&["put", "/after", "1"]);
     etcd.ask(&["compact", &last.to_string()]);
     etcd.ask(&["defrag"]);
-    let (mut after, revision) = served(&etcd, None);
+    let (mut after, revision) = served(&etcd);
     assert_eq!(
         after.remove(&b"/after"[..]).unwrap().create_revision,
         last + 1
@@ -125,7 +126,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
     for key in ["a", "b", "c"] {
         etcd.ask(&["put", key, "1"]);
     }
-    let (before, revision) = served(&etcd, None);
+    let (before, revision) = served(&etcd);
     let snapshot = save(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let edits = |list: &[(&str, Option<&str>)]| -> Edits {
@@ -165,7 +166,7 @@ fn a_second_commit_keeps_the_revisions_of_the_first() {
     std::fs::copy(dir.join("snapshot.db"), &file).unwrap();
     commit_to(&writable(&file), &open(&file), second.edits());
     let etcd = start_restored(&dir, "restored", &file);
-    let (keys, last) = served(&etcd, None);
+    let (keys, last) = served(&etcd);
     assert_eq!(last, revision + 4);
     let seen = |key: &str| &keys[key.as_bytes()];
     assert_eq!(
@@ -190,7 +191,7 @@ fn a_bumped_revision_is_compacted_up_to() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "a", "1"]);
     etcd.ask(&["put", "a", "2"]);
-    let (before, revision) = served(&etcd, None);
+    let (before, revision) = served(&etcd);
     let snapshot = save(&etcd, &dir.join("snapshot.db"));
     let index = Index::latest(&snapshot).unwrap();
     let by = 1_000_000_000;
@@ -212,7 +213,7 @@ fn a_bumped_revision_is_compacted_up_to() {
         assert_eq!(shown(&ours, &Index::latest(&ours).unwrap()), keys);
         check(&ours, &mut |finding| panic!("{finding:?}"));
         let etcd = start_restored(&dir, name, &file);
-        let (mut found, now) = served(&etcd, None);
+        let (mut found, now) = served(&etcd);
         found.remove(&b""[..]);
         assert_eq!((found, now), (keys, last), "{name}");
         let old = etcd.ctl(&["get", "a", &format!("--rev={revision}")]);

@@ -20,7 +20,7 @@ fn a_mount_raises_the_revision_once() {
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     etcd.ask(&["put", "/a", "1"]);
     etcd.ask(&["put", "/a", "2"]);
-    let (before, revision) = served(&etcd, None);
+    let (before, revision) = served(&etcd);
     let saved = dir.join("snapshot.db");
     drop(save(&etcd, &saved));
     drop(etcd);
@@ -45,7 +45,7 @@ fn a_mount_raises_the_revision_once() {
         }
 
         let etcd = start_restored(&dir, name, &file);
-        let (mut keys, now) = served(&etcd, None);
+        let (mut keys, now) = served(&etcd);
         keys.remove(&b""[..]);
         let edited = keys.remove(&b"/b"[..]);
         assert_eq!(

@@ -12,7 +12,9 @@ use crate::common::etcd::restore;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{free_port, run};
 use crate::common::{Etcd, Rng, TempDir};
-use crate::support::keys::{change, open, save, served, shown, start_restored, unpack};
+use crate::support::keys::{
+    change, open, save, served, served_keys_at, served_revision, shown, start_restored, unpack,
+};
 
 // Proves K5.
 #[test]
@@ -22,9 +24,9 @@ fn compaction_keeps_what_readers_see_and_drops_the_rest() {
     change(&etcd, &mut rng, 60);
     etcd.ask(&["put", "/last", "1"]);
     etcd.ask(&["del", "/last"]);
-    let (keys, latest) = served(&etcd, None);
+    let (keys, latest) = served(&etcd);
     let middle = latest - 25;
-    let (old_keys, _) = served(&etcd, Some(middle));
+    let old_keys = served_keys_at(&etcd, middle);
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
     for (name, revision) in [("middle", Some(middle)), ("latest", None)] {
@@ -47,9 +49,9 @@ fn compaction_keeps_what_readers_see_and_drops_the_rest() {
         assert!(Index::at(&snapshot, plan.revision - 1).is_err());
 
         let etcd = start_restored(&dir, name, &compacted);
-        assert_eq!(served(&etcd, None), (keys.clone(), latest), "{name}");
-        if revision.is_some() {
-            assert_eq!(served(&etcd, revision).0, old_keys);
+        assert_eq!(served(&etcd), (keys.clone(), latest), "{name}");
+        if let Some(revision) = revision {
+            assert_eq!(served_keys_at(&etcd, revision), old_keys);
         } else {
             // The last record is a tombstone.
             assert_eq!(plan.kept, keys.len() as u64 + 1);
@@ -57,7 +59,7 @@ fn compaction_keeps_what_readers_see_and_drops_the_rest() {
         // It lives on.
         etcd.ask(&["put", "/after", "1"]);
         etcd.ask(&["compact", &(latest + 1).to_string()]);
-        assert_eq!(served(&etcd, None).1, latest + 1);
+        assert_eq!(served_revision(&etcd), latest + 1);
     }
 }
 
@@ -73,7 +75,7 @@ fn a_deletion_at_the_revision_itself_is_still_seen_by_a_watch() {
     etcd.ask(&["del", "/long-gone"]);
     // One transaction that deletes two keys.
     etcd.ask(&["del", "/b", "/d"]);
-    let revision = served(&etcd, None).1;
+    let revision = served_revision(&etcd);
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
     boltfs(&["compact"], &file).expect_success();
@@ -117,7 +119,7 @@ fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
     assert!(etcd.ask(&["alarm", "list"]).contains("NOSPACE"));
     let file = dir.join("db");
     save(&etcd, &file);
-    let (keys, revision) = served(&etcd, None);
+    let (keys, revision) = served(&etcd);
     drop(etcd);
 
     let told = boltfs(&["status"], &file).expect_success().text();
@@ -131,7 +133,7 @@ fn an_etcd_without_space_is_cured_by_a_compaction_of_its_snapshot() {
     let (data, peer) = (dir.join("new"), format!("http://127.0.0.1:{}", free_port()));
     restore(&file, &data, "one", &peer);
     let etcd = Etcd::start_existing_with(&data, "one", &peer, &[QUOTA]);
-    assert_eq!(served(&etcd, None), (keys, revision));
+    assert_eq!(served(&etcd), (keys, revision));
     for _ in 0..5 {
         etcd.ask(&["put", "/app/config", &value]);
     }
@@ -144,7 +146,7 @@ fn the_command_compacts_in_place_into_a_copy_or_nowhere() {
     let (dir, mut rng) = (TempDir::new("etcd-compact-command"), Rng::new(41));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 30);
-    let (keys, revision) = served(&etcd, None);
+    let (keys, revision) = served(&etcd);
     let file = dir.join("snapshot.db");
     save(&etcd, &file);
     let before = std::fs::read(&file).unwrap();

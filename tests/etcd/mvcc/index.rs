@@ -12,7 +12,7 @@ use boltfs::keyspace::names::{self, KeyKind};
 use boltfs::view::name::Style;
 
 use crate::common::{Etcd, Fixture, Rng, TempDir};
-use crate::support::keys::{change, open, save, served, shown};
+use crate::support::keys::{change, open, save, served, served_keys_at, served_revision, shown};
 
 /// Every path of the tree with the position of its key; every entry is found by its name.
 fn walk(snapshot: &Snapshot, index: &Index) -> HashMap<Vec<u8>, usize> {
@@ -59,13 +59,13 @@ fn the_index_shows_what_etcd_serves_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-index"), Rng::new(7));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
-    let (_, middle) = served(&etcd, None);
+    let middle = served_revision(&etcd);
     etcd.ask(&["compact", &(middle - 20).to_string()]);
     change(&etcd, &mut rng, 40);
     let snapshot = save(&etcd, &dir.join("snapshot.db"));
     assert!(is_etcd(&snapshot));
 
-    let (keys, latest) = served(&etcd, None);
+    let (keys, latest) = served(&etcd);
     let index = Index::latest(&snapshot).unwrap();
     assert_eq!(index.revision(), latest);
     assert_eq!(index.damaged(), 0);
@@ -73,7 +73,7 @@ fn the_index_shows_what_etcd_serves_at_every_revision() {
     assert_tree(&snapshot, &index);
     for revision in (middle - 20..=latest).step_by(7).chain([latest]) {
         let index = Index::at(&snapshot, revision).unwrap();
-        let (keys, _) = served(&etcd, Some(revision));
+        let keys = served_keys_at(&etcd, revision);
         assert_eq!(shown(&snapshot, &index), keys, "at revision {revision}");
         assert_tree(&snapshot, &index);
     }

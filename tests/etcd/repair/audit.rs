@@ -2,16 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::damage::{Victim, remove};
+use super::damage::{MemberFiles, remove};
 use super::faults::small;
 use super::load::Source;
 use super::options::enable_authentication;
 use super::{
-    Site, assert_contains, assert_exact, assert_healthy, boltfs, exits, fill, leaves_alone, put,
-    read, save, wrong_values,
+    assert_exact, assert_healthy, boltfs, exits, fill, leaves_alone, put, read, read_keys, save,
+    wrong_values,
 };
 use crate::common::case::Case;
 use crate::datadir::cluster::Cluster;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 #[track_caller]
@@ -22,8 +24,8 @@ fn json_of(case: &Case, status: i32, arguments: &str) -> Value {
 }
 
 /// Runs etcd on `directory` while it takes the keys with these numbers.
-fn written(site: &Site, directory: &'static str, numbers: std::ops::Range<usize>) -> Source {
-    let etcd = site.start(directory, &[]);
+fn written(dirs: &DataDirs, directory: &'static str, numbers: std::ops::Range<usize>) -> Source {
+    let etcd = dirs.start(directory);
     fill(&Gateway::new(&etcd), numbers);
     Source::killed(directory, etcd)
 }
@@ -31,31 +33,31 @@ fn written(site: &Site, directory: &'static str, numbers: std::ops::Range<usize>
 // Proves K62.
 #[test]
 fn a_wal_that_etcd_has_started_beside_the_database_does_not_replace_it() {
-    let site = Site::new();
-    written(&site, "d", 0..20);
-    site.sh("rm -r d/member/wal");
+    let dirs = DataDirs::new();
+    written(&dirs, "d", 0..20);
+    dirs.sh("rm -r d/member/wal");
     // etcd skips requests until the new WAL has reached the database's consistent_index.
-    written(&site, "other", 100..125);
-    site.sh("cp -a --sparse=always other/member/wal d/member/wal");
-    let served = site.serve("d").0;
-    assert!(!site.exits(1, "check d").contains("nothing is lost"));
-    site.exits(1, "repair d --force");
-    let keys = site.serve("d").0;
+    written(&dirs, "other", 100..125);
+    dirs.sh("cp -a --sparse=always other/member/wal d/member/wal");
+    let served = dirs.keys_served("d");
+    assert!(!dirs.exits(1, "check d").contains("nothing is lost"));
+    dirs.exits(1, "repair d --force");
+    let keys = dirs.keys_served("d");
     assert!(served.keys().all(|key| keys.contains_key(key)), "{keys:?}");
 }
 
 // Proves K62.
 #[test]
 fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
-    let site = Site::new();
-    written(&site, "first", 100..120);
-    site.restore("first.snapshot", "d");
-    site.sh("rm -r d/member/wal d/member/snap/*.snap");
-    let source = written(&site, "d", 0..30);
-    assert_healthy(&site.case, "d");
-    Victim(site.case.join("d")).zero_pages_with("value110-");
-    site.exits(1, "repair d");
-    let wrong = wrong_values(&source.keys, &site.serve("d").0);
+    let dirs = DataDirs::new();
+    written(&dirs, "first", 100..120);
+    dirs.restore("first.snapshot", "d");
+    dirs.sh("rm -r d/member/wal d/member/snap/*.snap");
+    let source = written(&dirs, "d", 0..30);
+    assert_healthy(&dirs.case, "d");
+    MemberFiles(dirs.case.join("d")).zero_pages_with("value110-");
+    dirs.exits(1, "repair d");
+    let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
     assert!(wrong.len() < 15, "{wrong:?}");
     assert!(
         wrong.iter().all(|key| key.starts_with("/app/k1")),
@@ -66,14 +68,14 @@ fn keys_from_before_a_new_wal_are_missed_if_their_page_is_lost() {
 // Proves K62.
 #[test]
 fn the_wal_is_not_applied_twice_to_a_restored_database() {
-    let (site, source, _) = small(true);
-    site.restore("d.snapshot", "restored");
-    site.sh("cp restored/member/snap/db d/member/snap/db; cp -a d without; rm without/*/*/*.snap");
+    let (dirs, source, _) = small(true);
+    dirs.restore("d.snapshot", "restored");
+    dirs.sh("cp restored/member/snap/db d/member/snap/db; cp -a d without; rm without/*/*/*.snap");
     for directory in ["d", "without"] {
-        let report = site.exits(1, &format!("check {directory}"));
+        let report = dirs.exits(1, &format!("check {directory}"));
         assert_contains(&report, "applied twice");
-        site.exits(0, &format!("repair {directory}"));
-        let (keys, revision) = site.serve(directory);
+        dirs.exits(0, &format!("repair {directory}"));
+        let (keys, revision) = dirs.serve(directory);
         assert_exact(&source.keys, &keys);
         assert_eq!(revision, source.revision);
     }
@@ -82,43 +84,43 @@ fn the_wal_is_not_applied_twice_to_a_restored_database() {
 // Proves K62, K63.
 #[test]
 fn the_database_of_another_cluster_never_turns_authentication_off() {
-    let site = Site::new();
-    written(&site, "other", 100..130);
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    written(&dirs, "other", 100..130);
+    let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
     enable_authentication(&gateway);
     fill(&gateway.log_in("root", "pw").expect("root logs in"), 0..40);
     etcd.stop();
-    site.sh("cp other/member/snap/db d/member/snap/db");
-    assert_contains(&site.exits(1, "check d"), "another cluster");
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d");
+    dirs.sh("cp other/member/snap/db d/member/snap/db");
+    assert_contains(&dirs.exits(1, "check d"), "another cluster");
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d");
     assert_contains(&refusal, "drop 30");
-    assert_contains(&site.exits(1, "repair d --force"), "lost: /app/k100");
-    let etcd = site.start("d", &[]);
+    assert_contains(&dirs.exits(1, "repair d --force"), "lost: /app/k100");
+    let etcd = dirs.start("d");
     let root = Gateway::new(&etcd).log_in("root", "pw");
-    assert_eq!(read(&root.expect("root logs in")).0.len(), 40);
+    assert_eq!(read_keys(&root.expect("root logs in")).len(), 40);
 }
 
 // Proves K62, K64.
 #[test]
 fn a_snapshot_that_is_newer_than_the_directory_is_used() {
-    let site = Site::new();
-    written(&site, "live", 0..20);
-    site.sh("mv live.snapshot old.snapshot");
-    site.copy("live", "d");
-    let source = written(&site, "live", 20..50);
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from live.snapshot");
+    let dirs = DataDirs::new();
+    written(&dirs, "live", 0..20);
+    dirs.sh("mv live.snapshot old.snapshot");
+    dirs.copy("live", "d");
+    let source = written(&dirs, "live", 20..50);
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from live.snapshot");
     assert_contains(&refusal, "boltfs etcd restore live.snapshot");
-    site.exits(0, "repair d --from old.snapshot");
+    dirs.exits(0, "repair d --from old.snapshot");
 
-    Victim(site.case.join("d")).zero_meta_pages();
+    MemberFiles(dirs.case.join("d")).zero_meta_pages();
     let result = json_of(
-        &site.case,
+        &dirs.case,
         1,
         "repair d --from live.snapshot --from old.snapshot",
     );
     assert_eq!(result["plan"]["input"], "live.snapshot");
-    let (keys, revision) = site.serve("d");
+    let (keys, revision) = dirs.serve("d");
     assert_exact(&source.keys, &keys);
     assert!(revision > source.revision);
 }
@@ -126,44 +128,44 @@ fn a_snapshot_that_is_newer_than_the_directory_is_used() {
 // Proves K62.
 #[test]
 fn a_snapshot_shows_a_value_that_has_changed_before_the_wal() {
-    let (site, source, d) = small(false);
+    let (dirs, source, d) = small(false);
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
     while let Some(at) = bytes.windows(9).position(|part| part == b"value110-") {
         bytes[at] = b'V';
     }
     std::fs::write(d.db(), bytes).expect("the database is writable");
     d.garble_record("value005-");
-    site.exits(0, "repair d --from early.snapshot");
-    assert_exact(&source.keys, &site.serve("d").0);
+    dirs.exits(0, "repair d --from early.snapshot");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 // Proves K65.
 #[test]
 fn a_second_repair_passes_the_revisions_that_clients_saw_after_the_first() {
-    let (site, _, d) = small(false);
+    let (dirs, _, d) = small(false);
     d.zero_pages_with("value110-");
-    site.exits(1, "repair d");
-    let seen = written(&site, "d", 200..205).revision;
-    let old = site.sh("ls -d d/member.old-*");
+    dirs.exits(1, "repair d");
+    let seen = written(&dirs, "d", 200..205).revision;
+    let old = dirs.sh("ls -d d/member.old-*");
     let again = format!("repair {} --from early.snapshot --output new", old.trim());
-    assert_contains(&site.exits(1, &again), "clients may have seen");
-    assert!(site.serve("new").1 > seen);
+    assert_contains(&dirs.exits(1, &again), "clients may have seen");
+    assert!(dirs.revision_served("new") > seen);
 
     remove(&d.db());
-    site.copy("d", "lost");
+    dirs.copy("d", "lost");
     for command in ["repair d --force", "etcd restore early.snapshot d"] {
-        site.copy("lost", "d");
-        boltfs(&site.case, command);
-        assert!(site.serve("d").1 > seen, "{command}");
+        dirs.copy("lost", "d");
+        boltfs(&dirs.case, command);
+        assert!(dirs.revision_served("d") > seen, "{command}");
     }
 }
 
 // Proves K66.
 #[test]
 fn check_repair_and_salvage_report_one_plan() {
-    let (site, _, d) = small(false);
+    let (dirs, _, d) = small(false);
     let outcome = |status, arguments: &str| {
-        let result = json_of(&site.case, status, &format!("repair {arguments}"));
+        let result = json_of(&dirs.case, status, &format!("repair {arguments}"));
         result["outcome"].as_str().expect("a word").to_owned()
     };
     assert_eq!(outcome(0, "d"), "nothing_to_repair");
@@ -174,22 +176,22 @@ fn check_repair_and_salvage_report_one_plan() {
         "repaired_exactly"
     );
 
-    let plan = json_of(&site.case, 1, "check d")["data_directory"]["plan"].take();
+    let plan = json_of(&dirs.case, 1, "check d")["data_directory"]["plan"].take();
     assert_ne!(plan["missing_revisions"], json!([]));
-    site.sh("chmod 600 d/member/snap/db");
-    site.exits(1, "salvage d saved --report report");
-    assert_eq!(site.sh("stat -c %a saved report"), "600\n600\n");
-    let report: Value = serde_json::from_str(&site.sh("cat report")).expect("JSON");
+    dirs.sh("chmod 600 d/member/snap/db");
+    dirs.exits(1, "salvage d saved --report report");
+    assert_eq!(dirs.sh("stat -c %a saved report"), "600\n600\n");
+    let report: Value = serde_json::from_str(&dirs.sh("cat report")).expect("JSON");
     assert_eq!(report["plan"], plan);
     assert_eq!(report["missing"][0]["bucket"], json!(["key"]));
-    site.copy("d", "repaired");
-    let result = json_of(&site.case, 1, "repair repaired");
+    dirs.copy("d", "repaired");
+    let result = json_of(&dirs.case, 1, "repair repaired");
     assert_eq!(result["outcome"], "repaired_with_losses");
     assert_eq!(result["plan"], plan);
-    assert_eq!(plan["keys"], site.serve("repaired").0.len());
+    assert_eq!(plan["keys"], dirs.keys_served("repaired").len());
 
     remove(&d.db());
-    let result = json_of(&site.case, 1, "repair d");
+    let result = json_of(&dirs.case, 1, "repair d");
     assert_eq!(result["outcome"], "refused");
     assert_eq!(result["plan"]["refusals"][0]["reason"], "lost_database");
 }
@@ -197,12 +199,12 @@ fn check_repair_and_salvage_report_one_plan() {
 // Proves K60.
 #[test]
 fn restore_salvage_and_repair_agree_that_a_deleted_wal_may_lose_writes() {
-    let (site, _, d) = small(true);
+    let (dirs, _, d) = small(true);
     remove(&d.wal());
     for command in ["salvage d out", "etcd restore d new", "repair d"] {
-        site.exits(1, command);
+        dirs.exits(1, command);
     }
-    assert_eq!(site.serve("new").0.len(), 100);
+    assert_eq!(dirs.keys_served("new").len(), 100);
 }
 
 // Proves K64.
@@ -215,10 +217,10 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
     third.kill();
     fill(&Gateway::new(&first), 10..30);
     let seen = put(&Gateway::new(&first), "/last", "v");
-    let (truth, _) = read(&Gateway::new(&first));
+    let truth = read_keys(&Gateway::new(&first));
     drop((first, second));
     let case = &cluster.case;
-    Victim(case.join("m0")).zero_meta_pages();
+    MemberFiles(case.join("m0")).zero_meta_pages();
     let plan = json_of(case, 1, "check m0")["data_directory"].take();
     assert_eq!(plan["repair_is_exact"], false);
 
@@ -233,7 +235,7 @@ fn other_members_prove_a_repair_and_supply_its_last_writes() {
     );
     // Nor does one whose WAL may have lost its end.
     case.sh("cp -a --sparse=always m2 torn").expect_success();
-    Victim(case.join("torn")).append_torn_record();
+    MemberFiles(case.join("torn")).append_torn_record();
     assert!(exits(case, 0, "check torn").contains("is torn"));
     exits(case, 1, &format!("repair m0 {flags} --from torn --dry-run"));
     exits(case, 0, &format!("repair m0 {flags} --from m2 --dry-run"));

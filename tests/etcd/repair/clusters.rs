@@ -2,14 +2,15 @@
 
 use std::thread;
 
-use super::damage::{Victim, remove};
+use super::damage::{MemberFiles, remove};
 use super::{
-    PATIENCE, Site, assert_contains, assert_exact, assert_healthy, exits, fill, leaves_alone, put,
-    read,
+    PATIENCE, assert_exact, assert_healthy, exits, fill, leaves_alone, put, read, read_keys,
 };
 use crate::common::Etcd;
 use crate::common::process::{free_port, wait_until};
 use crate::datadir::cluster::{Cluster, under_load};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
@@ -45,7 +46,7 @@ fn members_that_were_killed_or_got_a_snapshot_from_the_leader_give_no_alarm() {
     assert_all_healthy(&cluster);
 
     // This WAL starts at the cluster's first entry, but lacks the entries of the snapshot.
-    remove(&Victim(cluster.case.join("m2")).db());
+    remove(&MemberFiles(cluster.case.join("m2")).db());
     leaves_alone(&cluster.case, "m2", 1, "repair m2 --force-new-cluster");
 }
 
@@ -69,7 +70,7 @@ fn a_learner_does_not_count_for_quorum() {
     assert_healthy(&cluster.case, "m1");
 
     // The only voting member is the other one, and may be ahead.
-    Victim(cluster.case.join("m1")).zero_meta_pages();
+    MemberFiles(cluster.case.join("m1")).zero_meta_pages();
     let report = leaves_alone(&cluster.case, "m1", 1, "repair m1");
     assert_contains(&report, "--force-new-cluster");
     exits(&cluster.case, 1, "repair m1 --force-new-cluster");
@@ -85,7 +86,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
     let (truth, seen) = read(&Gateway::new(&members[0]));
     drop(members);
     let case = &cluster.case;
-    let m0 = Victim(case.join("m0"));
+    let m0 = MemberFiles(case.join("m0"));
     m0.zero_meta_pages();
     assert_contains(&exits(case, 1, "check m0"), "member remove");
     for arguments in ["repair m0", "repair m0 --force"] {
@@ -94,7 +95,7 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
         assert_contains(&report, "--force-new-cluster");
     }
     // Without a WAL, the database still has the members.
-    remove(&Victim(case.join("m1")).wal());
+    remove(&MemberFiles(case.join("m1")).wal());
     let report = leaves_alone(case, "m1", 1, "repair m1");
     assert_contains(&report, "--force-new-cluster");
 
@@ -119,16 +120,16 @@ fn a_member_of_several_is_repaired_only_as_a_new_cluster() {
 #[test]
 fn quorum_that_was_lost_to_a_member_that_never_started_is_restored() {
     for end in [Etcd::stop, Etcd::kill] {
-        let site = Site::new();
-        let etcd = site.start("d", &[]);
+        let dirs = DataDirs::new();
+        let etcd = dirs.start("d");
         fill(&Gateway::new(&etcd), 0..20);
-        let (truth, _) = read(&Gateway::new(&etcd));
+        let truth = read_keys(&Gateway::new(&etcd));
         let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
         etcd.ask(&["member", "add", "two", &url]);
         end(etcd);
-        assert_contains(&site.exits(1, "check d"), "quorum");
-        site.exits(0, "repair d");
-        assert_healthy(&site.case, "d");
-        assert_exact(&truth, &site.serve("d").0);
+        assert_contains(&dirs.exits(1, "check d"), "quorum");
+        dirs.exits(0, "repair d");
+        assert_healthy(&dirs.case, "d");
+        assert_exact(&truth, &dirs.keys_served("d"));
     }
 }

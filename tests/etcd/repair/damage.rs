@@ -9,9 +9,9 @@ use crate::common::Rng;
 pub const PAGE: usize = 4096;
 
 /// A data directory to damage.
-pub struct Victim(pub PathBuf);
+pub struct MemberFiles(pub PathBuf);
 
-impl Victim {
+impl MemberFiles {
     pub fn db(&self) -> PathBuf {
         self.0.join("member/snap/db")
     }

@@ -5,25 +5,30 @@ use std::thread;
 
 use serde_json::json;
 
-use super::damage::{Victim, flip, remove, truncate};
+use super::damage::{MemberFiles, flip, remove, truncate};
 use super::load::{Load, Source};
-use super::{PATIENCE, Site, assert_exact, assert_healthy, call, fill, put, read, save};
+use super::{
+    PATIENCE, assert_exact, assert_healthy, call, fill, put, read_keys, read_revision, save,
+};
 use crate::common::process::{free_port, wait_until};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng};
+use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::support::gateway::{Gateway, text};
 use crate::support::traffic::Random;
-use crate::wal::replay::RARELY;
 
 /// Runs `work` on the etcd of `d` and kills it, then again and stops it. The directory must be
 /// healthy each time, also with a database that lacks the writes.
 #[track_caller]
-fn stays_healthy(site: &Site, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
-    for (more, end) in [(RARELY, Etcd::kill as fn(Etcd)), (&[][..], Etcd::stop)] {
-        let etcd = site.start("d", &[flags, more].concat());
+fn stays_healthy(dirs: &DataDirs, flags: &[&str], mut work: impl FnMut(&Etcd, &Gateway)) {
+    for (more, end) in [
+        (RARE_COMMITS, Etcd::kill as fn(Etcd)),
+        (&[][..], Etcd::stop),
+    ] {
+        let etcd = dirs.start_with("d", &[flags, more].concat());
         work(&etcd, &Gateway::new(&etcd));
         end(etcd);
-        assert_healthy(&site.case, "d");
+        assert_healthy(&dirs.case, "d");
     }
 }
 
@@ -58,14 +63,14 @@ fn end_under_load(etcd: Etcd, rng: &mut Rng, end: fn(Etcd)) {
 #[test]
 fn killed_or_stopped_under_load_and_restarted() {
     seeded(3, |_, rng| {
-        let site = Site::new();
+        let dirs = DataDirs::new();
         for _ in 0..6 {
             let snapshots = *rng.pick(&["--snapshot-count=30", "--snapshot-count=100000"]);
-            let commits = *rng.pick(&[RARELY, &["--backend-batch-interval=5ms"], &[]]);
-            let etcd = site.start("d", &[&[snapshots], commits].concat());
+            let commits = *rng.pick(&[RARE_COMMITS, &["--backend-batch-interval=5ms"], &[]]);
+            let etcd = dirs.start_with("d", &[&[snapshots], commits].concat());
             let end = *rng.pick(&[Etcd::kill, Etcd::kill, Etcd::stop]);
             end_under_load(etcd, rng, end);
-            assert_healthy(&site.case, "d");
+            assert_healthy(&dirs.case, "d");
         }
     });
 }
@@ -73,28 +78,28 @@ fn killed_or_stopped_under_load_and_restarted() {
 #[test]
 fn a_database_that_lags_behind_the_wal() {
     seeded(1, |_, rng| {
-        let site = Site::new();
-        let source = Load::new(rng).with_whole_wal(&site);
+        let dirs = DataDirs::new();
+        let source = Load::new(rng).with_whole_wal(&dirs);
         // Without raft snapshots, etcd replays the WAL from its start.
-        let d = Victim(site.case.join(source.name));
+        let d = MemberFiles(dirs.case.join(source.name));
         d.snaps().iter().for_each(|snap| remove(snap));
         for steps in super::load::COPIES {
-            d.roll_back(&site.case.join(&format!("whole.db-{steps}")));
-            assert_exact(&source.keys, &site.serve("whole").0);
-            assert_healthy(&site.case, "whole");
+            d.roll_back(&dirs.case.join(&format!("whole.db-{steps}")));
+            assert_exact(&source.keys, &dirs.keys_served("whole"));
+            assert_healthy(&dirs.case, "whole");
         }
     });
 }
 
 #[test]
 fn a_new_cluster_without_writes() {
-    stays_healthy(&Site::new(), &[], |_, _| {});
+    stays_healthy(&DataDirs::new(), &[], |_, _| {});
 }
 
 /// Entries that write nothing do not advance the `consistent_index` of etcd 3.4.
 #[test]
 fn raft_snapshots_after_entries_that_write_nothing() {
-    stays_healthy(&Site::new(), &["--snapshot-count=5"], |_, gateway| {
+    stays_healthy(&DataDirs::new(), &["--snapshot-count=5"], |_, gateway| {
         put(gateway, "k", "v");
         let failed = json!({
             "compare": [{"key": text("k"), "target": "MOD", "mod_revision": 1}],
@@ -109,7 +114,7 @@ fn raft_snapshots_after_entries_that_write_nothing() {
 
 #[test]
 fn duplicate_and_refused_writes_at_the_end_of_the_wal() {
-    let site = Site::new();
+    let dirs = DataDirs::new();
     let create = |value| {
         json!({
             "compare": [{"key": text("once"), "target": "MOD", "mod_revision": 0}],
@@ -126,47 +131,47 @@ fn duplicate_and_refused_writes_at_the_end_of_the_wal() {
         ("kv/compaction", json!({"revision": 1_000_000})),
     ];
     for (number, (path, request)) in requests.iter().enumerate() {
-        let etcd = site.start("d", &[]);
+        let etcd = dirs.start("d");
         let gateway = Gateway::new(&etcd);
         gateway.call(path, request).expect("etcd answers");
         // A lease advances the `consistent_index` past the request, without a revision.
         let grant = json!({"ID": number + 1, "TTL": 3600});
         call(&gateway, "lease/grant", grant);
         etcd.stop();
-        assert_healthy(&site.case, "d");
+        assert_healthy(&dirs.case, "d");
     }
 }
 
 #[test]
 fn compacted_and_defragmented() {
-    let site = Site::new();
+    let dirs = DataDirs::new();
     let flags = ["--snapshot-count=20"];
     // The compaction removes the last put and its tombstone, so that no record is left.
-    stays_healthy(&site, &flags, |_, gateway| {
+    stays_healthy(&dirs, &flags, |_, gateway| {
         fill(gateway, 0..40);
         let all = json!({"key": text([0]), "range_end": text([0])});
         call(gateway, "kv/deleterange", all);
-        compact(gateway, read(gateway).1, true);
+        compact(gateway, read_revision(gateway), true);
     });
-    stays_healthy(&site, &flags, |etcd, gateway| {
+    stays_healthy(&dirs, &flags, |etcd, gateway| {
         fill(gateway, 0..40);
         fill(gateway, 10..30);
-        compact(gateway, read(gateway).1 - 5, true);
+        compact(gateway, read_revision(gateway) - 5, true);
         etcd.ask(&["defrag"]);
     });
     // etcd ends in the middle of this compaction.
     let slowly = ["--experimental-compaction-batch-limit=1"];
-    stays_healthy(&site, &slowly, |etcd, gateway| {
+    stays_healthy(&dirs, &slowly, |etcd, gateway| {
         fill(gateway, 0..100);
         fill(gateway, 0..100);
-        compact(gateway, read(gateway).1, false);
+        compact(gateway, read_revision(gateway), false);
         save(etcd, "unused.snapshot");
     });
 }
 
 #[test]
 fn leases_that_are_revoked_or_expire() {
-    stays_healthy(&Site::new(), &[], |_, gateway| {
+    stays_healthy(&DataDirs::new(), &[], |_, gateway| {
         for (id, seconds) in [(1, 3600), (2, 2)] {
             call(gateway, "lease/grant", json!({"ID": id, "TTL": seconds}));
             let request = json!({"key": text(format!("leased/{id}")), "lease": id});
@@ -174,16 +179,18 @@ fn leases_that_are_revoked_or_expire() {
             gateway.call("kv/put", &request).expect("etcd answers");
         }
         call(gateway, "lease/revoke", json!({"ID": 1}));
-        wait_until("the lease expires", PATIENCE, || read(gateway).0.is_empty());
-        compact(gateway, read(gateway).1, true);
+        wait_until("the lease expires", PATIENCE, || {
+            read_keys(gateway).is_empty()
+        });
+        compact(gateway, read_revision(gateway), true);
     });
 }
 
 #[test]
 fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
-    stays_healthy(&Site::new(), &[], |etcd, gateway| {
+    stays_healthy(&DataDirs::new(), &[], |etcd, gateway| {
         fill(gateway, 0..20);
-        let d = Victim(etcd.data.clone());
+        let d = MemberFiles(etcd.data.clone());
         save(etcd, "unused.snapshot");
         for (key, path) in [("wal", d.wal()), ("db", d.db())] {
             let bytes = std::fs::read(path).expect("the file is readable");
@@ -199,8 +206,8 @@ fn values_that_are_zeros_large_or_parts_of_a_data_directory() {
 /// The last record of a leaf with overflow pages ends in zeros, as a stale page would leave it.
 #[test]
 fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
-    let site = Site::new();
-    let etcd = site.start("first", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("first");
     let gateway = Gateway::new(&etcd);
     for n in 1..5_u64 {
         put(&gateway, &format!("large/{n}"), [b'x'; 5000]);
@@ -208,21 +215,21 @@ fn a_counter_that_is_older_than_the_wal_and_is_then_changed() {
     }
     save(&etcd, "first.snapshot");
     etcd.kill();
-    site.restore("first.snapshot", "d");
-    stays_healthy(&site, &[], |_, gateway| {
+    dirs.restore("first.snapshot", "d");
+    stays_healthy(&dirs, &[], |_, gateway| {
         put(gateway, "counter/1", 9_u64.to_le_bytes());
     });
 }
 
 #[test]
 fn authentication_with_denied_requests() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     super::options::enable_authentication(&Gateway::new(&etcd));
     etcd.stop();
-    assert_healthy(&site.case, "d");
+    assert_healthy(&dirs.case, "d");
     let mut lease = 0;
-    stays_healthy(&site, &["--snapshot-count=10"], |_, gateway| {
+    stays_healthy(&dirs, &["--snapshot-count=10"], |_, gateway| {
         let root = gateway.log_in("root", "pw").expect("root logs in");
         let guest = gateway.log_in("guest", "pw").expect("guest logs in");
         fill(&root, 0..15);
@@ -238,7 +245,7 @@ fn authentication_with_denied_requests() {
 #[test]
 fn writes_that_were_refused_for_lack_of_space() {
     let quota = ["--quota-backend-bytes=1000000"];
-    stays_healthy(&Site::new(), &quota, |etcd, gateway| {
+    stays_healthy(&DataDirs::new(), &quota, |etcd, gateway| {
         let large = json!({"key": text("large"), "value": text([b'x'; 200_000])});
         wait_until("etcd is full", PATIENCE, || {
             save(etcd, "unused.snapshot");
@@ -253,10 +260,10 @@ fn writes_that_were_refused_for_lack_of_space() {
 
 #[test]
 fn restored_or_edited_before_and_after_the_first_start() {
-    let site = Site::new();
-    Source::small(&site);
-    site.sh("mv d source");
-    let restore = format!("boltfs etcd restore d.snapshot d --peer-url {}", site.peer);
+    let dirs = DataDirs::new();
+    Source::small(&dirs);
+    dirs.sh("mv d source");
+    let restore = format!("boltfs etcd restore d.snapshot d --peer-url {}", dirs.peer);
     let changes = [
         "",
         &format!("rm -r d; {restore} --name one"),
@@ -267,37 +274,37 @@ fn restored_or_edited_before_and_after_the_first_start() {
         "boltfs etcd compact d",
         "boltfs compact --in-place d; boltfs wipe d",
     ];
-    site.restore("d.snapshot", "d");
+    dirs.restore("d.snapshot", "d");
     for change in changes {
         println!("== {change}");
-        site.sh(&format!("true; {change}"));
-        assert_healthy(&site.case, "d");
-        stays_healthy(&site, &[], |_, gateway| fill(gateway, 0..5));
+        dirs.sh(&format!("true; {change}"));
+        assert_healthy(&dirs.case, "d");
+        stays_healthy(&dirs, &[], |_, gateway| fill(gateway, 0..5));
     }
 }
 
 #[test]
 fn a_new_cluster_that_etcd_has_forced() {
-    let site = Site::new();
-    let etcd = site.start("d", &["--snapshot-count=20"]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start_with("d", &["--snapshot-count=20"]);
     fill(&Gateway::new(&etcd), 0..50);
     let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
     etcd.ask(&["member", "add", "two", &url]);
     etcd.stop();
-    stays_healthy(&site, &["--force-new-cluster"], |_, gateway| {
+    stays_healthy(&dirs, &["--force-new-cluster"], |_, gateway| {
         fill(gateway, 50..55);
     });
 }
 
 #[test]
 fn a_separate_wal_directory() {
-    let site = Site::new();
-    let flag = format!("--wal-dir={}", site.case.join("wal").display());
+    let dirs = DataDirs::new();
+    let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
     for end in [Etcd::kill, Etcd::stop] {
-        let etcd = site.start("d", &[&flag, "--snapshot-count=20"]);
+        let etcd = dirs.start_with("d", &[&flag, "--snapshot-count=20"]);
         fill(&Gateway::new(&etcd), 0..50);
         end(etcd);
-        assert_healthy(&site.case, "d --wal-dir wal");
+        assert_healthy(&dirs.case, "d --wal-dir wal");
     }
 }
 
@@ -305,17 +312,17 @@ fn a_separate_wal_directory() {
 // Proves K41.
 #[test]
 fn a_torn_last_record_or_an_unreadable_raft_snapshot() {
-    let site = Site::new();
-    let source = Source::small(&site);
-    let faults: [fn(&Victim); 3] = [
-        Victim::append_torn_record,
+    let dirs = DataDirs::new();
+    let source = Source::small(&dirs);
+    let faults: [fn(&MemberFiles); 3] = [
+        MemberFiles::append_torn_record,
         |d| truncate(&d.snaps().pop().expect("a raft snapshot"), 0),
         |d| flip(&d.snaps().pop().expect("a raft snapshot"), 40),
     ];
     for fault in faults {
-        site.copy("d", "torn");
-        fault(&Victim(site.case.join("torn")));
-        assert_exact(&source.keys, &site.serve("torn").0);
-        site.exits(0, "check torn");
+        dirs.copy("d", "torn");
+        fault(&MemberFiles(dirs.case.join("torn")));
+        assert_exact(&source.keys, &dirs.keys_served("torn"));
+        dirs.exits(0, "check torn");
     }
 }

@@ -2,35 +2,36 @@
 
 use serde_json::{Value, json};
 
-use super::damage::{PAGE, Victim, poke, remove};
+use super::damage::{MemberFiles, PAGE, poke, remove};
 use super::load::Source;
 use super::{
-    PATIENCE, Site, assert_contains, assert_exact, assert_healthy, boltfs, call, comes_up,
-    leaves_alone, put, wrong_values,
+    PATIENCE, assert_exact, assert_healthy, boltfs, call, leaves_alone, put, wrong_values,
 };
 use crate::common::process::wait_until;
+use crate::support::assert_contains;
+use crate::support::data_dirs::{DataDirs, wait_until_serving};
 use crate::support::gateway::{Gateway, text};
 
-/// Returns a site with a [`Source::small`], and its directory `d`.
-pub fn small(has_whole_wal: bool) -> (Site, Source, Victim) {
-    let site = Site::new();
+/// Returns the directories of a [`Source::small`], and its directory `d`.
+pub fn small(has_whole_wal: bool) -> (DataDirs, Source, MemberFiles) {
+    let dirs = DataDirs::new();
     let source = match has_whole_wal {
-        true => Source::small(&site),
-        false => Source::small_with_recent_wal(&site),
+        true => Source::small(&dirs),
+        false => Source::small_with_recent_wal(&dirs),
     };
-    let d = Victim(site.case.join("d"));
-    (site, source, d)
+    let d = MemberFiles(dirs.case.join("d"));
+    (dirs, source, d)
 }
 
 /// Checks that `d` is rejected, and that the command that `check` gives repairs it exactly.
 #[track_caller]
-fn assert_cured_exactly(site: &Site, source: &Source) {
-    let report = site.rejected("d");
+fn assert_cured_exactly(dirs: &DataDirs, source: &Source) {
+    let report = dirs.rejected("d");
     let (_, command) = report.rsplit_once("boltfs repair").expect("a command");
     let command = command.lines().next().unwrap_or_default();
-    site.sh(&format!("boltfs repair {command}"));
-    assert_healthy(&site.case, "d");
-    let (keys, revision) = site.serve("d");
+    dirs.sh(&format!("boltfs repair {command}"));
+    assert_healthy(&dirs.case, "d");
+    let (keys, revision) = dirs.serve("d");
     assert_exact(&source.keys, &keys);
     assert_eq!(revision, source.revision);
 }
@@ -38,9 +39,9 @@ fn assert_cured_exactly(site: &Site, source: &Source) {
 // Proves K40.
 #[test]
 fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
-    let (site, _, d) = small(true);
+    let (dirs, _, d) = small(true);
     let json = |status| -> Value {
-        let output = boltfs(&site.case, "check d --json");
+        let output = boltfs(&dirs.case, "check d --json");
         assert_eq!(output.code(), Some(status), "{output}");
         serde_json::from_slice(&output.stdout).expect("JSON")
     };
@@ -48,117 +49,117 @@ fn check_covers_the_directory_unless_it_is_asked_for_the_file() {
     d.garble_record("value048-");
     assert_contains(&json(1)["data_directory"].to_string(), "crc mismatch");
     for path in ["d", "d/member"] {
-        let report = leaves_alone(&site.case, "d", 1, &format!("check {path}"));
+        let report = leaves_alone(&dirs.case, "d", 1, &format!("check {path}"));
         assert_contains(&report, "walpb: crc mismatch");
     }
     for file_alone in ["d/member/snap/db", "d --ignore-wal", "d --meta 0"] {
-        site.exits(0, &format!("check {file_alone}"));
+        dirs.exits(0, &format!("check {file_alone}"));
     }
 }
 
 #[test]
 fn writes_that_the_database_counts_as_applied_but_lacks_come_from_the_wal() {
     for (has_whole_wal, lost) in [(true, "value04"), (false, "value04"), (false, "value099")] {
-        let (site, source, _) = small(has_whole_wal);
-        site.sh(&format!(
+        let (dirs, source, _) = small(has_whole_wal);
+        dirs.sh(&format!(
             "cp d/member/snap/db one
              boltfs one -- sh -c 'cd \"$BOLTFS_MOUNT\"/key && rm $(grep -l {lost} *)'
              cp one d/member/snap/db"
         ));
-        let served = site.keys_if_started("d").expect("etcd starts");
+        let served = dirs.keys_if_started("d").expect("etcd starts");
         assert!(served.len() < source.keys.len());
-        site.rejected("d");
-        let repair = boltfs(&site.case, "repair d");
+        dirs.rejected("d");
+        let repair = boltfs(&dirs.case, "repair d");
         assert!(repair.is_success() || !has_whole_wal, "{repair}");
-        assert_exact(&source.keys, &site.serve("d").0);
+        assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }
 
 #[test]
 fn a_wal_that_etcd_has_started_anew_is_replaced() {
-    let (site, source, d) = small(true);
+    let (dirs, source, d) = small(true);
     remove(&d.wal());
     d.snaps().iter().for_each(|snap| remove(snap));
-    site.start("d", &[]).kill();
-    site.rejected("d");
-    site.exits(1, "repair d");
-    assert_exact(&source.keys, &site.serve("d").0);
+    dirs.start("d").kill();
+    dirs.rejected("d");
+    dirs.exits(1, "repair d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 /// Operators run `check` after etcd has failed, often many times.
 #[test]
 fn the_empty_database_that_a_failed_start_leaves_is_no_source() {
     for has_whole_wal in [true, false] {
-        let (site, source, d) = small(has_whole_wal);
+        let (dirs, source, d) = small(has_whole_wal);
         remove(&d.db());
-        assert!(!comes_up(&mut site.launch("d", &[])));
+        assert!(!wait_until_serving(&mut dirs.launch("d")));
         assert!(d.db().exists());
         if has_whole_wal {
-            assert_cured_exactly(&site, &source);
+            assert_cured_exactly(&dirs, &source);
         } else {
-            site.rejected("d");
-            leaves_alone(&site.case, "d", 1, "repair d");
+            dirs.rejected("d");
+            leaves_alone(&dirs.case, "d", 1, "repair d");
         }
     }
 }
 
 #[test]
 fn a_lost_database_that_etcd_would_not_notice_is_reported() {
-    let (site, source, _) = small(false);
-    site.sh("rm d/member/snap/*");
-    let served = site.keys_if_started("d").expect("etcd starts");
+    let (dirs, source, _) = small(false);
+    dirs.sh("rm d/member/snap/*");
+    let served = dirs.keys_if_started("d").expect("etcd starts");
     assert_eq!(served.len(), source.keys.len() - 20);
-    site.rejected("d");
-    leaves_alone(&site.case, "d", 1, "repair d");
+    dirs.rejected("d");
+    leaves_alone(&dirs.case, "d", 1, "repair d");
 }
 
 #[test]
 fn a_database_without_the_bucket_key_or_meta_is_damaged() {
-    let (site, source, _) = small(true);
-    site.copy("d", "intact");
+    let (dirs, source, _) = small(true);
+    dirs.copy("d", "intact");
     for bucket in ["key", "meta"] {
-        site.copy("intact", "d");
-        site.sh(&format!(
+        dirs.copy("intact", "d");
+        dirs.sh(&format!(
             "cp d/member/snap/db one; boltfs rm -r --force one {bucket}; cp one d/member/snap/db"
         ));
-        assert_cured_exactly(&site, &source);
+        assert_cured_exactly(&dirs, &source);
     }
 }
 
 // Proves K45.
 #[test]
 fn a_record_in_the_bucket_lease_is_repaired_and_never_restored() {
-    let (site, source, _) = small(true);
-    site.sh("cp d/member/snap/db one
+    let (dirs, source, _) = small(true);
+    dirs.sh("cp d/member/snap/db one
          printf x | boltfs put --force one lease/0x00000000000000055f0000000000000000
          cp one d/member/snap/db");
-    site.exits(1, "etcd restore one new");
-    assert!(!site.case.join("new/member").exists());
-    assert_cured_exactly(&site, &source);
+    dirs.exits(1, "etcd restore one new");
+    assert!(!dirs.case.join("new/member").exists());
+    assert_cured_exactly(&dirs, &source);
 }
 
 // Proves K42.
 #[test]
 fn a_database_from_the_leader_is_used_with_the_wal() {
-    let (site, source, d) = small(false);
+    let (dirs, source, d) = small(false);
     let snap = d.snaps().pop().expect("a raft snapshot");
     let name = snap.file_stem().and_then(|name| name.to_str());
     let (_, index) = name.and_then(|name| name.split_once('-')).unwrap();
-    site.sh(&format!(
+    dirs.sh(&format!(
         "mv d/member/snap/db d/member/snap/{index}.snap.db; cp early.db d/member/snap/db"
     ));
-    assert_exact(&source.keys, &site.serve("d").0);
-    site.exits(0, "check d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
+    dirs.exits(0, "check d");
     d.zero_meta_pages();
-    assert_cured_exactly(&site, &source);
+    assert_cured_exactly(&dirs, &source);
 }
 
 // Proves K45.
 #[test]
 fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
-    let (site, source, d) = small(true);
-    site.copy("d", "gone");
-    site.sh("rm gone/member/snap/db");
+    let (dirs, source, d) = small(true);
+    dirs.copy("d", "gone");
+    dirs.sh("rm gone/member/snap/db");
     poke(
         &d.db(),
         0,
@@ -169,27 +170,27 @@ fn etcd_restore_rebuilds_a_lost_database_from_a_whole_wal() {
         "gone new --log gone",
         "early.snapshot new --log gone",
     ] {
-        site.sh(&format!("rm -rf new; boltfs etcd restore {arguments}"));
-        assert_exact(&source.keys, &site.serve("new").0);
+        dirs.sh(&format!("rm -rf new; boltfs etcd restore {arguments}"));
+        assert_exact(&source.keys, &dirs.keys_served("new"));
     }
-    site.exits(0, "etcd restore d d");
-    assert_exact(&source.keys, &site.serve("d").0);
+    dirs.exits(0, "etcd restore d d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 #[test]
 fn damage_to_entries_that_the_database_has_costs_nothing() {
-    let (site, source, d) = small(false);
+    let (dirs, source, d) = small(false);
     d.garble_record("value048-");
-    site.copy("d", "restored");
-    site.exits(0, "etcd restore restored restored --log restored");
-    assert_exact(&source.keys, &site.serve("restored").0);
-    assert_cured_exactly(&site, &source);
+    dirs.copy("d", "restored");
+    dirs.exits(0, "etcd restore restored restored --log restored");
+    assert_exact(&source.keys, &dirs.keys_served("restored"));
+    assert_cured_exactly(&dirs, &source);
 }
 
 #[test]
 fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
-    let (site, source, _) = small(true);
-    let faults: [fn(&Victim); 2] = [
+    let (dirs, source, _) = small(true);
+    let faults: [fn(&MemberFiles); 2] = [
         |d| d.garble_record("value035-"),
         |d| {
             let (at, length) = d.record_with("value035-");
@@ -197,18 +198,18 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
         },
     ];
     for fault in faults {
-        site.copy("d", "gap");
-        let gap = Victim(site.case.join("gap"));
-        gap.roll_back(&site.case.join("early.db"));
+        dirs.copy("d", "gap");
+        let gap = MemberFiles(dirs.case.join("gap"));
+        gap.roll_back(&dirs.case.join("early.db"));
         fault(&gap);
-        let report = site.rejected("gap");
+        let report = dirs.rejected("gap");
         assert!(!report.contains("nothing is lost"), "{report}");
-        let shown = boltfs(&site.case, "etcd get gap -o keys");
+        let shown = boltfs(&dirs.case, "etcd get gap -o keys");
         assert_contains(&shown.stderr, "WAL");
         assert_eq!(shown.code(), Some(1), "{shown}");
-        site.exits(1, "etcd du gap");
-        site.exits(1, "repair gap");
-        let (keys, revision) = site.serve("gap");
+        dirs.exits(1, "etcd du gap");
+        dirs.exits(1, "repair gap");
+        let (keys, revision) = dirs.serve("gap");
         let wrong = wrong_values(&source.keys, &keys);
         assert_eq!(wrong.first().map(|key| &key[..]), Some("/app/k035"));
         assert!(revision > source.revision);
@@ -219,40 +220,40 @@ fn a_gap_in_entries_that_the_database_lacks_is_never_silent() {
 #[test]
 fn salvage_a_salvage_mount_and_get_show_the_state_that_repair_writes() {
     for has_whole_wal in [true, false] {
-        let (site, source, d) = small(has_whole_wal);
+        let (dirs, source, d) = small(has_whole_wal);
         d.zero_pages_with("value050-");
-        site.rejected("d");
-        let get = |path: &str| boltfs(&site.case, &format!("etcd get {path}")).text();
+        dirs.rejected("d");
+        let get = |path: &str| boltfs(&dirs.case, &format!("etcd get {path}")).text();
         let shown = get("d");
         assert_eq!(shown.matches("value0").count(), 100, "{shown}");
-        let salvage = boltfs(&site.case, "salvage d saved");
+        let salvage = boltfs(&dirs.case, "salvage d saved");
         assert_eq!(get("saved"), shown);
-        assert_eq!(boltfs(&site.case, "etcd get d").code(), salvage.code());
-        let mounted = site.sh("boltfs -o salvage d mnt >/dev/null 2>&1
+        assert_eq!(boltfs(&dirs.case, "etcd get d").code(), salvage.code());
+        let mounted = dirs.sh("boltfs -o salvage d mnt >/dev/null 2>&1
              ls mnt/.etcd/app | wc -l; head -c 9 mnt/.etcd/app/k050
              boltfs umount mnt >/dev/null 2>&1");
         assert_eq!(mounted, format!("{}\nvalue050-", source.keys.len()));
-        let repair = boltfs(&site.case, "repair d");
+        let repair = boltfs(&dirs.case, "repair d");
         assert_eq!(salvage.code(), repair.code(), "{salvage}\n{repair}");
         assert_eq!(get("d"), shown);
-        assert_exact(&source.keys, &site.serve("d").0);
+        assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }
 
 #[test]
 fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
-    let (site, source, d) = small(false);
+    let (dirs, source, d) = small(false);
     // Only the database had this key.
     d.zero_pages_with("value110-");
-    site.rejected("d");
-    leaves_alone(&site.case, "d", 1, "etcd restore d d");
-    assert_contains(&site.exits(1, "repair d"), "revision");
-    let (keys, revision) = site.serve("d");
+    dirs.rejected("d");
+    leaves_alone(&dirs.case, "d", 1, "etcd restore d d");
+    assert_contains(&dirs.exits(1, "repair d"), "revision");
+    let (keys, revision) = dirs.serve("d");
     let wrong = wrong_values(&source.keys, &keys);
     assert!(wrong.contains(&"/app/k110".to_owned()), "{wrong:?}");
     assert!(wrong.iter().all(|key| key.starts_with("/app/k1")));
     assert!(revision > source.revision);
-    let etcd = site.start("d", &[]);
+    let etcd = dirs.start("d");
     let old = etcd.ctl(&["get", "/app/k001", &format!("--rev={}", source.revision)]);
     assert_contains(&old.expect_failure().stderr, "compacted");
 }
@@ -260,21 +261,21 @@ fn a_rebuild_from_pages_reports_lost_revisions_and_makes_clients_list_again() {
 // Proves K42.
 #[test]
 fn one_damaged_meta_page_is_repaired_in_the_file() {
-    let (site, source, d) = small(true);
+    let (dirs, source, d) = small(true);
     let bytes = std::fs::read(d.db()).expect("the database is readable");
     let txid = |page: usize| u64::from_le_bytes(bytes[page * PAGE + 64..][..8].try_into().unwrap());
     let older = usize::from(txid(1) < txid(0));
     super::damage::flip(&d.db(), older * PAGE + 72);
-    let wal = super::fingerprint(&site.case, "d/member/wal");
-    site.exits(0, "repair d");
-    assert_eq!(site.sh("ls d"), "member\n");
-    assert_eq!(super::fingerprint(&site.case, "d/member/wal"), wal);
-    assert_healthy(&site.case, "d");
-    assert_exact(&source.keys, &site.serve("d").0);
+    let wal = super::fingerprint(&dirs.case, "d/member/wal");
+    dirs.exits(0, "repair d");
+    assert_eq!(dirs.sh("ls d"), "member\n");
+    assert_eq!(super::fingerprint(&dirs.case, "d/member/wal"), wal);
+    assert_healthy(&dirs.case, "d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 /// Fills a WAL segment of 64 MB with transactions that fail, so that the database stays small.
-fn fill_segment(gateway: &Gateway, d: &Victim) {
+fn fill_segment(gateway: &Gateway, d: &MemberFiles) {
     let failed = json!({
         "compare": [{"key": text("absent"), "target": "MOD", "mod_revision": 1}],
         "success": [{"request_put": {"key": text("k"), "value": text(vec![1; 1_400_000])}}],
@@ -288,9 +289,9 @@ fn fill_segment(gateway: &Gateway, d: &Victim) {
 // Proves K43.
 #[test]
 fn several_wal_segments_of_which_etcd_purges_the_first() {
-    let (site, _, d) = small(true);
+    let (dirs, _, d) = small(true);
     let flags = ["--snapshot-count=20"];
-    let etcd = site.start("d", &flags);
+    let etcd = dirs.start_with("d", &flags);
     let gateway = Gateway::new(&etcd);
     super::fill(&gateway, 100..120);
     call(
@@ -305,25 +306,25 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     super::fill(&gateway, 200..250);
     let source = Source::killed("d", etcd);
     assert_eq!(d.segments().len(), 2);
-    assert_healthy(&site.case, "d");
-    site.copy("d", "both");
+    assert_healthy(&dirs.case, "d");
+    dirs.copy("d", "both");
 
-    let etcd = site.start("d", &["--max-wals=1"]);
+    let etcd = dirs.start_with("d", &["--max-wals=1"]);
     wait_until("etcd purges", PATIENCE, || d.segments().len() == 1);
     etcd.stop();
-    assert_healthy(&site.case, "d");
-    site.copy("d", "purged");
+    assert_healthy(&dirs.case, "d");
+    dirs.copy("d", "purged");
 
     d.snaps().iter().for_each(|snap| remove(snap));
-    assert_contains(&site.rejected("d"), "wal: file not found");
-    assert_cured_exactly(&site, &source);
+    assert_contains(&dirs.rejected("d"), "wal: file not found");
+    assert_cured_exactly(&dirs, &source);
 
     // The WAL does not reach back to the snapshot, which has a key that was deleted since.
-    site.copy("purged", "d");
+    dirs.copy("purged", "d");
     d.zero_pages_with("value005-");
-    site.exits(1, "repair d --from early.snapshot");
-    let report = site.sh("cat d/repair-*.txt");
-    let keys = site.serve("d").0;
+    dirs.exits(1, "repair d --from early.snapshot");
+    let report = dirs.sh("cat d/repair-*.txt");
+    let keys = dirs.keys_served("d");
     assert!(keys.contains_key(&b"/app/k005"[..]), "{report}");
     // If the deleted key was in the lost leaf, it comes back, and is listed.
     if keys.contains_key(&b"/app/k007"[..]) {
@@ -331,7 +332,7 @@ fn several_wal_segments_of_which_etcd_purges_the_first() {
     }
     assert_contains(&report, "doubtful: /app/k005");
 
-    site.copy("both", "d");
+    dirs.copy("both", "d");
     remove(&d.db());
-    assert_cured_exactly(&site, &source);
+    assert_cured_exactly(&dirs, &source);
 }

@@ -4,15 +4,17 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::damage::{PAGE, Victim, flip, poke};
-use super::{Site, assert_contains, assert_exact, boltfs, fill, read, save};
+use super::damage::{MemberFiles, PAGE, flip, poke};
+use super::{assert_exact, boltfs, fill, read, read_keys, save};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 use crate::support::keys::Keys;
 
 /// Runs `boltfs repair --json` with `arguments`. Returns the plan, which must not be exact.
 #[track_caller]
-fn repair(site: &Site, arguments: &str) -> Value {
-    let output = boltfs(&site.case, &format!("repair --json {arguments}"));
+fn repair(dirs: &DataDirs, arguments: &str) -> Value {
+    let output = boltfs(&dirs.case, &format!("repair --json {arguments}"));
     assert_eq!(output.code(), Some(1), "{output}");
     let mut result: Value = serde_json::from_str(&output.text()).unwrap();
     assert_eq!(result["outcome"], "repaired_with_losses", "{output}");
@@ -20,13 +22,13 @@ fn repair(site: &Site, arguments: &str) -> Value {
 }
 
 /// Zeroes the WAL from the first record with `text` on.
-fn lose_wal_from(d: &Victim, text: &str) {
+fn lose_wal_from(d: &MemberFiles, text: &str) {
     let (at, _) = d.record_with(text);
     poke(&d.wal(), at, &vec![0; 1 << 20]);
 }
 
 /// Returns the offsets of the top page of bucket `key` and of its first and last child.
-fn top_pages(d: &Victim) -> [usize; 3] {
+fn top_pages(d: &MemberFiles) -> [usize; 3] {
     let state = crate::support::keys::open(&d.db());
     let records = state.root().bucket(b"key").unwrap().unwrap();
     let top = records.root_page().unwrap();
@@ -35,18 +37,18 @@ fn top_pages(d: &Victim) -> [usize; 3] {
 }
 
 /// Gives the page at `to` the content of the page at `from`, as an earlier commit can leave it.
-fn make_stale(d: &Victim, from: usize, to: usize) {
+fn make_stale(d: &MemberFiles, from: usize, to: usize) {
     let database = fs::read(d.db()).unwrap();
     poke(&d.db(), to + 8, &database[from + 8..from + PAGE]);
 }
 
 /// Creates `d`, whose WAL lacks the writes of its first `count` keys.
-fn restored(site: &Site, count: usize) {
-    let etcd = site.start("first", &[]);
+fn restored(dirs: &DataDirs, count: usize) {
+    let etcd = dirs.start("first");
     fill(&Gateway::new(&etcd), 0..count);
     save(&etcd, "first.db");
     etcd.stop();
-    site.restore("first.db", "d");
+    dirs.restore("first.db", "d");
 }
 
 fn up_to(keys: &Keys, revision: i64) -> Keys {
@@ -60,86 +62,86 @@ fn up_to(keys: &Keys, revision: i64) -> Keys {
 // Proves K78.
 #[test]
 fn a_repair_stops_before_the_first_hole_unless_later_writes_are_asked_for() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..130);
     let (truth, last) = read(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     d.zero_pages_with("value100-");
     lose_wal_from(&d, "value080-");
 
-    let mixed = repair(&site, "d --keep-later --output mixed");
+    let mixed = repair(&dirs, "d --keep-later --output mixed");
     let hole = &mixed["missing_revisions"][0];
     let [first, end] = ["first", "last"].map(|bound| hole[bound].as_i64().unwrap());
     assert!((82..=102).contains(&first) && end >= 102, "{mixed}");
     assert_eq!(mixed["is_mixture"], true);
     let mut surviving = truth.clone();
     surviving.retain(|_, seen| !(first..=end).contains(&seen.mod_revision));
-    assert_exact(&surviving, &site.serve("mixed").0);
+    assert_exact(&surviving, &dirs.keys_served("mixed"));
 
-    let keys = |option| site.exits(1, &format!("etcd get d -o keys {option}"));
+    let keys = |option| dirs.exits(1, &format!("etcd get d -o keys {option}"));
     assert!(!keys("").lines().any(|key| key == "/app/k129"));
     assert!(keys("--keep-later").lines().any(|key| key == "/app/k129"));
 
-    let plan = repair(&site, "d");
+    let plan = repair(&dirs, "d");
     assert_eq!(plan["revision"], first - 1);
     assert_eq!(plan["is_mixture"], false);
     assert_eq!(plan["later_writes"]["lost"], last - first + 1);
     let fragments = plan["later_writes"]["fragments"].as_array().unwrap();
     assert_eq!(fragments.len() as i64, last - end);
     assert_eq!(plan["losses"], serde_json::json!([]));
-    assert_exact(&up_to(&truth, first - 1), &site.serve("d").0);
+    assert_exact(&up_to(&truth, first - 1), &dirs.keys_served("d"));
 }
 
 // Proves K78.
 #[test]
 fn a_repair_stops_before_a_gap_in_the_wal_that_no_page_fills() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..60);
     save(&etcd, "earlier.db");
-    site.sh("cp d/member/snap/db earlier");
+    dirs.sh("cp d/member/snap/db earlier");
     fill(&Gateway::new(&etcd), 60..100);
-    let (truth, _) = read(&Gateway::new(&etcd));
+    let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
-    d.roll_back(&site.case.join("earlier"));
+    let d = MemberFiles(dirs.case.join("d"));
+    d.roll_back(&dirs.case.join("earlier"));
     d.garble_record("value090-");
 
-    let plan = repair(&site, "d");
+    let plan = repair(&dirs, "d");
     assert_eq!(plan["revision"], 91);
     assert_eq!(plan["later_writes"]["fragments"][0]["key"], "/app/k091");
-    assert_exact(&up_to(&truth, 91), &site.serve("d").0);
+    assert_exact(&up_to(&truth, 91), &dirs.keys_served("d"));
 }
 
 // Proves K79.
 #[test]
 fn a_backup_supplies_old_keys_although_the_end_of_the_wal_is_lost() {
-    let site = Site::new();
-    restored(&site, 100);
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    restored(&dirs, 100);
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 100..110);
     save(&etcd, "backup.db");
     fill(&Gateway::new(&etcd), 110..130);
-    let (truth, _) = read(&Gateway::new(&etcd));
+    let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     d.zero_pages_with("value050-");
     lose_wal_from(&d, "value128-");
 
-    assert_eq!(repair(&site, "d --output without")["is_mixture"], true);
-    let plan = repair(&site, "d --from backup.db");
+    assert_eq!(repair(&dirs, "d --output without")["is_mixture"], true);
+    let plan = repair(&dirs, "d --from backup.db");
     assert_eq!(plan["input"], "backup.db");
     assert_eq!(plan["is_mixture"], false);
-    assert_exact(&truth, &site.serve("d").0);
+    assert_exact(&truth, &dirs.keys_served("d"));
 }
 
 // Proves K79.
 #[test]
 fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
-    let site = Site::new();
-    let etcd = site.start("d", &["--snapshot-count=20"]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start_with("d", &["--snapshot-count=20"]);
     let gateway = Gateway::new(&etcd);
     fill(&gateway, 0..40);
     save(&etcd, "nightly.db");
@@ -152,44 +154,44 @@ fn a_backup_that_the_wal_does_not_reach_gets_the_newer_values_on_top() {
     fill(&gateway, 50..80);
     etcd.ask(&["put", "/app/k001", "newer"]);
     etcd.ask(&["del", "/app/k002"]);
-    let (mut expected, _) = read(&gateway);
+    let mut expected = read_keys(&gateway);
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     fs::remove_file(&d.segments()[0]).unwrap();
     fs::remove_file(d.db()).unwrap();
 
-    let plan = repair(&site, "d --from nightly.db");
+    let plan = repair(&dirs, "d --from nightly.db");
     assert_eq!(plan["is_mixture"], true);
     assert_contains(&plan["doubts"].to_string(), "does not reach back");
     // Only the purged segment had these writes.
     expected.retain(|key, _| !key.starts_with(b"/app/k04"));
-    let wrong = super::wrong_values(&expected, &site.serve("d").0);
+    let wrong = super::wrong_values(&expected, &dirs.keys_served("d"));
     assert_eq!(wrong, [""; 0]);
 }
 
 // Proves K80.
 #[test]
 fn a_last_leaf_in_place_of_the_top_page_loses_no_key() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..200);
-    let (truth, _) = read(&Gateway::new(&etcd));
+    let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     let [top, _, last_leaf] = top_pages(&d);
     make_stale(&d, last_leaf, top);
     lose_wal_from(&d, "value198-");
 
-    repair(&site, "d");
-    assert_exact(&truth, &site.serve("d").0);
+    repair(&dirs, "d");
+    assert_exact(&truth, &dirs.keys_served("d"));
 }
 
 // Proves K80.
 #[test]
 fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditional() {
-    let site = Site::new();
-    restored(&site, 100);
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    restored(&dirs, 100);
+    let etcd = dirs.start("d");
     etcd.ask(&["compact", "--physical", "101"]);
     let gateway = Gateway::new(&etcd);
     for number in 50..70 {
@@ -201,28 +203,28 @@ fn a_compacted_leaf_in_place_of_the_top_page_is_found_if_all_writes_are_conditio
         });
         assert_eq!(super::call(&gateway, "kv/txn", update)["succeeded"], true);
     }
-    let (truth, _) = read(&gateway);
+    let truth = read_keys(&gateway);
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     let [top, first_leaf, _] = top_pages(&d);
     make_stale(&d, first_leaf, top);
 
-    assert_contains(&site.exits(1, "check d"), "stale page");
-    repair(&site, "d");
-    assert_exact(&truth, &site.serve("d").0);
+    assert_contains(&dirs.exits(1, "check d"), "stale page");
+    repair(&dirs, "d");
+    assert_exact(&truth, &dirs.keys_served("d"));
 }
 
 // Proves K80.
 #[test]
 fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
-    let site = Site::new();
-    restored(&site, 300);
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    restored(&dirs, 300);
+    let etcd = dirs.start("d");
     etcd.ask(&["compact", "--physical", "300"]);
     fill(&Gateway::new(&etcd), 300..315);
-    let (truth, _) = read(&Gateway::new(&etcd));
+    let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     // etcd may have reused all earlier versions of the page, so one is added as a free page.
     let (top, mut database) = (top_pages(&d)[0], fs::read(d.db()).unwrap());
     let pgid = (database.len() / PAGE) as u64;
@@ -231,47 +233,47 @@ fn the_keys_below_a_lost_top_page_are_not_called_doubtful() {
     database[top..top + PAGE].fill(0);
     fs::write(d.db(), database).unwrap();
 
-    let plan = repair(&site, "d");
+    let plan = repair(&dirs, "d");
     assert_eq!(plan["doubtful_keys"], serde_json::json!([]));
     assert_contains(&plan["doubts"].to_string(), "its earlier version");
-    assert_exact(&truth, &site.serve("d").0);
+    assert_exact(&truth, &dirs.keys_served("d"));
 }
 
 // Proves K58.
 #[test]
 fn a_changed_value_is_found_if_the_wal_has_it_before_a_gap() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..100);
-    let (truth, _) = read(&Gateway::new(&etcd));
+    let truth = read_keys(&Gateway::new(&etcd));
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     d.garble_record("value080-");
     let database = fs::read(d.db()).unwrap();
     let copies = (0..database.len()).filter(|&at| database[at..].starts_with(b"value040-"));
     copies.for_each(|at| flip(&d.db(), at + 20));
 
-    let output = boltfs(&site.case, "repair d");
+    let output = boltfs(&dirs.case, "repair d");
     assert!(matches!(output.code(), Some(0 | 1)), "{output}");
-    assert_exact(&truth, &site.serve("d").0);
+    assert_exact(&truth, &dirs.keys_served("d"));
 }
 
 #[test]
 fn the_backup_of_another_cluster_shows_no_loss() {
-    let (site, other) = (Site::new(), Site::new());
-    let etcd = other.start("d", &[]);
+    let (dirs, other) = (DataDirs::new(), DataDirs::new());
+    let etcd = other.start("d");
     for number in 0..30 {
         super::put(&Gateway::new(&etcd), &format!("/other/{number}"), "v");
     }
     save(&etcd, "other.db");
     etcd.stop();
-    fs::copy(other.case.join("other.db"), site.case.join("other.db")).unwrap();
-    let etcd = site.start("d", &[]);
+    fs::copy(other.case.join("other.db"), dirs.case.join("other.db")).unwrap();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..20);
     etcd.stop();
-    lose_wal_from(&Victim(site.case.join("d")), "value015-");
+    lose_wal_from(&MemberFiles(dirs.case.join("d")), "value015-");
 
-    let plan = repair(&site, "d --from other.db");
+    let plan = repair(&dirs, "d --from other.db");
     assert_eq!(plan["losses"], serde_json::json!([]));
     assert_eq!(plan["keys"], 20);
 }

@@ -1,14 +1,16 @@
 //! A repair takes the name and the peer URL of the member from any file that has them.
 
-use super::damage::{Victim, remove};
+use super::damage::{MemberFiles, remove};
 use super::faults::small;
-use super::{Site, assert_contains, exits, fill, leaves_alone, wrong_values};
+use super::{exits, fill, leaves_alone, wrong_values};
 use crate::datadir::cluster::Cluster;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 /// Makes the WAL records unreadable that have the name or the peer URL, and one of the last writes,
 /// so that the WAL continues no `.snap` file.
-fn garble_members_in_wal(d: &Victim, last_write: &str) {
+fn garble_members_in_wal(d: &MemberFiles, last_write: &str) {
     for (at, record) in d.records() {
         if super::damage::contains(&record, "http://") {
             super::damage::flip(&d.wal(), at + record.len() / 2);
@@ -18,19 +20,19 @@ fn garble_members_in_wal(d: &Victim, last_write: &str) {
 }
 
 #[track_caller]
-fn assert_named(site: &Site, directory: &str) {
-    let members = site.start(directory, &[]).ask(&["member", "list"]);
-    assert_contains(&members, &format!(", one, {}, ", site.peer));
+fn assert_named(dirs: &DataDirs, directory: &str) {
+    let members = dirs.start(directory).ask(&["member", "list"]);
+    assert_contains(&members, &format!(", one, {}, ", dirs.peer));
 }
 
 // Proves K77.
 #[test]
 fn each_file_that_has_the_member_is_enough() {
-    let (site, source, d) = small(true);
-    site.copy("d", "intact");
+    let (dirs, source, d) = small(true);
+    dirs.copy("d", "intact");
     for kept in ["snap", "page", "wal", "backup", "nothing"] {
         println!("== {kept}");
-        site.copy("intact", "d");
+        dirs.copy("intact", "d");
         if kept != "snap" {
             d.snaps().iter().for_each(|snap| remove(snap));
         }
@@ -41,12 +43,12 @@ fn each_file_that_has_the_member_is_enough() {
         }
         if kept == "page" {
             // The root bucket is unreadable, and the inline bucket `members` is still on its page.
-            site.sh("LC_ALL=C sed -i s/alarm/zzzzz/g d/member/snap/db");
+            dirs.sh("LC_ALL=C sed -i s/alarm/zzzzz/g d/member/snap/db");
         } else {
             d.zero_pages_with("peerURLs");
         }
         if kept == "nothing" {
-            let refusal = leaves_alone(&site.case, "d", 1, "repair d --force");
+            let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --force");
             assert_contains(&refusal, "--name NAME --peer-url URL");
             continue;
         }
@@ -55,11 +57,11 @@ fn each_file_that_has_the_member_is_enough() {
         } else {
             ""
         };
-        let report = site.exits(1, &format!("repair d --force {from}"));
+        let report = dirs.exits(1, &format!("repair d --force {from}"));
         assert_contains(&report, "Repaired");
-        let wrong = wrong_values(&source.keys, &site.serve("d").0);
+        let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
         assert!(wrong.len() < 10, "{wrong:?}\n{report}");
-        assert_named(&site, "d");
+        assert_named(&dirs, "d");
     }
 }
 
@@ -70,7 +72,7 @@ fn the_other_members_in_a_snap_file_still_prevent_a_split() {
     let members = cluster.grow(cluster.start(0));
     fill(&Gateway::new(&members[1]), 0..50);
     members.into_iter().rev().for_each(|member| member.kill());
-    let (case, m1) = (&cluster.case, Victim(cluster.case.join("m1")));
+    let (case, m1) = (&cluster.case, MemberFiles(cluster.case.join("m1")));
     garble_members_in_wal(&m1, "value048-");
     m1.zero_pages_with("peerURLs");
     let refusal = leaves_alone(case, "m1", 1, "repair m1 --force");

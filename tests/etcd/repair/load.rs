@@ -5,8 +5,9 @@ use std::{env, fs};
 
 use serde_json::json;
 
-use super::{Site, call, fill, read, save};
+use super::{call, fill, read, save};
 use crate::common::{Etcd, Rng};
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::{Gateway, number, text};
 use crate::support::keys::Keys;
 
@@ -24,50 +25,50 @@ impl Source {
     /// Creates `d` with `/app/k000` to `/app/k099` and several raft snapshots. After 30 keys the
     /// database is copied to `early.db` and saved as `early.snapshot`; after 95, past the last raft
     /// snapshot, it is copied to `late.db`.
-    pub fn small(site: &Site) -> Source {
-        let etcd = site.start("d", &["--snapshot-count=20"]);
+    pub fn small(dirs: &DataDirs) -> Source {
+        let etcd = dirs.start_with("d", &["--snapshot-count=20"]);
         let gateway = Gateway::new(&etcd);
         fill(&gateway, 0..30);
         save(&etcd, "early.snapshot");
-        site.sh("cp d/member/snap/db early.db");
+        dirs.sh("cp d/member/snap/db early.db");
         fill(&gateway, 30..95);
         save(&etcd, "late.snapshot");
-        site.sh("cp d/member/snap/db late.db");
+        dirs.sh("cp d/member/snap/db late.db");
         fill(&gateway, 95..100);
         Source::killed("d", etcd)
     }
 
     /// As [`small`](Self::small), in a restored cluster whose WAL lacks `/app/k100` to `/app/k119`.
     /// `first.snapshot` has only these keys.
-    pub fn small_with_recent_wal(site: &Site) -> Source {
-        let etcd = site.start("first", &[]);
+    pub fn small_with_recent_wal(dirs: &DataDirs) -> Source {
+        let etcd = dirs.start("first");
         fill(&Gateway::new(&etcd), 100..120);
         save(&etcd, "first.snapshot");
         etcd.kill();
-        site.restore("first.snapshot", "d");
-        Source::small(site)
+        dirs.restore("first.snapshot", "d");
+        Source::small(dirs)
     }
 
     /// Unpacks the result of [`Load::with_recent_wal`] as etcd 3.4 wrote it or, for a later etcd,
     /// 3.5. A test that counts needs fixed files: etcd allocates other pages in each run of a load.
     ///
     /// `LIVE=1` runs the load instead, and `UPDATE=1` also saves the result as the fixture.
-    pub fn saved_with_recent_wal(site: &Site, seed: u64) -> Source {
-        let is_old = site.sh("etcd --version").contains("etcd Version: 3.4.");
+    pub fn saved_with_recent_wal(dirs: &DataDirs, seed: u64) -> Source {
+        let is_old = dirs.sh("etcd --version").contains("etcd Version: 3.4.");
         let version = if is_old { "3.4" } else { "3.5" };
         let root = env!("CARGO_MANIFEST_DIR");
         let fixture = format!("'{root}/tests/fixtures/etcd/load-{version}.tar.xz'");
         let updates = env::var_os("UPDATE").is_some();
         if updates || env::var_os("LIVE").is_some() {
-            let source = Load::new(&mut Rng::new(seed)).with_recent_wal(site);
+            let source = Load::new(&mut Rng::new(seed)).with_recent_wal(dirs);
             if !updates {
                 return source;
             }
             let options = "--sparse --numeric-owner --exclude='*.tmp'";
-            site.sh(&format!("tar {options} -cJf {fixture} recent recent.db-*"));
+            dirs.sh(&format!("tar {options} -cJf {fixture} recent recent.db-*"));
         }
-        site.sh(&format!("tar --no-same-owner -xJf {fixture}"));
-        let (name, (keys, revision)) = ("recent", site.serve("recent"));
+        dirs.sh(&format!("tar --no-same-owner -xJf {fixture}"));
+        let (name, (keys, revision)) = ("recent", dirs.serve("recent"));
         Source {
             name,
             keys,
@@ -110,26 +111,26 @@ impl<'r> Load<'r> {
     }
 
     /// Creates `whole`, whose WAL starts at the cluster's first entry.
-    pub fn with_whole_wal(&mut self, site: &Site) -> Source {
-        self.run(site, "whole", 1500)
+    pub fn with_whole_wal(&mut self, dirs: &DataDirs) -> Source {
+        self.run(dirs, "whole", 1500)
     }
 
     /// Creates `recent`, whose WAL has only the second half of the writes.
-    pub fn with_recent_wal(&mut self, site: &Site) -> Source {
-        self.with_whole_wal(site);
-        site.restore("whole.snapshot", "recent");
-        self.run(site, "recent", 1400)
+    pub fn with_recent_wal(&mut self, dirs: &DataDirs) -> Source {
+        self.with_whole_wal(dirs);
+        dirs.restore("whole.snapshot", "recent");
+        self.run(dirs, "recent", 1400)
     }
 
     /// Runs etcd in `name`, and keeps the [`COPIES`] of its database as `NAME.db-STEPS`.
-    fn run(&mut self, site: &Site, name: &'static str, steps: usize) -> Source {
+    fn run(&mut self, dirs: &DataDirs, name: &'static str, steps: usize) -> Source {
         // Commits by count, not by time: the pages then do not depend on the machine's speed.
         let flags = [
             "--snapshot-count=250",
             "--backend-batch-interval=1h",
             "--backend-batch-limit=60",
         ];
-        let etcd = site.start(name, &flags);
+        let etcd = dirs.start_with(name, &flags);
         let gateway = Gateway::new(&etcd);
         let mut compact_next = None;
         for done in 1..=steps {
@@ -142,7 +143,7 @@ impl<'r> Load<'r> {
             }
             if COPIES.contains(&(steps - done)) {
                 save(&etcd, "unused.snapshot");
-                let copy = site.case.join(&format!("{name}.db-{}", steps - done));
+                let copy = dirs.case.join(&format!("{name}.db-{}", steps - done));
                 fs::copy(etcd.database(), copy).expect("the database can be copied");
             }
         }

@@ -8,16 +8,16 @@ use boltfs::etcd::rebuild::report::Doubt;
 use boltfs::etcd::rebuild::{JoinOptions, Rebuilder};
 use boltfs::etcd::wal::read::{Segment, Wal};
 
-use super::Site;
-use super::damage::Victim;
+use super::damage::MemberFiles;
 use crate::common::rng::seeded;
+use crate::support::data_dirs::DataDirs;
 
 const PAGE: usize = 4096;
 
 /// Returns the database and the WAL of an etcd whose last put is `last`, to the key `/last`.
 fn files(last: &str) -> (Vec<u8>, Vec<u8>) {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     for number in 0..30 {
         let (key, value) = (
             format!("/k{}", number % 12),
@@ -29,7 +29,7 @@ fn files(last: &str) -> (Vec<u8>, Vec<u8>) {
     etcd.ask(&["compact", "--physical", "20"]);
     etcd.ask(&["put", "/last", last]);
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     let mut wal = fs::read(d.wal()).unwrap();
     wal.truncate(1 << 17);
     (fs::read(d.db()).unwrap(), wal)
@@ -108,8 +108,8 @@ fn a_stale_last_overflow_page_with_shorter_content_is_not_trusted() {
 
 #[test]
 fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     let lease = etcd.ask(&["lease", "grant", "900"]);
     let lease = lease.split_whitespace().nth(1).unwrap();
     // No request shows by itself that its key must still exist.
@@ -126,7 +126,7 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
         ]);
     }
     etcd.stop();
-    let d = Victim(site.case.join("d"));
+    let d = MemberFiles(dirs.case.join("d"));
     let mut database = fs::read(d.db()).unwrap();
     let state = crate::support::keys::open(&d.db());
     let root = state
@@ -143,7 +143,7 @@ fn an_old_leaf_in_place_of_the_root_of_bucket_key_is_found() {
     database.copy_within(from + 8..from + PAGE, to + 8);
     drop(state);
     fs::write(d.db(), database).unwrap();
-    site.exits(1, "check d");
-    site.exits(0, "repair d");
-    assert_eq!(site.serve("d").0.len(), 24);
+    dirs.exits(1, "check d");
+    dirs.exits(0, "repair d");
+    assert_eq!(dirs.keys_served("d").len(), 24);
 }

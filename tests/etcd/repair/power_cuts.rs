@@ -3,24 +3,25 @@
 
 use std::fs;
 
-use super::{Site, boltfs};
+use super::boltfs;
+use crate::support::data_dirs::DataDirs;
 
 // Proves K78.
 #[test]
 fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
-    let site = Site::new();
+    let dirs = DataDirs::new();
     let root = env!("CARGO_MANIFEST_DIR");
     let archive = format!("'{root}/tests/fixtures/etcd/power-cuts/cuts.tar.xz'");
-    site.sh(&format!("tar --no-same-owner -xJf {archive}"));
-    let names = site.sh("ls cuts");
+    dirs.sh(&format!("tar --no-same-owner -xJf {archive}"));
+    let names = dirs.sh("ls cuts");
     assert!(names.lines().count() >= 5, "{names}");
     for name in names.lines() {
         let directory = format!("cuts/{name}/dir");
-        site.exits(1, &format!("check {directory}"));
-        let output = boltfs(&site.case, &format!("repair {directory}"));
+        dirs.exits(1, &format!("check {directory}"));
+        let output = boltfs(&dirs.case, &format!("repair {directory}"));
         assert_eq!(output.code(), Some(1), "{name}: {output}");
 
-        let (keys, _) = site.serve(&directory);
+        let keys = dirs.keys_served(&directory);
         let served = keys.iter().map(|(key, seen)| {
             format!(
                 "{} {:08x} {} {} {} {}",
@@ -33,7 +34,7 @@ fn each_recorded_directory_is_repaired_to_a_state_that_the_cluster_had() {
             )
         });
         let served: Vec<_> = served.collect();
-        let expected = site.case.join(&format!("cuts/{name}/expected.txt"));
+        let expected = dirs.case.join(&format!("cuts/{name}/expected.txt"));
         let expected = fs::read_to_string(expected).unwrap();
         let first_difference = expected
             .lines()

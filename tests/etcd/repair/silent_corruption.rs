@@ -2,21 +2,23 @@
 
 use serde_json::json;
 
-use super::damage::{PAGE, Victim, flip, poke, remove, truncate};
+use super::damage::{MemberFiles, PAGE, flip, poke, remove, truncate};
 use super::faults::small;
 use super::load::Source;
 use super::options::enable_authentication;
 use super::{
-    PATIENCE, Site, assert_contains, assert_exact, call, fill, leaves_alone, put, read, save,
+    PATIENCE, assert_exact, call, fill, leaves_alone, put, read, read_keys, read_revision, save,
 };
 use crate::common::process::wait_until;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::{Gateway, text};
 
 /// Runs lines of bash that edit `one`, a copy of the database of `d`, and puts the copy in its
 /// place. The `consistent_index` stays, as it does with a stale page.
 #[track_caller]
-fn edit_database(site: &Site, lines: &str) {
-    site.sh(&format!(
+fn edit_database(dirs: &DataDirs, lines: &str) {
+    dirs.sh(&format!(
         "cp d/member/snap/db one; {lines}; cp one d/member/snap/db"
     ));
 }
@@ -27,7 +29,7 @@ fn record(revision: i64) -> String {
 }
 
 /// Replaces the WAL by zeros from the record with `text` on.
-fn zero_wal_from(d: &Victim, text: &str) {
+fn zero_wal_from(d: &MemberFiles, text: &str) {
     poke(&d.wal(), d.record_with(text).0, &vec![0; 100_000]);
 }
 
@@ -36,8 +38,8 @@ fn zero_wal_from(d: &Victim, text: &str) {
 fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
     let with_auth = |gateway: &Gateway| gateway.log_in("root", "pw").expect("root logs in");
     for has_auth in [true, false] {
-        let site = Site::new();
-        let etcd = site.start("d", &[]);
+        let dirs = DataDirs::new();
+        let etcd = dirs.start("d");
         let mut gateway = Gateway::new(&etcd);
         if has_auth {
             enable_authentication(&gateway);
@@ -52,37 +54,37 @@ fn a_lost_write_is_found_with_authentication_and_after_an_alarm() {
         let (keys, revision) = read(&gateway);
         etcd.stop();
         edit_database(
-            &site,
+            &dirs,
             &format!("boltfs rm --force one {}", record(revision)),
         );
-        assert_contains(&site.exits(1, "check d"), "lacks writes");
-        site.exits(0, "repair d");
-        let etcd = site.start("d", &[]);
+        assert_contains(&dirs.exits(1, "check d"), "lacks writes");
+        dirs.exits(0, "repair d");
+        let etcd = dirs.start("d");
         let gateway = Gateway::new(&etcd);
         let gateway = if has_auth {
             with_auth(&gateway)
         } else {
             gateway
         };
-        assert_exact(&keys, &read(&gateway).0);
+        assert_exact(&keys, &read_keys(&gateway));
     }
 }
 
 /// Starts etcd on `d`, a restored cluster, whose WAL alone is no source for a repair.
-fn start_restored(site: &Site) -> crate::common::Etcd {
-    let etcd = site.start("first", &[]);
+fn start_restored(dirs: &DataDirs) -> crate::common::Etcd {
+    let etcd = dirs.start("first");
     fill(&Gateway::new(&etcd), 0..3);
     save(&etcd, "first.snapshot");
     etcd.kill();
-    site.restore("first.snapshot", "d");
-    site.start("d", &[])
+    dirs.restore("first.snapshot", "d");
+    dirs.start("d")
 }
 
 // Proves K43.
 #[test]
 fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
-    let site = Site::new();
-    let etcd = start_restored(&site);
+    let dirs = DataDirs::new();
+    let etcd = start_restored(&dirs);
     let gateway = Gateway::new(&etcd);
     call(&gateway, "lease/grant", json!({"ID": 2, "TTL": 900}));
     save(&etcd, "early.snapshot");
@@ -90,7 +92,7 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
     call(&gateway, "lease/grant", json!({"ID": 1, "TTL": 7000}));
     fill(&gateway, 3..6);
     let source = Source::killed("d", etcd);
-    site.copy("d", "intact");
+    dirs.copy("d", "intact");
     let [granted, revoked] = [1, 2].map(|id| format!("lease/0x{id:016x}"));
     for edit in [
         format!("boltfs rm --force one {granted}"),
@@ -98,12 +100,12 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
             "boltfs cat --raw early.snapshot {revoked} | boltfs put --raw --force one {revoked}"
         ),
     ] {
-        site.copy("intact", "d");
-        edit_database(&site, &edit);
-        site.exits(1, "check d");
-        site.exits(0, "repair d");
-        let etcd = site.start("d", &[]);
-        assert_exact(&source.keys, &read(&Gateway::new(&etcd)).0);
+        dirs.copy("intact", "d");
+        edit_database(&dirs, &edit);
+        dirs.exits(1, "check d");
+        dirs.exits(0, "repair d");
+        let etcd = dirs.start("d");
+        assert_exact(&source.keys, &read_keys(&Gateway::new(&etcd)));
         assert_contains(&etcd.ask(&["lease", "list"]), "found 1 leases");
         assert_contains(&etcd.ask(&["lease", "timetolive", "1"]), "TTL(7000s)");
     }
@@ -112,8 +114,8 @@ fn an_earlier_version_of_the_bucket_lease_is_found_and_repaired() {
 // Proves K40.
 #[test]
 fn a_key_that_returns_from_before_the_compaction_is_found() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
     call(&gateway, "lease/grant", json!({"ID": 1, "TTL": 900}));
     let first = put(&gateway, "/deleted", "v");
@@ -134,72 +136,72 @@ fn a_key_that_returns_from_before_the_compaction_is_found() {
     call(&gateway, "kv/txn", compared);
     call(&gateway, "lease/revoke", json!({"ID": 1}));
     fill(&gateway, 0..5);
-    let request = json!({"revision": read(&gateway).1, "physical": true});
+    let request = json!({"revision": read_revision(&gateway), "physical": true});
     call(&gateway, "kv/compaction", request);
     let source = Source::killed("d", etcd);
-    site.copy("d", "intact");
+    dirs.copy("d", "intact");
     for record in (first..first + 4).map(record) {
-        site.copy("intact", "d");
+        dirs.copy("intact", "d");
         let cat = format!("boltfs cat --raw early.snapshot {record}");
         edit_database(
-            &site,
+            &dirs,
             &format!("{cat} | boltfs put --raw --force one {record}"),
         );
-        site.exits(1, "check d");
-        site.exits(0, "repair d");
-        assert_exact(&source.keys, &site.serve("d").0);
+        dirs.exits(1, "check d");
+        dirs.exits(0, "repair d");
+        assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }
 
 // Proves K43.
 #[test]
 fn writes_that_only_the_pages_have_are_kept_if_the_wal_has_lost_its_end() {
-    let (site, source, d) = small(true);
+    let (dirs, source, d) = small(true);
     d.snaps().iter().for_each(|snap| remove(snap));
     zero_wal_from(&d, "value090-");
     d.zero_meta_pages();
-    site.copy("d", "intact");
+    dirs.copy("d", "intact");
     for from in ["", "--from early.snapshot"] {
-        site.copy("intact", "d");
-        let report = site.exits(1, &format!("repair d {from}"));
+        dirs.copy("intact", "d");
+        let report = dirs.exits(1, &format!("repair d {from}"));
         assert_contains(&report, "the end of the WAL");
-        assert_exact(&source.keys, &site.serve("d").0);
+        assert_exact(&source.keys, &dirs.keys_served("d"));
     }
 }
 
 // Proves K40, K43.
 #[test]
 fn a_raft_snapshot_or_a_cut_record_shows_that_the_wal_has_lost_its_end() {
-    let (site, _, d) = small(true);
-    d.roll_back(&site.case.join("early.db"));
-    site.copy("d", "intact");
+    let (dirs, _, d) = small(true);
+    d.roll_back(&dirs.case.join("early.db"));
+    dirs.copy("d", "intact");
     zero_wal_from(&d, "value032-");
-    assert_contains(&site.exits(1, "check d"), "a .snap file is at");
-    assert_contains(&site.exits(1, "repair d"), "the end of the WAL is lost");
+    assert_contains(&dirs.exits(1, "check d"), "a .snap file is at");
+    assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 
-    site.copy("intact", "d");
-    d.roll_back(&site.case.join("late.db"));
+    dirs.copy("intact", "d");
+    d.roll_back(&dirs.case.join("late.db"));
     d.zero_pages_with("value010-");
     zero_wal_from(&d, "value060-");
-    let report = site.exits(1, "repair d --dry-run --json --from early.snapshot");
+    let report = dirs.exits(1, "repair d --dry-run --json --from early.snapshot");
     assert_contains(&report, r#""input": "early.snapshot""#);
     assert_contains(&report, "the end of the WAL is lost");
 
-    site.copy("intact", "d");
+    dirs.copy("intact", "d");
     d.snaps().iter().for_each(|snap| remove(snap));
     truncate(&d.wal(), d.record_with("value060-").0 + 100);
     d.zero_meta_pages();
-    assert_contains(&site.exits(1, "repair d"), "the end of the WAL is lost");
+    assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
 // Proves K44.
 #[test]
 fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_one() {
-    let (site, _, d) = small(false);
+    let (dirs, _, d) = small(false);
     // A byte of the CRC, in the record of the restore.
     flip(&d.wal(), d.snapshot_records()[1] + 12);
     remove(&d.db());
-    let report = leaves_alone(&site.case, "d", 1, "repair d");
+    let report = leaves_alone(&dirs.case, "d", 1, "repair d");
     assert_contains(&report, "the WAL does not begin with the cluster");
 }
 
@@ -207,57 +209,57 @@ fn a_restored_cluster_whose_first_records_are_damaged_does_not_pass_for_a_new_on
 // Proves K42.
 #[test]
 fn the_roots_from_before_a_restore_are_passed_over() {
-    let (site, _, d) = small(true);
-    site.exits(0, "etcd restore d d --keep-revisions");
-    let etcd = site.start("d", &[]);
+    let (dirs, _, d) = small(true);
+    dirs.exits(0, "etcd restore d d --keep-revisions");
+    let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
     call(&gateway, "lease/grant", json!({"ID": 1, "TTL": 900}));
     put(&gateway, "/app/k000", "after the restore");
     let source = Source::killed("d", etcd);
     // Whether etcd has reused the free pages is up to bbolt, so the earlier root is appended.
     let mut bytes = std::fs::read(d.db()).expect("the database is readable");
-    let early = crate::support::keys::open(&site.case.join("early.db"));
+    let early = crate::support::keys::open(&dirs.case.join("early.db"));
     let (root, pgid) = (early.meta().root as usize * PAGE, bytes.len() / PAGE);
     bytes.extend((pgid as u64).to_le_bytes());
     bytes.extend(&early.map()[root + 8..root + PAGE]);
     std::fs::write(d.db(), bytes).expect("the database is writable");
     d.zero_meta_pages();
-    site.exits(0, "repair d");
-    assert_exact(&source.keys, &site.serve("d").0);
-    assert_contains(&site.start("d", &[]).ask(&["lease", "list"]), "found 1");
+    dirs.exits(0, "repair d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
+    assert_contains(&dirs.start("d").ask(&["lease", "list"]), "found 1");
 }
 
 // Proves K43.
 #[test]
 fn a_wal_that_is_cut_before_the_end_of_the_database_is_never_exact() {
-    let (site, _, d) = small(true);
-    d.roll_back(&site.case.join("late.db"));
+    let (dirs, _, d) = small(true);
+    d.roll_back(&dirs.case.join("late.db"));
     d.snaps().iter().for_each(|snap| remove(snap));
     truncate(&d.wal(), d.record_with("value060-").0 + 100);
-    let shown = site.exits(0, "etcd get d -o keys");
+    let shown = dirs.exits(0, "etcd get d -o keys");
     assert!(!shown.contains("no write is lost"), "{shown}");
-    assert_contains(&site.exits(1, "repair d"), "the end of the WAL is lost");
+    assert_contains(&dirs.exits(1, "repair d"), "the end of the WAL is lost");
 }
 
 // Proves K40.
 #[test]
 fn a_database_that_etcd_has_recreated_is_repaired_from_a_repeated_restore() {
-    let (site, source, _) = small(false);
-    site.sh("rm d/member/snap/*");
-    site.start("d", &[]).stop();
-    assert_contains(&site.exits(1, "check d"), "only the writes of the WAL");
-    leaves_alone(&site.case, "d", 1, "repair d");
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from first.snapshot");
+    let (dirs, source, _) = small(false);
+    dirs.sh("rm d/member/snap/*");
+    dirs.start("d").stop();
+    assert_contains(&dirs.exits(1, "check d"), "only the writes of the WAL");
+    leaves_alone(&dirs.case, "d", 1, "repair d");
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from first.snapshot");
     assert_contains(&refusal, "--from NEW/member/snap/db");
-    site.restore("first.snapshot", "new");
-    site.exits(1, "repair d --from new/member/snap/db");
-    assert_exact(&source.keys, &site.serve("d").0);
+    dirs.restore("first.snapshot", "new");
+    dirs.exits(1, "repair d --from new/member/snap/db");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 #[test]
 fn the_entries_that_etcd_has_discarded_can_be_put_back() {
-    let (site, source, d) = small(true);
-    d.roll_back(&site.case.join("early.db"));
+    let (dirs, source, d) = small(true);
+    d.roll_back(&dirs.case.join("early.db"));
     d.snaps().iter().for_each(|snap| remove(snap));
     let sector = d.record_with("value010-").0.next_multiple_of(512);
     // The zeros must start inside a record: etcd takes a zeroed length for the end.
@@ -267,31 +269,31 @@ fn the_entries_that_etcd_has_discarded_can_be_put_back() {
     };
     let sector = (sector..).step_by(512).find(is_inside).expect("a sector");
     poke(&d.wal(), sector, &[0; 512]);
-    let etcd = site.launch("d", &[]);
+    let etcd = dirs.launch("d");
     wait_until("etcd truncates the WAL", PATIENCE, || {
         etcd.log().contains("restarting")
     });
     etcd.kill();
-    let report = site.exits(1, "check d");
+    let report = dirs.exits(1, "check d");
     let (_, command) = report.split_once("again: ").expect("a command");
-    let truncated = site.sh("cksum <d/member/wal/*.wal");
-    site.sh(command.lines().next().unwrap_or_default());
-    assert_eq!(site.sh("cksum <d/member/wal/*.truncated"), truncated);
-    site.exits(0, "repair d");
-    assert_exact(&source.keys, &site.serve("d").0);
+    let truncated = dirs.sh("cksum <d/member/wal/*.wal");
+    dirs.sh(command.lines().next().unwrap_or_default());
+    assert_eq!(dirs.sh("cksum <d/member/wal/*.truncated"), truncated);
+    dirs.exits(0, "repair d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 // Proves K40.
 #[test]
 fn a_zeroed_overflow_page_of_a_value_that_is_older_than_the_wal_is_found() {
-    let site = Site::new();
-    let etcd = site.start("first", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("first");
     put(&Gateway::new(&etcd), "/large", "x".repeat(5000) + "the-end");
     save(&etcd, "first.snapshot");
     etcd.kill();
-    site.restore("first.snapshot", "d");
-    site.exits(0, "check d");
-    Victim(site.case.join("d")).zero_pages_with("the-end");
-    assert_contains(&site.exits(1, "check d"), "the value of /large");
-    assert_contains(&site.exits(1, "repair d"), "doubtful: /large");
+    dirs.restore("first.snapshot", "d");
+    dirs.exits(0, "check d");
+    MemberFiles(dirs.case.join("d")).zero_pages_with("the-end");
+    assert_contains(&dirs.exits(1, "check d"), "the value of /large");
+    assert_contains(&dirs.exits(1, "repair d"), "doubtful: /large");
 }

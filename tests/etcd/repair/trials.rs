@@ -6,17 +6,18 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::damage::{PAGE, Victim, contains, flip, poke, remove, truncate};
+use super::damage::{MemberFiles, PAGE, contains, flip, poke, remove, truncate};
 use super::load::{Load, Source};
-use super::{Site, assert_exact, assert_healthy, boltfs, leaves_alone, quoted, wrong_values};
+use super::{assert_exact, assert_healthy, boltfs, leaves_alone, quoted, wrong_values};
 use crate::common::Rng;
 use crate::common::rng::seeded;
+use crate::support::data_dirs::DataDirs;
 
 /// A copy of a [`Source`], in the directory `d`.
 struct Trial<'a> {
-    site: &'a Site,
+    dirs: &'a DataDirs,
     source: &'a Source,
-    d: Victim,
+    d: MemberFiles,
 }
 
 /// The result of a repair, judged by etcd.
@@ -28,16 +29,16 @@ struct Repaired {
 }
 
 impl<'a> Trial<'a> {
-    fn new(site: &'a Site, source: &'a Source) -> Trial<'a> {
-        site.copy(source.name, "d");
-        let d = Victim(site.case.join("d"));
-        Trial { site, source, d }
+    fn new(dirs: &'a DataDirs, source: &'a Source) -> Trial<'a> {
+        dirs.copy(source.name, "d");
+        let d = MemberFiles(dirs.case.join("d"));
+        Trial { dirs, source, d }
     }
 
     /// Returns the copy of the database from `steps` before the end.
     fn earlier(&self, steps: usize) -> PathBuf {
         let name = format!("{}.db-{steps}", self.source.name);
-        self.site.case.join(&name)
+        self.dirs.case.join(&name)
     }
 
     /// Makes the database need the last 40 steps of the WAL. Returns the offset of a write that is
@@ -55,16 +56,16 @@ impl<'a> Trial<'a> {
     #[track_caller]
     fn repair(&self) -> Repaired {
         // Without a WAL directory, or without any root page, the operator has to confirm the loss.
-        let mut output = boltfs(&self.site.case, "repair d");
+        let mut output = boltfs(&self.dirs.case, "repair d");
         if output.stderr.contains("add --force.") {
             assert_eq!(output.code(), Some(1), "{output}");
-            output = boltfs(&self.site.case, "repair d --force");
+            output = boltfs(&self.dirs.case, "repair d --force");
         }
         assert!(matches!(output.code(), Some(0 | 1)), "{output}");
         // Shown if the test fails.
         println!("{output}");
-        assert_healthy(&self.site.case, "d");
-        let (keys, revision) = self.site.serve("d");
+        assert_healthy(&self.dirs.case, "d");
+        let (keys, revision) = self.dirs.serve("d");
         if output.is_success() {
             assert_exact(&self.source.keys, &keys);
             assert!(revision >= self.source.revision, "{output}");
@@ -197,16 +198,16 @@ const DATABASE_KINDS: &[Kind] = &[
 ];
 
 /// Tries every kind on a source. `column` selects the cure.
-fn try_kinds(site: &Site, source: &Source, column: usize) {
-    assert_healthy(&site.case, source.name);
+fn try_kinds(dirs: &DataDirs, source: &Source, column: usize) {
+    assert_healthy(&dirs.case, source.name);
     for (name, damage, has_message, cures) in WAL_KINDS.iter().chain(DATABASE_KINDS) {
         println!("== {name}");
-        let (trial, cure) = (Trial::new(site, source), cures[column]);
+        let (trial, cure) = (Trial::new(dirs, source), cures[column]);
         damage(&trial);
-        let report = site.rejected("d");
+        let report = dirs.rejected("d");
         assert!(!has_message || !quoted(&report).is_empty(), "{report}");
         if cure == Refused {
-            leaves_alone(&site.case, "d", 1, "repair d");
+            leaves_alone(&dirs.case, "d", 1, "repair d");
             continue;
         }
         assert!(report.contains("boltfs repair"), "{name}: {report}");
@@ -226,8 +227,8 @@ fn try_kinds(site: &Site, source: &Source, column: usize) {
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
     seeded(1, |_, rng| {
-        let site = Site::new();
-        try_kinds(&site, &Load::new(rng).with_whole_wal(&site), 0);
+        let dirs = DataDirs::new();
+        try_kinds(&dirs, &Load::new(rng).with_whole_wal(&dirs), 0);
     });
 }
 
@@ -235,8 +236,8 @@ fn each_kind_of_damage_is_found_and_repaired_with_a_whole_wal() {
 #[test]
 fn each_kind_of_damage_is_found_and_repaired_with_a_recent_wal() {
     seeded(1, |_, rng| {
-        let site = Site::new();
-        try_kinds(&site, &Load::new(rng).with_recent_wal(&site), 1);
+        let dirs = DataDirs::new();
+        try_kinds(&dirs, &Load::new(rng).with_recent_wal(&dirs), 1);
     });
 }
 
@@ -255,23 +256,23 @@ fn cut_power(trial: &Trial<'_>, rng: &mut Rng) {
 fn after_power_failures_no_key_is_wrong_in_silence_and_most_repairs_are_exact() {
     const CUTS: usize = 40;
     seeded(1, |seed, rng| {
-        let site = Site::new();
-        let source = Source::saved_with_recent_wal(&site, rng.next());
-        assert_healthy(&site.case, source.name);
+        let dirs = DataDirs::new();
+        let source = Source::saved_with_recent_wal(&dirs, rng.next());
+        assert_healthy(&dirs.case, source.name);
         let (mut damaged, mut curable, mut exact) = (0, 0, 0);
         for number in 0..CUTS {
             println!("== power failure {number}");
-            let trial = Trial::new(&site, &source);
+            let trial = Trial::new(&dirs, &source);
             cut_power(&trial, &mut Rng::new(rng.next()));
-            let check = boltfs(&site.case, "check d");
+            let check = boltfs(&dirs.case, "check d");
             if check.is_success() {
-                assert_exact(&source.keys, &site.serve("d").0);
+                assert_exact(&source.keys, &dirs.keys_served("d"));
                 continue;
             }
             assert_eq!(check.code(), Some(1), "{check}");
-            site.verify_quote("d", &check.text());
+            dirs.verify_quote("d", &check.text());
             // Damage that etcd does not notice yet is repaired, too, but is not counted.
-            let is_damaged = site.keys_if_started("d").as_ref() != Some(&source.keys);
+            let is_damaged = dirs.keys_if_started("d").as_ref() != Some(&source.keys);
             let files = trial.d.bytes();
             let wrong = trial.repair().wrong_keys;
             let mut lost = wrong

@@ -1,96 +1,96 @@
 //! A WAL that etcd has truncated at zeros, with the later entries left in a `.wal.broken` file.
 
-use super::damage::{Victim, poke};
+use super::damage::{MemberFiles, poke};
 use super::load::Source;
-use super::{
-    Site, assert_contains, assert_exact, assert_healthy, fill, leaves_alone, put, wrong_values,
-};
+use super::{assert_exact, assert_healthy, fill, leaves_alone, put, wrong_values};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 /// Creates `d` with 40 keys, of which a database that `lags` has 20. Zeroes a sector in the WAL
 /// record of `/app/k030`, and starts etcd, which truncates the WAL there. Then calls `then`.
-fn truncated(lags: bool, then: fn(&Gateway)) -> (Site, Source) {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+fn truncated(lags: bool, then: fn(&Gateway)) -> (DataDirs, Source) {
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..20);
     etcd.stop();
-    site.sh("cp d/member/snap/db lagging.db");
-    let etcd = site.start("d", &[]);
+    dirs.sh("cp d/member/snap/db lagging.db");
+    let etcd = dirs.start("d");
     let gateway = Gateway::new(&etcd);
     fill(&gateway, 20..30);
     put(&gateway, "/app/k030", "y".repeat(2000));
     fill(&gateway, 31..40);
-    let (source, d) = (Source::killed("d", etcd), Victim(site.case.join("d")));
+    let (source, d) = (Source::killed("d", etcd), MemberFiles(dirs.case.join("d")));
     if lags {
-        d.roll_back(&site.case.join("lagging.db"));
+        d.roll_back(&dirs.case.join("lagging.db"));
     }
     // After the truncation etcd appends two entries, whose indexes then cover this gap.
     d.garble_record("value031-");
     let sector = (d.record_with("yyyy").0 + 200).next_multiple_of(512);
     poke(&d.wal(), sector, &[0; 512]);
-    let etcd = site.start("d", &[]);
+    let etcd = dirs.start("d");
     then(&Gateway::new(&etcd));
     etcd.stop();
     assert!(d.wal().with_extension("wal.broken").exists());
-    (site, source)
+    (dirs, source)
 }
 
 /// Checks that `check` rejects `d` and that `repair` refuses it. Returns the command that both
 /// print after `before`.
 #[track_caller]
-fn advised(site: &Site, before: &str) -> String {
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d");
+fn advised(dirs: &DataDirs, before: &str) -> String {
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d");
     let (_, command) = refusal.split_once(before).expect("a command");
     let command = command.lines().next().expect("a line");
-    assert_contains(&site.exits(1, "check d"), command);
+    assert_contains(&dirs.exits(1, "check d"), command);
     command.to_owned()
 }
 
 // Proves K51.
 #[test]
 fn discarded_entries_that_the_database_has_are_put_back_without_loss() {
-    let (site, source) = truncated(false, |_| {});
-    site.sh(&advised(&site, "check again: "));
-    site.exits(0, "repair d");
-    assert_healthy(&site.case, "d");
-    assert_exact(&source.keys, &site.serve("d").0);
+    let (dirs, source) = truncated(false, |_| {});
+    dirs.sh(&advised(&dirs, "check again: "));
+    dirs.exits(0, "repair d");
+    assert_healthy(&dirs.case, "d");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 // Proves K51.
 #[test]
 fn only_the_damaged_entries_are_lost_and_the_repair_is_not_called_exact() {
-    let (site, source) = truncated(true, |_| {});
+    let (dirs, source) = truncated(true, |_| {});
     let commands = [
         (0, "etcd get d"),
         (1, "snapshot d copy.db"),
         (1, "etcd restore d new"),
     ];
     for (status, command) in commands {
-        assert_contains(&site.exits(status, command), "discarded committed entries");
+        assert_contains(&dirs.exits(status, command), "discarded committed entries");
     }
-    site.copy("d", "forced");
-    assert_contains(&site.exits(1, "repair forced --force"), "discarded");
-    assert_eq!(site.serve("forced").0.len(), 30);
+    dirs.copy("d", "forced");
+    assert_contains(&dirs.exits(1, "repair forced --force"), "discarded");
+    assert_eq!(dirs.keys_served("forced").len(), 30);
 
-    site.sh(&advised(&site, "check again: "));
-    let report = site.exits(1, "repair d --output earlier");
-    if site.sh("etcd --version").contains("etcd Version: 3.4.") {
-        assert_eq!(site.serve("earlier").0.len(), 30);
+    dirs.sh(&advised(&dirs, "check again: "));
+    let report = dirs.exits(1, "repair d --output earlier");
+    if dirs.sh("etcd --version").contains("etcd Version: 3.4.") {
+        assert_eq!(dirs.keys_served("earlier").len(), 30);
     } else {
         // Later releases have counted their two new entries as applied, which hides the gap.
         assert_contains(&report, "may lack the writes of the damaged entries");
     }
-    site.exits(1, "repair d --keep-later");
-    let wrong = wrong_values(&source.keys, &site.serve("d").0);
+    dirs.exits(1, "repair d --keep-later");
+    let wrong = wrong_values(&source.keys, &dirs.keys_served("d"));
     assert_eq!(wrong, ["/app/k030", "/app/k031"]);
 }
 
 // Proves K51.
 #[test]
 fn after_new_writes_the_discarded_keys_can_be_read_and_are_not_put_back() {
-    let (site, _) = truncated(true, |gateway| fill(gateway, 50..70));
-    let keys = site.sh(&format!("{} || [ $? = 1 ]", advised(&site, "their keys: ")));
+    let (dirs, _) = truncated(true, |gateway| fill(gateway, 50..70));
+    let keys = dirs.sh(&format!("{} || [ $? = 1 ]", advised(&dirs, "their keys: ")));
     assert_contains(&keys, "value039-");
-    site.sh("mv d/member/wal/*.broken .");
-    assert_healthy(&site.case, "d");
+    dirs.sh("mv d/member/wal/*.broken .");
+    assert_healthy(&dirs.case, "d");
 }

@@ -26,7 +26,7 @@ impl ClusterState {
             let arguments = [arguments, &["-w", "json"]].concat();
             serde_json::from_str(&etcd.ask(&arguments)).expect("etcdctl prints JSON")
         };
-        let (keys, revision) = served(etcd, None);
+        let (keys, revision) = served(etcd);
         let hash = json(&["endpoint", "hashkv"]);
         let hash = number(&hash[0]["HashKV"]["hash"]);
         let leases = json(&["lease", "list"]);

@@ -16,7 +16,7 @@ use crate::common::{Etcd, Rng, TempDir};
 
 /// A key as clients see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct KeyState {
     pub value: Vec<u8>,
     pub create_revision: i64,
     pub mod_revision: i64,
@@ -24,17 +24,44 @@ pub struct Seen {
     pub lease: i64,
 }
 
-pub type Keys = BTreeMap<Vec<u8>, Seen>;
+pub type Keys = BTreeMap<Vec<u8>, KeyState>;
 
-/// All keys of a running etcd, at a revision if one is given, and its revision.
+/// Returns all keys of a running etcd, and its revision.
 #[track_caller]
-pub fn served(etcd: &Etcd, revision: Option<i64>) -> (Keys, i64) {
-    let revision = format!("--rev={}", revision.unwrap_or(0));
+pub fn served(etcd: &Etcd) -> (Keys, i64) {
+    get_all(etcd, 0)
+}
+
+/// Returns all keys of a running etcd.
+#[track_caller]
+pub fn served_keys(etcd: &Etcd) -> Keys {
+    let keys = served(etcd).0;
+    keys
+}
+
+/// Returns the current revision of a running etcd.
+#[track_caller]
+pub fn served_revision(etcd: &Etcd) -> i64 {
+    let revision = served(etcd).1;
+    revision
+}
+
+/// Returns all keys of a running etcd as of `revision`.
+#[track_caller]
+pub fn served_keys_at(etcd: &Etcd, revision: i64) -> Keys {
+    let (keys, _) = get_all(etcd, revision);
+    keys
+}
+
+/// Returns all keys as of `revision`, where 0 means the latest, and etcd's current revision.
+#[track_caller]
+fn get_all(etcd: &Etcd, revision: i64) -> (Keys, i64) {
+    let revision = format!("--rev={revision}");
     let text = etcd.ask(&["get", "", "--from-key", "-w", "json", &revision]);
     let answer: Value = serde_json::from_str(&text).expect("etcdctl prints JSON");
     let number = |kv: &Value, name: &str| kv[name].as_i64().unwrap_or(0);
     let keys = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
-        let seen = Seen {
+        let seen = KeyState {
             value: from_base64(kv["value"].as_str().unwrap_or("")),
             create_revision: number(kv, "create_revision"),
             mod_revision: number(kv, "mod_revision"),
@@ -48,7 +75,7 @@ pub fn served(etcd: &Etcd, revision: Option<i64>) -> (Keys, i64) {
 
 /// All keys that an index shows.
 pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
-    let seen = |kv: KeyValue<'_>| Seen {
+    let seen = |kv: KeyValue<'_>| KeyState {
         value: kv.value.to_vec(),
         create_revision: kv.create_revision,
         mod_revision: kv.mod_revision,
@@ -60,6 +87,17 @@ pub fn shown(snapshot: &Snapshot, index: &Index) -> Keys {
     index
         .iter(snapshot)
         .map(|kv| (kv.key.to_vec(), seen(kv)))
+        .collect()
+}
+
+/// Returns the values of the live keys of a database file.
+pub fn live_values(file: &Path) -> BTreeMap<String, Vec<u8>> {
+    let snapshot = open(file);
+    let index = Index::latest(&snapshot).unwrap();
+    let text = |key: &[u8]| String::from_utf8(key.to_vec()).expect("a UTF-8 key");
+    index
+        .iter(&snapshot)
+        .map(|kv| (text(kv.key), kv.value.to_vec()))
         .collect()
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::common::etcd::etcdctl;
 use crate::common::{Etcd, Mount, Rng, TempDir};
 use crate::mvcc::append::{Edits, expected, random_edits};
-use crate::support::keys::{Keys, change, save, served, start_restored};
+use crate::support::keys::{Keys, change, save, served, served_keys_at, start_restored};
 
 /// Where the file of a key is or would be, with these keys in the database.
 fn path_of(mount: &Mount, keys: &Keys, key: &[u8]) -> PathBuf {
@@ -84,7 +84,7 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
         let (dir, mut rng) = (TempDir::new("etcd-as-client"), Rng::new(seed));
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         change(&etcd, &mut rng, 50);
-        let (before, revision) = served(&etcd, None);
+        let (before, revision) = served(&etcd);
         let file = dir.join("snapshot.db");
         drop(save(&etcd, &file));
 
@@ -105,8 +105,8 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
         let restored = start_restored(&dir, "restored", &file);
         let both = [&etcd, &restored];
         for etcd in both {
-            assert_eq!(served(etcd, None), (keys.clone(), last));
-            assert_eq!(served(etcd, Some(revision)).0, before);
+            assert_eq!(served(etcd), (keys.clone(), last));
+            assert_eq!(served_keys_at(etcd, revision), before);
             etcd.ask(&["put", "/end", "1"]);
         }
         let [one, other] = both.map(|etcd| watched(etcd, revision - 5));
@@ -119,7 +119,7 @@ fn nobody_can_tell_an_edit_in_a_mount_from_one_by_a_client() {
             etcd.ask(&["compact", "--physical", &(revision + 2).to_string()]);
             etcd.ask(&["defrag"]);
             etcd.ask(&["put", "/after", "1"]);
-            (hash(etcd), served(etcd, None))
+            (hash(etcd), served(etcd))
         });
         assert_eq!(one, other);
         assert_eq!(one.0.1, revision + 2);

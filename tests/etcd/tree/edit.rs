@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
@@ -11,21 +11,7 @@ use boltfs::k8s::display::{Form, Shown};
 use crate::common::mount::{BOLTFS, boltfs};
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{open, save, served, start_restored, unpack};
-
-/// The live values of a database, by their keys.
-pub fn values(file: &Path) -> BTreeMap<String, Vec<u8>> {
-    let snapshot = open(file);
-    let index = Index::latest(&snapshot).unwrap();
-    let keys = index.iter(&snapshot);
-    keys.map(|kv| {
-        (
-            String::from_utf8(kv.key.to_vec()).unwrap(),
-            kv.value.to_vec(),
-        )
-    })
-    .collect()
-}
+use crate::support::keys::{live_values, open, save, served_keys, start_restored, unpack};
 
 fn yaml(value: &[u8]) -> String {
     match Shown::of(value, Form::Yaml) {
@@ -48,7 +34,7 @@ pub const CONFIG: &str = "/registry/configmaps/default/cm-1";
 fn objects_are_edited_with_the_tools_that_people_use() {
     let dir = TempDir::new("etcd-mount-tools");
     let (file, mount) = cluster(&dir);
-    let mut wanted = values(&file);
+    let mut wanted = live_values(&file);
     // Saved and closed without a change, as it happens.
     mount.sh("cd .etcd/registry/configmaps/default && ex -sc x immutable && touch immutable");
     mount.sh("sed -i s/10.0.0.99/10.0.0.11/ .etcd/registry/configmaps/default/cm-1");
@@ -67,7 +53,7 @@ fn objects_are_edited_with_the_tools_that_people_use() {
         "{said}"
     );
 
-    let found = values(&file);
+    let found = live_values(&file);
     let config = yaml(&found[CONFIG]);
     assert_eq!(
         config,
@@ -113,15 +99,15 @@ fn objects_are_edited_without_a_mount_too() {
          boltfs rm copy '.etcd/registry/validatingwebhookconfigurations/*'"
     ))
     .expect_success();
-    assert_eq!(values(&copy), values(&file));
+    assert_eq!(live_values(&copy), live_values(&file));
     line(&format!(
         "boltfs export --etcd copy files; sed -i s/10.0.0.11/10.0.0.12/ files{CONFIG}
          boltfs apply files"
     ))
     .expect_success();
-    let config = yaml(&values(&file)[CONFIG]);
+    let config = yaml(&live_values(&file)[CONFIG]);
     assert_eq!(
-        yaml(&values(&copy)[CONFIG]),
+        yaml(&live_values(&copy)[CONFIG]),
         config.replace("10.0.0.11", "10.0.0.12")
     );
     // What kube-apiserver could not read is refused here too.
@@ -147,7 +133,7 @@ fn objects_are_edited_without_a_mount_too() {
 fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     let dir = TempDir::new("etcd-mount-again");
     let (file, mount) = cluster(&dir);
-    let was = yaml(&values(&file)[CONFIG]);
+    let was = yaml(&live_values(&file)[CONFIG]);
     let mut before = "10.0.0.99".to_owned();
     for number in 11..15 {
         let after = format!("10.0.0.{number}");
@@ -159,7 +145,7 @@ fn the_last_of_several_edits_is_stored_whatever_was_listed_between_them() {
     mount.umount();
     let wanted = was.replace("10.0.0.99", &before);
     assert_ne!(wanted, was);
-    assert_eq!(yaml(&values(&file)[CONFIG]), wanted);
+    assert_eq!(yaml(&live_values(&file)[CONFIG]), wanted);
 }
 
 /// What docs/kubernetes.md has people type to take the finalizers off an object, for this key.
@@ -180,7 +166,7 @@ fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
     let dir = TempDir::new("etcd-mount-recipes");
     let (file, mount) = cluster(&dir);
     let (was, revision) = (
-        values(&file),
+        live_values(&file),
         Index::latest(&open(&file)).unwrap().revision(),
     );
     let volumes = mount.sh("ls .etcd/registry/persistentvolumes");
@@ -215,7 +201,7 @@ fn a_finalizer_is_taken_off_and_a_deleted_object_brought_back() {
     );
     mount.sh(&format!("cp .etcd@{revision}{CONFIG} .etcd{CONFIG}"));
     assert!(mount.umount().contains("etcd keys: 1 added"));
-    let now = values(&file);
+    let now = live_values(&file);
     let (start, rest) = before.split_once("  finalizers:\n").unwrap();
     let (_, rest) = rest.split_once('\n').unwrap();
     assert_eq!(yaml(&now[&key]), [start, rest].concat());
@@ -293,7 +279,7 @@ fn a_force_that_did_not_unmount_counts_for_nothing_afterwards() {
 fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
     let dir = TempDir::new("etcd-mount-encrypted");
     let file = unpack("k136-encrypted.db", &dir);
-    let encrypted = values(&file).into_iter();
+    let encrypted = live_values(&file).into_iter();
     let mut encrypted = encrypted.filter(|(_, value)| value.starts_with(b"k8s:enc:"));
     let (key, _) = encrypted.next().expect("one is encrypted");
     let mount = Mount::new(&file, &[]);
@@ -312,7 +298,7 @@ fn encrypted_values_are_not_copied_and_not_mixed_with_others() {
         "{refused}"
     );
     mount.umount_with(&["--force"]).expect_success();
-    assert!(values(&file).contains_key(&format!("{key}-copy")));
+    assert!(live_values(&file).contains_key(&format!("{key}-copy")));
 }
 
 // Proves K9.
@@ -352,7 +338,7 @@ fn a_later_commit_keeps_the_revisions_of_an_earlier_one() {
 fn edits_of_a_killed_mount_are_taken_up() {
     let dir = TempDir::new("etcd-mount-killed");
     let (file, mount) = cluster(&dir);
-    let before = values(&file);
+    let before = live_values(&file);
     mount.sh("sed -i s/8080/8081/ .etcd/registry/configmaps/default/cm-1");
     mount.sh("rm -r .etcd/registry/events && mkdir .etcd/registry/new && sync .");
     for pid in mount.processes() {
@@ -365,7 +351,7 @@ fn edits_of_a_killed_mount_are_taken_up() {
     let mount = Mount::new(&file, &["--recover"]);
     let said = mount.umount();
     assert!(said.contains("etcd keys: 1 changed"), "{said}");
-    let after = values(&file);
+    let after = live_values(&file);
     assert!(yaml(&after[CONFIG]).contains("port = 8081"));
     let events = |values: &BTreeMap<String, Vec<u8>>| {
         let keys = values.keys();
@@ -403,8 +389,8 @@ fn records_and_the_tree_are_not_edited_in_one_mount() {
     fails(&mount, "rm .etcd/registry/configmaps/default/cm-1");
     mount.umount_with(&["--discard"]).expect_success();
     assert_eq!(
-        values(&file).len(),
-        values(&unpack("k136.snap.db", &dir)).len()
+        live_values(&file).len(),
+        live_values(&unpack("k136.snap.db", &dir)).len()
     );
 }
 
@@ -478,7 +464,7 @@ fn a_file_takes_the_place_of_a_directory() {
     assert_eq!(pending.lines().take(7).collect::<Vec<_>>(), wanted);
     assert_eq!(pending.lines().count(), 9, "{pending}");
     mount.umount();
-    let (keys, _) = served(&start_restored(&dir, "restored", &file), None);
+    let keys = served_keys(&start_restored(&dir, "restored", &file));
     let keys: Vec<_> = keys
         .iter()
         .map(|(key, seen)| (&key[..], &seen.value[..]))

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::edit::values;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::save;
+use crate::support::keys::{live_values, save};
 
 /// A database in which `/p` lost the key below it and got another value. At revision 5 both were
 /// there; at revision 2 there was `/p` alone.
@@ -34,7 +33,7 @@ fn keys_after(file: &Path, lines: &[&str]) -> BTreeMap<String, String> {
         mount.sh(line);
     }
     mount.umount();
-    let found = values(&copy).into_iter();
+    let found = live_values(&copy).into_iter();
     found
         .map(|(key, value)| (key, String::from_utf8(value).unwrap()))
         .collect()
@@ -148,7 +147,7 @@ fn a_killed_mount_finds_the_key_under_either_name() {
         }
         drop(mount);
         Mount::new(&copy, &["--recover"]).umount();
-        let found = values(&copy).into_iter();
+        let found = live_values(&copy).into_iter();
         let found = found.map(|(key, value)| (key, String::from_utf8(value).unwrap()));
         assert_eq!(found.collect::<BTreeMap<_, _>>(), wanted, "{commits}");
     }

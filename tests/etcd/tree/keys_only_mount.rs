@@ -7,7 +7,7 @@ use crate::common::fixture::Fixture;
 use crate::common::mount::boltfs;
 use crate::common::process::{run, sh};
 use crate::common::{Etcd, Mount, Rng, TempDir};
-use crate::support::keys::{change, save, served, start_restored, unpack};
+use crate::support::keys::{change, save, served, served_keys, start_restored, unpack};
 
 // Proves K15.
 #[test]
@@ -15,10 +15,10 @@ fn the_mount_point_is_what_etcd_serves() {
     let (dir, mut rng) = (TempDir::new("etcd-alone"), Rng::new(19));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 30);
-    let (old, middle) = served(&etcd, None);
+    let (old, middle) = served(&etcd);
     change(&etcd, &mut rng, 30);
     etcd.ask(&["put", "/.boltfs", "a key of this name"]);
-    let (keys, latest) = served(&etcd, None);
+    let (keys, latest) = served(&etcd);
     let file = dir.join("snapshot.db");
     drop(save(&etcd, &file));
 
@@ -46,7 +46,7 @@ fn the_mount_point_is_what_etcd_serves() {
     mount.sh("rm -r ./* && printf 1 > top && mkdir -p a/b && printf 2 > a/b/c");
     mount.umount();
     drop(etcd);
-    let (keys, _) = served(&start_restored(&dir, "restored", &file), None);
+    let keys = served_keys(&start_restored(&dir, "restored", &file));
     let found = keys.iter().map(|(key, seen)| (&key[..], &seen.value[..]));
     let wanted: [(&[u8], &[u8]); 2] = [(b"/a/b/c", b"2"), (b"/top", b"1")];
     assert!(found.eq(wanted), "{keys:?}");

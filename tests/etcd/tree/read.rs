@@ -8,7 +8,9 @@ use std::path::Path;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, Rng, TempDir, process};
-use crate::support::keys::{Keys, Seen, change, save, served, unpack};
+use crate::support::keys::{
+    KeyState, Keys, change, save, served, served_keys_at, served_revision, unpack,
+};
 
 /// An extended attribute of a file; `None` if it has none of this name.
 fn attribute(file: &Path, name: &str) -> Option<Vec<u8>> {
@@ -34,7 +36,7 @@ pub fn mounted(root: &Path) -> Keys {
                 let text = String::from_utf8(value).expect("a number is text");
                 i64::from_str_radix(&text, radix).unwrap_or(0)
             };
-            let seen = Seen {
+            let seen = KeyState {
                 value: fs::read(&path).expect("a file can be read"),
                 create_revision: number("create_revision", 10),
                 mod_revision: number("mod_revision", 10),
@@ -55,7 +57,7 @@ fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
     let (dir, mut rng) = (TempDir::new("etcd-mounted"), Rng::new(13));
     let etcd = Etcd::start_new(&dir.join("data"), "one");
     change(&etcd, &mut rng, 60);
-    let (_, middle) = served(&etcd, None);
+    let middle = served_revision(&etcd);
     etcd.ask(&["compact", &(middle - 10).to_string()]);
     change(&etcd, &mut rng, 20);
     let file = dir.join("snapshot.db");
@@ -65,11 +67,11 @@ fn the_tree_in_a_mount_is_what_etcd_serves_at_every_revision() {
     let listed = fs::read_dir(mount.path()).unwrap();
     let mut listed = listed.map(|entry| entry.unwrap().file_name());
     assert!(!listed.any(|name| name.as_bytes().starts_with(b".etcd")));
-    let (keys, latest) = served(&etcd, None);
+    let (keys, latest) = served(&etcd);
     assert_eq!(mounted(&mount.join(".etcd")), keys);
     assert_eq!(mounted(&mount.join(".boltfs/base/.etcd")), keys);
     for revision in (middle - 10..=latest).step_by(9).chain([latest]) {
-        let (keys, _) = served(&etcd, Some(revision));
+        let keys = served_keys_at(&etcd, revision);
         let root = mount.join(&format!(".etcd@{revision}"));
         assert_eq!(mounted(&root), keys, "at revision {revision}");
     }

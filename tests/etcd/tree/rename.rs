@@ -4,11 +4,11 @@ use std::process::Command;
 
 use boltfs::etcd::mvcc::index::Index;
 
-use super::edit::{CONFIG, values};
+use super::edit::CONFIG;
 use crate::common::mount::boltfs;
 use crate::common::process::run;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::{save, start_restored, unpack};
+use crate::support::keys::{live_values, save, start_restored, unpack};
 
 /// As after an accidental `etcdctl del --prefix`, with the tools that copy.
 // Proves K8.
@@ -26,7 +26,7 @@ fn keys_beside_directories_come_back_in_any_order() {
     }
     let file = dir.join("snapshot.db");
     let revision = Index::latest(&save(&etcd, &file)).unwrap().revision();
-    let wanted = values(&file);
+    let wanted = live_values(&file);
     etcd.ask(&["del", "--prefix", "/s/"]);
     drop(save(&etcd, &file));
     drop(etcd);
@@ -54,7 +54,7 @@ fn keys_beside_directories_come_back_in_any_order() {
     }
     mount.sh(&format!("cp -r {old} .etcd/"));
     mount.umount();
-    assert_eq!(values(&file), wanted);
+    assert_eq!(live_values(&file), wanted);
 }
 
 /// The text of a value does not tell its bytes.
@@ -102,7 +102,7 @@ fn moved_and_restored_keys_keep_their_bytes() {
     commit();
     mount.sh("mv .etcd/app/cfg2 .etcd/app/cfg3");
     mount.umount();
-    let found = values(&file);
+    let found = live_values(&file);
     for (name, value) in styles.into_iter().chain([("new", "{\"new\": [1, 2]}")]) {
         let text = |key: &str| String::from_utf8_lossy(&found[key]).into_owned();
         assert_eq!(text(&format!("/app/cfg3/{name}")), value, "{name}");
@@ -168,13 +168,13 @@ fn a_moved_key_keeps_its_lease_if_that_still_exists() {
 fn a_directory_of_keys_is_moved_without_a_mount() {
     let dir = TempDir::new("etcd-moved");
     let file = unpack("k136.snap.db", &dir);
-    let before = values(&file);
+    let before = live_values(&file);
     let [from, to] = ["default", "other"].map(|name| format!(".etcd/registry/configmaps/{name}"));
     // The objects still name their old namespace.
     let arguments = [&from, &to, "--force"];
     let moved = boltfs().arg("mv").arg(&file).args(&arguments).run();
     moved.expect_success();
-    let after = values(&file);
+    let after = live_values(&file);
     assert_eq!(after.len(), before.len());
     let new = CONFIG.replace("/default/", "/other/");
     assert_eq!(after[&new], before[CONFIG]);

@@ -5,24 +5,24 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::replay::{RARELY, copy_directory};
 use crate::common::mount::boltfs;
 use crate::common::process::{free_port, run};
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Mount, Rng, TempDir};
+use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
 use crate::support::gateway::Gateway;
-use crate::support::keys::{Keys, served};
+use crate::support::keys::{Keys, served, served_keys, served_revision};
 use crate::support::traffic::Random;
 
 /// Kills an etcd whose database lacks the last writes. Returns its directory, its address for
 /// other members, and its keys.
 fn killed(dir: &TempDir, rng: &mut Rng) -> (PathBuf, String, Keys) {
-    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
     let mut requests = Random::new(Gateway::new(&etcd), rng);
     requests.send(200).expect("etcd answers");
     etcd.ask(&["put", "/registry/a/wrong", "1"]);
     etcd.ask(&["put", "/registry/a/right", "2"]);
-    let (keys, _) = served(&etcd, None);
+    let keys = served_keys(&etcd);
     let found = (etcd.data.clone(), etcd.peer().to_owned(), keys);
     etcd.kill();
     found
@@ -57,13 +57,13 @@ fn what_is_edited_in_the_directory_is_what_etcd_serves() {
 
         let etcd = Etcd::start_existing(&data, "one", &peer);
         keys.remove(&b"/registry/a/wrong"[..]);
-        let (found, revision) = served(&etcd, None);
+        let (found, revision) = served(&etcd);
         assert!(found.keys().eq(keys.keys()));
         assert_eq!(found[&b"/registry/a/right"[..]].value, b"4");
         etcd.ask(&["put", "/registry/a/new", "5"]);
         drop(etcd);
         let etcd = Etcd::start_existing(&data, "one", &peer);
-        assert_eq!(served(&etcd, None).1, revision + 1);
+        assert_eq!(served_revision(&etcd), revision + 1);
 
         // A member that joins gets all keys.
         let second = format!("http://127.0.0.1:{}", free_port());
@@ -105,7 +105,7 @@ fn single_commands_take_the_directory() {
         .run();
     removed.expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    assert_eq!(served(&etcd, None).0.len(), keys.len() - 1);
+    assert_eq!(served_keys(&etcd).len(), keys.len() - 1);
 
     // It is in use now.
     let kept = others(&data);
@@ -148,7 +148,7 @@ fn a_kill_leaves_the_old_directory_or_the_new_one() {
             seen[usize::from(is_new)] += 1;
             if seen[usize::from(is_new)] == 1 {
                 let etcd = Etcd::start_existing(&work, "one", &peer);
-                assert_eq!(served(&etcd, None).0.len(), found);
+                assert_eq!(served_keys(&etcd).len(), found);
             }
             fs::remove_dir_all(&work).unwrap();
         }
@@ -192,7 +192,7 @@ fn a_log_that_is_cut_or_elsewhere_is_not_passed_over() {
     bytes[last.unwrap()] ^= 0xff;
     fs::write(&file, bytes).unwrap();
     remove().expect_success();
-    let (keys, revision) = served(&Etcd::start_existing(&data, "one", &peer), None);
+    let (keys, revision) = served(&Etcd::start_existing(&data, "one", &peer));
     assert!(revision > 1_000_000_000, "{revision}");
     assert!(!keys.contains_key(&b"/a"[..]));
 }

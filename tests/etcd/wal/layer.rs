@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::replay::RARELY;
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
+use crate::support::data_dirs::RARE_COMMITS;
 use crate::support::gateway::{Gateway, text};
 
 /// Length of a large value, in bytes, and how many there are.
@@ -17,7 +17,7 @@ const LARGE: (usize, usize) = (100_000, 240);
 /// Kills an etcd with large values in its database, and a few small ones that only its log has.
 /// Returns its directory and its address for other members.
 fn killed(dir: &TempDir) -> (PathBuf, String) {
-    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+    let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
     let gateway = Gateway::new(&etcd);
     for number in 0..LARGE.1 {
         let value = vec![number as u8; LARGE.0];

@@ -7,12 +7,12 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::history::{History, Watch, begin_later};
-use super::replay::copy_directory;
 use crate::common::mount::boltfs;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
+use crate::support::data_dirs::copy_directory;
 use crate::support::gateway::Gateway;
-use crate::support::keys::served;
+use crate::support::keys::{served, served_revision};
 use crate::support::traffic::{Confirmed, kubernetes};
 
 /// Deletes a key, and compacts at that revision: etcd 3.4 drops the deletion then.
@@ -42,7 +42,7 @@ fn every_write_is_told_past_compactions() {
         });
         let clients: Vec<_> = clients.collect();
         thread::sleep(Duration::from_secs(2));
-        let (old, middle) = served(&etcd, None);
+        let (old, middle) = served(&etcd);
         thread::sleep(Duration::from_secs(2));
         let last = compact_at_a_deletion(&etcd);
         let compacted = last.revision;
@@ -130,12 +130,12 @@ fn revisions_are_told_wherever_the_log_begins() {
         });
         let clients: Vec<_> = clients.collect();
         let until = |revision| {
-            while served(&etcd, None).1 < revision {
+            while served_revision(&etcd) < revision {
                 thread::sleep(Duration::from_millis(100));
             }
         };
         until(1200);
-        let (_, compacted) = served(&etcd, None);
+        let compacted = served_revision(&etcd);
         etcd.ask(&["compact", &compacted.to_string()]);
         until(compacted + 200);
         let data = etcd.data.clone();
@@ -198,7 +198,7 @@ fn what_was_deleted_before_a_compaction_is_named_and_shown() {
     for value in 0..5 {
         etcd.ask(&["put", "/registry/configmaps/other/a", &value.to_string()]);
     }
-    let (_, last) = served(&etcd, None);
+    let last = served_revision(&etcd);
     etcd.ask(&["compact", &last.to_string()]);
     let data = etcd.data.clone();
     etcd.kill();
@@ -247,7 +247,7 @@ fn deleting_a_missing_key_is_no_certain_change() {
     let removed = boltfs().arg("rm").arg(&data).arg(".etcd/old").run();
     removed.expect_success();
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    let (_, start) = served(&etcd, None);
+    let start = served_revision(&etcd);
     let requests = "put /a 1,put /b 1,del /c,del /c,put /a 2,del /c,del /a,put /d 1";
     for request in requests.split(',') {
         etcd.ask(&request.split(' ').collect::<Vec<_>>());

@@ -1,29 +1,22 @@
 //! What this program makes of a database and its log is what etcd makes of them.
 
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use crate::common::mount::boltfs;
-use crate::common::process::run;
 use crate::common::rng::seeded;
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::cluster_state::ClusterState;
+use crate::support::data_dirs::{RARE_COMMITS, copy_directory};
 use crate::support::gateway::Gateway;
 use crate::support::traffic::{Random, kubernetes};
-
-/// etcd writes its database rarely, so that much is in the log alone.
-pub const RARELY: &[&str] = &[
-    "--backend-batch-interval=1h",
-    "--backend-batch-limit=100000",
-];
 
 // Proves K18.
 #[test]
 fn requests_of_every_kind_do_what_they_do_in_etcd() {
     seeded(2, |_, rng| {
         let dir = TempDir::new("etcd-log-requests");
-        let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARELY);
+        let etcd = Etcd::start_new_with(&dir.join("data"), "one", RARE_COMMITS);
         Random::new(Gateway::new(&etcd), rng)
             .send(700)
             .expect("etcd answers");
@@ -82,8 +75,4 @@ fn killed(dir: &TempDir, etcd: Etcd) -> ClusterState {
     let found = ClusterState::of(&Etcd::start_existing(&restored, "one", &peer));
     assert_eq!(found, wanted);
     found
-}
-
-pub fn copy_directory(from: &Path, to: &Path) {
-    run(std::process::Command::new("cp").arg("-a").arg(from).arg(to)).expect_success();
 }

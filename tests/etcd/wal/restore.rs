@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use super::replay::copy_directory;
 use crate::common::mount::boltfs;
 use crate::common::process::{Output, free_port};
 use crate::common::{Etcd, Rng, TempDir};
 use crate::support::cluster_state::ClusterState;
-use crate::support::keys::{change, save, served};
+use crate::support::data_dirs::copy_directory;
+use crate::support::keys::{change, save, served, served_keys, served_revision};
 
 fn restore(arguments: &[&str], source: &Path, directory: &Path) -> Output {
     let restore = boltfs()
@@ -31,7 +31,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
         let etcd = Etcd::start_new(&dir.join("data"), "one");
         change(&etcd, &mut rng, 40);
         save(&etcd, &file);
-        let (keys, revision) = served(&etcd, None);
+        let (keys, revision) = served(&etcd);
         (keys, revision, etcd.peer().to_owned())
     };
     let data = dir.join("new");
@@ -52,7 +52,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
     assert_eq!(mode("member/snap/db"), 0o600);
 
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    let (found, raised) = served(&etcd, None);
+    let (found, raised) = served(&etcd);
     assert_eq!(found, keys);
     assert!(raised > revision + 1_000_000, "{raised}");
     // A client that saw an old revision is told that it is gone.
@@ -76,7 +76,7 @@ fn a_snapshot_becomes_a_cluster_that_others_can_join() {
         serializable,
         etcd.ask(&["get", "", "--from-key", "--keys-only"])
     );
-    assert_eq!(served(&joined, None).0, keys);
+    assert_eq!(served_keys(&joined), keys);
 }
 
 // Proves K20.
@@ -87,7 +87,7 @@ fn several_members_start_from_one_snapshot() {
     let etcd = Etcd::start_new(&dir.join("data"), "old");
     change(&etcd, &mut rng, 20);
     save(&etcd, &file);
-    let (keys, _) = served(&etcd, None);
+    let keys = served_keys(&etcd);
     drop(etcd);
     let members = ["a", "b"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
     let cluster = members
@@ -118,7 +118,7 @@ fn several_members_start_from_one_snapshot() {
     let starting = thread::spawn(move || Etcd::start_existing(&first, "a", &a.1));
     let second = Etcd::start_existing(&dir.join("b"), "b", &b.1);
     let first = starting.join().expect("it starts");
-    assert_eq!(served(&second, None).0, keys);
+    assert_eq!(served_keys(&second), keys);
     assert_eq!(ClusterState::of(&first), ClusterState::of(&second));
 
     one_of_several_shows_what_most_had(first, second);
@@ -127,7 +127,7 @@ fn several_members_start_from_one_snapshot() {
 /// After a crash: what its log says that most had.
 fn one_of_several_shows_what_most_had(first: Etcd, second: Etcd) {
     first.ask(&["put", "last", "1"]);
-    let (keys, _) = served(&first, None);
+    let keys = served_keys(&first);
     first.ask(&["put", "last", "2"]);
     first.ask(&["put", "last", "3"]);
     let data = first.data.clone();
@@ -188,7 +188,7 @@ fn what_is_there_stays_and_what_is_in_use_is_not_touched() {
     assert_eq!(kept.len(), 2, "{kept:?}");
     assert!(kept[1].starts_with("member.old-"), "{kept:?}");
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    assert_eq!(served(&etcd, None).0.len(), 1);
+    assert_eq!(served_keys(&etcd).len(), 1);
     drop(etcd);
 
     // What was there before is whole.
@@ -196,9 +196,7 @@ fn what_is_there_stays_and_what_is_in_use_is_not_touched() {
     fs::create_dir(&old).unwrap();
     fs::rename(data.join(&kept[1]), old.join("member")).unwrap();
     assert_eq!(
-        served(&Etcd::start_existing(&old, "one", &peer), None)
-            .0
-            .len(),
+        served_keys(&Etcd::start_existing(&old, "one", &peer)).len(),
         2
     );
 
@@ -223,9 +221,9 @@ fn a_snapshot_and_the_log_become_the_cluster_of_a_minute_before_a_mistake() {
     change(&etcd, &mut rng, 30);
     save(&etcd, &file);
     change(&etcd, &mut rng, 30);
-    let (keys, revision) = served(&etcd, None);
+    let (keys, revision) = served(&etcd);
     etcd.ask(&["del", "", "--from-key"]);
-    let (_, last) = served(&etcd, None);
+    let last = served_revision(&etcd);
     etcd.ask(&["compact", &last.to_string()]);
     let (data, peer) = (etcd.data.clone(), etcd.peer().to_owned());
     etcd.kill();
@@ -251,7 +249,7 @@ fn a_snapshot_and_the_log_become_the_cluster_of_a_minute_before_a_mistake() {
         let options = until(revision);
         restore(&options.each_ref().map(String::as_str), &file, place).expect_success();
         let etcd = Etcd::start_existing(place, "one", &peer);
-        assert_eq!(served(&etcd, None).0, keys);
+        assert_eq!(served_keys(&etcd), keys);
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::common::mount::boltfs;
 use crate::common::{Etcd, Mount, TempDir};
-use crate::support::keys::served;
+use crate::support::keys::served_keys;
 
 /// Whoever brings it back gets the stored bytes, and not the text that was shown of them.
 const VALUES: [(&str, &str); 3] = [("a", "{\"a\":1,\"b\":[2]}"), ("b", "text"), ("c", "")];
@@ -77,7 +77,7 @@ fn a_deleted_namespace_is_copied_from_behind_a_compaction() {
     }
     mount.umount();
     let etcd = Etcd::start_existing(&data, "one", &peer);
-    let (found, _) = served(&etcd, None);
+    let found = served_keys(&etcd);
     for (name, value) in VALUES {
         let key = format!("{SHOP}{name}").into_bytes();
         assert_eq!(found[&key].value, value.as_bytes(), "{name}");

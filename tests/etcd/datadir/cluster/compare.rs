@@ -9,9 +9,10 @@ use super::{Cluster, PATIENCE};
 use crate::common::Etcd;
 use crate::common::etcd::etcdctl;
 use crate::common::process::{run, wait_until};
-use crate::datadir::{assert_says, keys, put};
+use crate::datadir::{keys, put};
+use crate::support::assert_contains;
+use crate::support::data_dirs::RARE_COMMITS;
 use crate::support::gateway::{Gateway, text};
-use crate::wal::replay::RARELY;
 
 /// etcd's longest election timeout: a leader stays in office, also without a quorum.
 const NO_ELECTIONS: &str = "--election-timeout=50000";
@@ -52,7 +53,7 @@ impl Cluster {
     fn refuses(&self, arguments: &str, words: &str) {
         let output = self.case.sh(&format!("boltfs check {arguments}"));
         assert_eq!((output.code(), &*output.text()), (Some(2), ""), "{output}");
-        assert_says(&output.stderr, words);
+        assert_contains(&output.stderr, words);
     }
 }
 
@@ -91,7 +92,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     write_without_quorum(&cluster, leader);
 
     let (said, report) = cluster.compare("m0 m1 m2", 0);
-    assert_says(&said, "30 requests are not on a quorum");
+    assert_contains(&said, "30 requests are not on a quorum");
     let command = &report["continue_with"]["command"];
     assert_eq!(
         command,
@@ -100,7 +101,7 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
 
     // The followers elect a leader, and are killed before they store that the last write is
     // committed.
-    cluster.flags = RARELY.to_vec();
+    cluster.flags = RARE_COMMITS.to_vec();
     let majority = [0, 2].map(|n| cluster.launch(n));
     majority.iter().for_each(Etcd::wait_until_healthy);
     put(&majority[0], "/b", 3);
@@ -115,15 +116,15 @@ fn a_cut_off_leader_with_the_longest_wal_is_not_chosen() {
     );
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["uncommitted", "uncommitted"]), "{said}");
-    assert_says(&said, "m1 has uncommitted entries");
+    assert_contains(&said, "m1 has uncommitted entries");
     let command = "boltfs repair m0 --force-new-cluster --include-uncommitted";
-    assert_says(&said, command);
+    assert_contains(&said, command);
     let proved = json!({"committed": 1, "undecided": 0, "uncommitted": 0});
     assert_eq!(report["continue_with"]["last_requests"], proved, "{said}");
 
     // Without m2, the last write cannot be proved, and must be kept all the same.
     let (said, report) = cluster.compare("m1 m0", 0);
-    assert_says(&said, command);
+    assert_contains(&said, command);
     assert_eq!(report["continue_with"]["last_requests"]["undecided"], 1);
 }
 
@@ -149,8 +150,8 @@ fn lag_is_no_alarm_but_divergence_and_damage_are() {
     let cluster = with_a_lagging_member();
     let (said, report) = cluster.compare("m2 m1/member m0", 0);
     assert_eq!(report["differences"], json!([]), "{said}");
-    assert_says(&said, "Continue with m1/member");
-    assert_says(&said, "The sound members are a quorum");
+    assert_contains(&said, "Continue with m1/member");
+    assert_contains(&said, "The sound members are a quorum");
     different_records_are_found(&cluster);
     damage_hides_no_other_member(&cluster);
     separate_histories_are_found(&cluster);
@@ -162,7 +163,7 @@ fn different_records_are_found(cluster: &Cluster) {
     cluster.sh("LC_ALL=C sed -i s/the-first-value/the-wrong-value/g rotten/member/snap/db");
     let (said, report) = cluster.compare("rotten m1 m2", 1);
     assert_eq!(report["members"][0]["verdict"], "damaged", "{said}");
-    assert_says(
+    assert_contains(
         &said,
         "m1 and rotten have diverged in 1 MVCC record, first at revision 2",
     );
@@ -171,8 +172,8 @@ fn different_records_are_found(cluster: &Cluster) {
         json!(["mvcc", "mvcc"])
     );
     assert_eq!(report["continue_with"]["directory"], "m1");
-    assert_says(&said, "rotten differs from the other members");
-    assert_says(&said, "replace the others");
+    assert_contains(&said, "rotten differs from the other members");
+    assert_contains(&said, "replace the others");
     assert!(!said.contains("--from rotten"), "{said}");
 }
 
@@ -204,7 +205,7 @@ fn separate_histories_are_found(cluster: &Cluster) {
     let (said, report) = cluster.compare("m1 forced", 1);
     let kinds = column(&report["differences"], "kind");
     assert_eq!(kinds, json!(["wal", "mvcc"]), "{said}");
-    assert_says(&said, "forced has /other/1, m1 has /a/1");
+    assert_contains(&said, "forced has /other/1, m1 has /a/1");
 }
 
 fn other_paths_are_refused(cluster: &Cluster) {

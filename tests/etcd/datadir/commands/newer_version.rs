@@ -3,7 +3,9 @@
 
 use super::Expected::{Copies, Leaves, Prints, Serves, Unconcerned};
 use super::TABLE;
-use crate::datadir::{ALL, Dead, assert_says};
+use crate::datadir::{ALL, killed_etcd};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 
 const WARNING: &str = "storage version 3.9 is newer";
 const REFUSAL: &str = "Use a newer boltfs";
@@ -26,34 +28,34 @@ const WRAPPER: &str = r#"
     }
 "#;
 
-fn with_storage_version(version: &str) -> Dead {
-    let dead = Dead::killed(&[]);
-    dead.sh(&format!(
+fn with_storage_version(version: &str) -> DataDirs {
+    let dirs = killed_etcd(&[]);
+    dirs.sh(&format!(
         "for file in alone.db before.db; do printf {version} | boltfs put $file meta/storageVersion
          done; cp alone.db d/member/snap/db"
     ));
-    dead
+    dirs
 }
 
 // Proves K72.
 #[test]
 fn every_command_warns_and_only_a_forced_one_writes() {
-    let dead = with_storage_version("3.9.0");
-    dead.sh("mv d killed");
+    let dirs = with_storage_version("3.9.0");
+    dirs.sh("mv d killed");
     for (command, lines, expected) in TABLE.iter().filter(|(_, lines, _)| !lines.is_empty()) {
         println!("{lines}");
         let fresh = "rm -rf d new out files calls; cp -a --sparse=always killed d";
-        let said = dead.sh(&format!("{fresh}; {WRAPPER} {lines}"));
-        let calls = dead.sh("cat calls");
-        assert_says(&calls, WARNING);
+        let said = dirs.sh(&format!("{fresh}; {WRAPPER} {lines}"));
+        let calls = dirs.sh("cat calls");
+        assert_contains(&calls, WARNING);
         assert!(!calls.contains("unguarded"), "{calls}");
         if lines.contains("--output") && *command != "repair" {
-            assert_says(&calls, REFUSAL);
+            assert_contains(&calls, REFUSAL);
         }
         match expected {
-            Prints(words) => assert_says(&said, words),
+            Prints(words) => assert_contains(&said, words),
             Copies(path) | Serves(path) => {
-                let found = dead.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null"));
+                let found = dirs.sh(&format!("boltfs etcd get {path} -o keys 2>/dev/null"));
                 assert!(found.lines().eq(ALL), "{lines}: {found}");
             }
             Leaves | Unconcerned => {}
@@ -64,20 +66,20 @@ fn every_command_warns_and_only_a_forced_one_writes() {
 // Proves K72.
 #[test]
 fn files_dry_runs_and_repairs_are_guarded_too() {
-    let dead = with_storage_version("4.0.0");
-    let said = dead.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
-    assert_says(&said, "without --dry-run this is refused");
-    assert_says(&dead.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
-    dead.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
+    let dirs = with_storage_version("4.0.0");
+    let said = dirs.sh("boltfs rm alone.db .etcd/old/1 --dry-run");
+    assert_contains(&said, "without --dry-run this is refused");
+    assert_contains(&dirs.refused("boltfs rm alone.db .etcd/old/1"), REFUSAL);
+    dirs.sh("boltfs alone.db -o force -- sh -c 'rm $BOLTFS_MOUNT/.etcd/old/1'");
     assert_eq!(
-        dead.sh("boltfs etcd get alone.db -o keys 2>/dev/null"),
+        dirs.sh("boltfs etcd get alone.db -o keys 2>/dev/null"),
         "/old/2\n"
     );
 
-    dead.sh(": >$(ls d/member/wal/*.wal)");
-    assert_says(&dead.refused("boltfs check d"), "storage version 4.0");
-    assert_says(&dead.refused("boltfs repair d"), REFUSAL);
-    assert!(dead.backups().is_empty());
-    dead.refused("boltfs repair d --force");
-    assert_eq!(dead.backups().len(), 1);
+    dirs.sh(": >$(ls d/member/wal/*.wal)");
+    assert_contains(&dirs.refused("boltfs check d"), "storage version 4.0");
+    assert_contains(&dirs.refused("boltfs repair d"), REFUSAL);
+    assert!(dirs.backups().is_empty());
+    dirs.refused("boltfs repair d --force");
+    assert_eq!(dirs.backups().len(), 1);
 }

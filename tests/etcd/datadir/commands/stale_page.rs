@@ -6,7 +6,9 @@ use std::fs;
 
 use super::all_commands;
 use crate::common::Etcd;
-use crate::datadir::{Dead, assert_says, keys};
+use crate::datadir::{keys, killed_etcd};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 
 const PAGE: usize = 4096;
 const KEYS: usize = 24;
@@ -146,16 +148,16 @@ fn fill(etcd: &Etcd, numbers: std::ops::Range<usize>) {
 
 /// Creates `intact`, and `damaged`, in which the top page of bucket `key` has the content of its
 /// first leaf. Without `has_whole_wal`, only free pages have most of the other keys.
-fn with_stale_page(has_whole_wal: bool) -> Dead {
-    let dead = Dead::after(&[], |etcd| fill(etcd, 0..20));
+fn with_stale_page(has_whole_wal: bool) -> DataDirs {
+    let dirs = DataDirs::stopped_after(&[], |etcd| fill(etcd, 0..20));
     if !has_whole_wal {
-        dead.sh("boltfs etcd restore d d --keep-revisions; rm -r d/member.old-*");
+        dirs.sh("boltfs etcd restore d d --keep-revisions; rm -r d/member.old-*");
     }
-    let etcd = dead.start("d");
+    let etcd = dirs.start("d");
     fill(&etcd, 20..KEYS);
     etcd.stop();
-    dead.sh("cp -a --sparse=always d intact; mv d damaged");
-    let path = dead.case.join("damaged/member/snap/db");
+    dirs.sh("cp -a --sparse=always d intact; mv d damaged");
+    let path = dirs.case.join("damaged/member/snap/db");
     let (mut bytes, state) = (fs::read(&path).unwrap(), crate::support::keys::open(&path));
     let records = state.root().bucket(b"key").unwrap().unwrap();
     let top = records.root_page().unwrap();
@@ -163,52 +165,52 @@ fn with_stale_page(has_whole_wal: bool) -> Dead {
     bytes.copy_within(leaf + 8..leaf + PAGE, top.offset() as usize + 8);
     drop(state);
     fs::write(path, bytes).unwrap();
-    dead
+    dirs
 }
 
 /// Runs `line` on a fresh copy `d` of the damaged directory. Returns its status and its output.
-fn run(dead: &Dead, line: &str) -> (bool, String) {
-    dead.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
-    let said = dead.sh(&format!("if ({line}); then echo status=0; fi"));
+fn run(dirs: &DataDirs, line: &str) -> (bool, String) {
+    dirs.sh("rm -rf d new out files; cp -a --sparse=always damaged d");
+    let said = dirs.sh(&format!("if ({line}); then echo status=0; fi"));
     (said.ends_with("status=0\n"), said)
 }
 
-fn count_keys(dead: &Dead, path: &str) -> usize {
+fn count_keys(dirs: &DataDirs, path: &str) -> usize {
     let listed = format!("boltfs etcd get {path} -o keys 2>/dev/null || true");
-    dead.sh(&listed).lines().count()
+    dirs.sh(&listed).lines().count()
 }
 
 fn run_table(has_whole_wal: bool) {
-    let dead = with_stale_page(has_whole_wal);
+    let dirs = with_stale_page(has_whole_wal);
     let listed: BTreeSet<_> = TABLE.iter().map(|(name, ..)| name.to_string()).collect();
-    assert_eq!(listed, all_commands(&dead), "each command needs a row");
-    let (is_exact, said) = run(&dead, "boltfs repair d");
+    assert_eq!(listed, all_commands(&dirs), "each command needs a row");
+    let (is_exact, said) = run(&dirs, "boltfs repair d");
     assert_eq!(is_exact, has_whole_wal, "{said}");
-    assert_eq!(keys(&dead.start("d")).len(), KEYS);
+    assert_eq!(keys(&dirs.start("d")).len(), KEYS);
 
     for (_, template, expected) in TABLE.iter().filter(|(_, line, _)| !line.is_empty()) {
         let line = template.replace("{}", "");
         println!("{line}");
-        let (is_done, said) = run(&dead, &line);
-        dead.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
+        let (is_done, said) = run(&dirs, &line);
+        dirs.sh("cmp d/member/snap/db damaged/member/snap/db; test $(ls d) = member");
         match expected {
             Shows(words) => {
-                assert_says(&said, "This is the state that `boltfs repair` would write");
-                assert_says(&said, words);
+                assert_contains(&said, "This is the state that `boltfs repair` would write");
+                assert_contains(&said, words);
             }
             Copies | CopiesIfExact if is_exact || matches!(expected, Copies) => {
                 assert_eq!(is_done, is_exact, "{said}");
-                assert_eq!(count_keys(&dead, "out"), KEYS, "{said}");
+                assert_eq!(count_keys(&dirs, "out"), KEYS, "{said}");
             }
             Refuses | Copies | CopiesIfExact => {
                 assert!(!is_done, "{said}");
-                assert_says(&said, "A repair saves 24 keys: boltfs repair");
-                dead.sh("test ! -e out; test ! -e new");
-                let (_, forced) = run(&dead, &template.replace("{}", "--force"));
-                assert_says(&forced, "is damaged");
+                assert_contains(&said, "A repair saves 24 keys: boltfs repair");
+                dirs.sh("test ! -e out; test ! -e new");
+                let (_, forced) = run(&dirs, &template.replace("{}", "--force"));
+                assert_contains(&forced, "is damaged");
                 assert!(!forced.contains("A repair saves"), "{forced}");
             }
-            Warns => assert_says(&said, "is damaged"),
+            Warns => assert_contains(&said, "is damaged"),
             Other => assert!(is_done, "{said}"),
         }
     }
@@ -229,35 +231,35 @@ fn no_command_passes_an_inexact_state_for_a_whole_one_or_destroys_its_pages() {
 // Proves K59.
 #[test]
 fn a_directory_without_its_database_is_shown_and_copied() {
-    let dead = Dead::killed(&[]);
-    dead.sh("rm d/member/snap/db");
-    assert_says(&dead.sh("boltfs ls d .etcd/new"), "new/3");
-    assert_says(
-        &dead.sh("boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"),
+    let dirs = killed_etcd(&[]);
+    dirs.sh("rm d/member/snap/db");
+    assert_contains(&dirs.sh("boltfs ls d .etcd/new"), "new/3");
+    assert_contains(
+        &dirs.sh("boltfs -r d -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"),
         "old",
     );
-    dead.sh("boltfs snapshot d one; boltfs compact d other");
+    dirs.sh("boltfs snapshot d one; boltfs compact d other");
     assert_eq!(
-        [count_keys(&dead, "one"), count_keys(&dead, "other")],
+        [count_keys(&dirs, "one"), count_keys(&dirs, "other")],
         [5, 5]
     );
-    assert_says(&dead.refused("boltfs rm d .etcd/new/3"), "boltfs repair");
+    assert_contains(&dirs.refused("boltfs rm d .etcd/new/3"), "boltfs repair");
 }
 
 // Proves K61.
 #[test]
 fn a_read_only_mount_of_a_large_directory_verifies_its_end() {
-    let dead = with_stale_page(true);
+    let dirs = with_stale_page(true);
     // Only the size of the files makes a directory large.
     let grow = "head -c 17M /dev/zero | dd of=$(ls $d/member/wal/*.wal) bs=1M seek=1 conv=notrunc";
-    dead.sh(&format!("for d in intact damaged; do {grow}; done"));
+    dirs.sh(&format!("for d in intact damaged; do {grow}; done"));
     let list = |name| {
-        dead.sh(&format!(
+        dirs.sh(&format!(
             "boltfs -r {name} -- sh -c 'ls $BOLTFS_MOUNT/.etcd'"
         ))
     };
-    assert_says(&list("intact"), "To verify all: boltfs check");
+    assert_contains(&list("intact"), "To verify all: boltfs check");
     let said = list("damaged");
-    assert_says(&said, "is damaged");
-    assert_says(&said, "k15");
+    assert_contains(&said, "is damaged");
+    assert_contains(&said, "k15");
 }

@@ -5,11 +5,13 @@ use serde_json::{Value, json as value};
 use super::{json, read, unpack};
 use crate::common::Etcd;
 use crate::common::process::{free_port, run};
-use crate::datadir::{Dead, assert_says, put};
+use crate::datadir::put;
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::keys::served;
 
-fn blockers(dead: &Dead, directory: &str) -> Vec<Value> {
-    let check = json(dead, &format!("check {directory}"));
+fn blockers(dirs: &DataDirs, directory: &str) -> Vec<Value> {
+    let check = json(dirs, &format!("check {directory}"));
     let blockers = check["data_directory"]["upgrade_blockers"].as_array();
     assert_eq!(check["warnings"], blockers.unwrap().len(), "{check}");
     blockers.unwrap().clone()
@@ -18,7 +20,7 @@ fn blockers(dead: &Dead, directory: &str) -> Vec<Value> {
 // Proves K71.
 #[test]
 fn each_obstacle_is_named_and_the_printed_command_cures_it() {
-    let dead = unpack("upgrades");
+    let dirs = unpack("upgrades");
     for (name, kind, release, words) in [
         ("v2-keys", "v2_store", "3.6", "the v2 store has 1 key"),
         ("two-learners", "learners", "3.6", "--max-learners=2"),
@@ -26,25 +28,25 @@ fn each_obstacle_is_named_and_the_printed_command_cures_it() {
         ("zombies-35", "former_members", "3.7", "1 old1, 2 old2"),
         ("zombies-36", "former_members", "3.7", "1 old1, 2 old2"),
     ] {
-        let said = dead.sh(&format!("boltfs check {name}"));
-        assert_says(&said, "etcd will start");
+        let said = dirs.sh(&format!("boltfs check {name}"));
+        assert_contains(&said, "etcd will start");
         assert!(!said.contains("only with quorum"), "{said}");
         let warning = said.lines().find(|line| line.starts_with("warning"));
         let warning = warning.expect("a warning");
-        assert_says(warning, &format!("etcd {release} "));
-        assert_says(warning, words);
+        assert_contains(warning, &format!("etcd {release} "));
+        assert_contains(warning, words);
         let command = &warning[warning.find("boltfs ").expect("a command")..];
-        let found = blockers(&dead, name).into_iter();
+        let found = blockers(&dirs, name).into_iter();
         let found = found.map(|one| value!([one["kind"], one["release"], one["command"]]));
         assert_eq!(Vec::from_iter(found), [value!([kind, release, command])]);
 
         let before = (
-            read(&dead, name),
-            json(&dead, &format!("etcd status {name}")),
+            read(&dirs, name),
+            json(&dirs, &format!("etcd status {name}")),
         );
-        dead.sh(command);
-        assert!(blockers(&dead, name).is_empty());
-        let (keys, revision) = served(&dead.start(name), None);
+        dirs.sh(command);
+        assert!(blockers(&dirs, name).is_empty());
+        let (keys, revision) = served(&dirs.start(name));
         assert_eq!((keys, &value!(revision)), (before.0, &before.1["revision"]));
     }
 }
@@ -58,27 +60,22 @@ fn a_cluster_of_several_members_is_cured_by_etcd_itself() {
         etcdctl.args(["--no-sync", "--endpoints", etcd.client()]);
         run(etcdctl.args(arguments.split(' '))).expect_success();
     };
-    let flags = [
-        "--enable-v2",
-        "--heartbeat-interval=10",
-        "--election-timeout=100",
-    ];
-    let dead = Dead::after(&flags, |etcd| {
+    let dirs = DataDirs::stopped_after(&["--enable-v2"], |etcd| {
         let url = format!("--peer-urls=http://127.0.0.1:{}", free_port());
         etcd.ask(&["member", "add", "two", "--learner", &url]);
         put(etcd, "/old", 1);
         v2(etcd, "set /network/config x");
     });
     let restart = |flags: &[&str], requests: &[&str]| {
-        let etcd = dead.start_with("d", flags);
+        let etcd = dirs.start_with("d", flags);
         requests.iter().for_each(|request| v2(&etcd, request));
         etcd.stop();
     };
     let assert_warns = |words: &str| {
-        let found = blockers(&dead, "d");
+        let found = blockers(&dirs, "d");
         assert_eq!(found.len(), 1, "{found:?}");
-        assert_says(found[0]["message"].as_str().unwrap(), words);
-        assert_says(found[0]["cure"].as_str().unwrap(), "--snapshot-count=1");
+        assert_contains(found[0]["message"].as_str().unwrap(), words);
+        assert_contains(found[0]["cure"].as_str().unwrap(), "--snapshot-count=1");
         assert!(found[0]["command"].is_null());
     };
     let take_snapshot = || restart(&["--snapshot-count=1"], &[]);
@@ -89,5 +86,5 @@ fn a_cluster_of_several_members_is_cured_by_etcd_itself() {
     assert_warns("directories");
     restart(&[], &["rm --recursive /network"]);
     take_snapshot();
-    assert!(blockers(&dead, "d").is_empty());
+    assert!(blockers(&dirs, "d").is_empty());
 }

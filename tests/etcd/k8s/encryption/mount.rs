@@ -7,8 +7,7 @@ use std::process::Command;
 use super::{fixture, keys};
 use crate::common::mount::{Boltfs, boltfs};
 use crate::common::{Mount, TempDir};
-use crate::support::keys::unpack;
-use crate::tree::edit::values;
+use crate::support::keys::{live_values, unpack};
 
 const SECRET: &str = "/registry/secrets/shop/db-password";
 /// What it holds, as the object has it.
@@ -52,7 +51,7 @@ impl Cluster {
 #[test]
 fn they_are_edited_as_others_are_and_stored_under_their_keys() {
     let cluster = Cluster::providers();
-    let before = values(&cluster.database);
+    let before = live_values(&cluster.database);
     let mount = cluster.mount();
     let text = mount.sh(&format!("cat .etcd{SECRET}"));
     assert!(
@@ -75,7 +74,7 @@ fn they_are_edited_as_others_are_and_stored_under_their_keys() {
          changed\t.etcd/registry/secrets/shop/db-password\n"
     );
     mount.umount();
-    let after = values(&cluster.database);
+    let after = live_values(&cluster.database);
     let keys = keys("providers.keys.yaml");
     let text = |key: &str| {
         let text = keys
@@ -205,7 +204,7 @@ fn commands_without_a_mount_take_the_keys_too() {
     fs::write(&file, &edited).expect("a file can be written");
     boltfs().arg("apply").arg(&files).run().expect_success();
     assert_eq!(cat(boltfs().args(&["cat", &option])), edited.as_bytes());
-    assert!(values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
+    assert!(live_values(database)[SECRET].starts_with(b"k8s:enc:aescbc:v1:cbc32:"));
 }
 
 // Proves K23.

@@ -2,26 +2,28 @@
 
 use super::printed;
 use crate::common::process::{as_ordinary_user, needs_root};
-use crate::repair::{Site, assert_contains, fill, leaves_alone, quoted, save};
+use crate::repair::{fill, leaves_alone, quoted, save};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 /// Creates Debian's layout: the data directory `lib/default`, and `old.db` next to `lib`.
-fn debian() -> Site {
-    let site = Site::new();
-    let etcd = site.start("d", &["--snapshot-count=5"]);
+fn debian() -> DataDirs {
+    let dirs = DataDirs::new();
+    let etcd = dirs.start_with("d", &["--snapshot-count=5"]);
     fill(&Gateway::new(&etcd), 0..10);
     save(&etcd, "old.db");
     fill(&Gateway::new(&etcd), 10..20);
     etcd.stop();
-    site.sh("mkdir lib; mv d lib/default; cp $(type -p boltfs) .; chmod 755 . lib boltfs");
-    site
+    dirs.sh("mkdir lib; mv d lib/default; cp $(type -p boltfs) .; chmod 755 . lib boltfs");
+    dirs
 }
 
 /// Returns the number of keys that etcd serves from `lib/default` as an ordinary user; `None` if
 /// it exits.
-fn served_to_user(site: &Site) -> Option<usize> {
+fn served_to_user(dirs: &DataDirs) -> Option<usize> {
     let client = format!("http://127.0.0.1:{}", crate::common::process::free_port());
-    let said = site.sh(&format!(
+    let said = dirs.sh(&format!(
         "ETCD_UNSUPPORTED_ARCH=$(dpkg --print-architecture) {} $(type -p etcd) --name one \
            --data-dir lib/default --listen-peer-urls {} --listen-client-urls {client} \
            --advertise-client-urls {client} >user.log 2>&1 &
@@ -32,7 +34,7 @@ fn served_to_user(site: &Site) -> Option<usize> {
            echo served $(grep -c /app keys); break
          done",
         as_ordinary_user(),
-        site.peer
+        dirs.peer
     ));
     let (_, count) = said.split_once("served ")?;
     count.lines().next()?.parse().ok()
@@ -52,23 +54,23 @@ const COMMANDS: [&str; 8] = [
 // Proves K53.
 #[test]
 fn the_parent_of_a_data_directory_names_it() {
-    let site = debian();
+    let dirs = debian();
     for command in COMMANDS.into_iter().chain(["etcd restore old.db {}"]) {
-        let said = site.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
+        let said = dirs.sh(&format!("not boltfs {}", command.replace("{}", "lib")));
         assert_contains(&said, "lib/default\n");
     }
-    assert_eq!(site.sh("ls lib"), "default\n");
-    site.exits(0, "etcd restore old.db lib --force");
+    assert_eq!(dirs.sh("ls lib"), "default\n");
+    dirs.exits(0, "etcd restore old.db lib --force");
 }
 
 // Proves K53.
 #[test]
 fn a_directory_without_permission_says_so() {
-    let site = debian();
+    let dirs = debian();
     for closed in ["lib", "lib/default", "lib/default/member"] {
         for command in COMMANDS {
             let (user, command) = (as_ordinary_user(), command.replace("{}", "lib/default"));
-            let said = site.sh(&format!(
+            let said = dirs.sh(&format!(
                 "chmod -R a+rX lib; chmod 0 {closed}; trap 'chmod 755 {closed}' EXIT
                  not {user} ./boltfs {command}"
             ));
@@ -81,9 +83,9 @@ fn a_directory_without_permission_says_so() {
 #[test]
 fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
     needs_root!();
-    let site = debian();
-    site.sh("chown -R 65534:65534 lib; cp -a lib sound");
-    site.exits(0, "check lib/default");
+    let dirs = debian();
+    dirs.sh("chown -R 65534:65534 lib; cp -a lib sound");
+    dirs.exits(0, "check lib/default");
     for mistake in [
         "chown 0:0 member/snap/db",
         "chmod 400 member/snap/db",
@@ -92,20 +94,20 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
         "chown -R 0:0 .",
     ] {
         println!("{mistake}");
-        site.sh(&format!(
+        dirs.sh(&format!(
             "rm -r lib; cp -a sound lib; cd lib/default; {mistake}"
         ));
-        let report = leaves_alone(&site.case, "lib", 1, "check lib/default");
-        leaves_alone(&site.case, "lib", 0, "repair lib/default --dry-run");
-        assert_eq!(served_to_user(&site), None);
-        let log = site.sh("cat user.log");
+        let report = leaves_alone(&dirs.case, "lib", 1, "check lib/default");
+        leaves_alone(&dirs.case, "lib", 0, "repair lib/default --dry-run");
+        assert_eq!(served_to_user(&dirs), None);
+        let log = dirs.sh("cat user.log");
         assert!(
             quoted(&report).iter().any(|quote| log.contains(quote)),
             "{log}"
         );
-        site.sh(printed(&report, "boltfs repair"));
-        site.exits(0, "check lib/default");
-        assert_eq!(served_to_user(&site), Some(20));
+        dirs.sh(printed(&report, "boltfs repair"));
+        dirs.exits(0, "check lib/default");
+        assert_eq!(served_to_user(&dirs), Some(20));
     }
 }
 
@@ -113,8 +115,8 @@ fn files_that_etcds_user_cannot_open_are_found_and_repaired_as_root() {
 #[test]
 fn a_new_member_belongs_to_etcds_user_as_root() {
     needs_root!();
-    let site = debian();
-    site.sh("chown -R 65534:65534 lib; cp -a lib sound");
+    let dirs = debian();
+    dirs.sh("chown -R 65534:65534 lib; cp -a lib sound");
     for (lines, keys) in [
         (
             "rm $d/member/snap/db; cp old.db $d/member/snap/db; boltfs repair $d",
@@ -123,10 +125,10 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
         ("chown -R 0:0 $d/member; boltfs rm $d .etcd/app/k000", 19),
         ("rm -r $d; boltfs etcd restore old.db $d", 10),
     ] {
-        site.sh(&format!(
+        dirs.sh(&format!(
             "rm -r lib; cp -a sound lib; d=lib/default; {lines}"
         ));
-        assert_eq!(served_to_user(&site), Some(keys), "{lines}");
+        assert_eq!(served_to_user(&dirs), Some(keys), "{lines}");
     }
 }
 
@@ -134,15 +136,15 @@ fn a_new_member_belongs_to_etcds_user_as_root() {
 #[test]
 fn a_repair_gives_away_no_file_behind_a_link_as_root() {
     needs_root!();
-    let site = debian();
-    site.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");
+    let dirs = debian();
+    dirs.sh("chown -R 65534:65534 lib; touch private; chmod 600 private");
     for option in ["-s", ""] {
-        site.sh(&format!(
+        dirs.sh(&format!(
             "ln -f {option} $PWD/private lib/default/member/snap/planted.snap
              not boltfs repair lib/default; test $(stat -c %u private) = 0"
         ));
     }
     // A root-run container with a person's directory as its volume is in order.
-    site.sh("rm lib/default/member/snap/planted.snap; chown -R 0:0 lib; chown 1000 lib/default");
-    site.exits(0, "check lib/default");
+    dirs.sh("rm lib/default/member/snap/planted.snap; chown -R 0:0 lib; chown 1000 lib/default");
+    dirs.exits(0, "check lib/default");
 }

@@ -2,7 +2,9 @@
 
 use super::printed;
 use crate::common::Etcd;
-use crate::repair::{Site, assert_contains, assert_exact, boltfs, fill, read, save};
+use crate::repair::{assert_exact, boltfs, fill, read_keys, save};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 /// A path that needs quoting.
@@ -10,21 +12,21 @@ const DATA: &str = "etcd's data";
 const QUOTED: &str = "\"etcd's data\"";
 
 /// Starts a cluster whose first keys are only in its database.
-fn running(site: &Site, flags: &[&str]) -> Etcd {
-    let first = site.start("first", &[]);
+fn running(dirs: &DataDirs, flags: &[&str]) -> Etcd {
+    let first = dirs.start("first");
     fill(&Gateway::new(&first), 0..20);
     save(&first, "old.db");
     drop(first);
-    site.restore("old.db", DATA);
-    let etcd = site.start(DATA, flags);
+    dirs.restore("old.db", DATA);
+    let etcd = dirs.start_with(DATA, flags);
     fill(&Gateway::new(&etcd), 20..30);
     etcd
 }
 
 /// Runs lines of bash that must fail. Returns all that they print.
 #[track_caller]
-fn refused(site: &Site, line: &str) -> String {
-    site.sh(&format!("not {line}"))
+fn refused(dirs: &DataDirs, line: &str) -> String {
+    dirs.sh(&format!("not {line}"))
 }
 
 // Proves K52.
@@ -38,38 +40,41 @@ fn the_printed_command_saves_every_write() {
         "rm -r \"$PWD\"",
     ] {
         println!("{deletion}");
-        let site = Site::new();
-        let etcd = running(&site, &[]);
-        site.sh(&format!("cd {QUOTED}; {deletion}"));
-        let report = refused(&site, &format!("boltfs check {QUOTED}"));
+        let dirs = DataDirs::new();
+        let etcd = running(&dirs, &[]);
+        dirs.sh(&format!("cd {QUOTED}; {deletion}"));
+        let report = refused(&dirs, &format!("boltfs check {QUOTED}"));
         // etcd goes on while the operator reads.
         fill(&Gateway::new(&etcd), 30..40);
-        let (truth, _) = read(&Gateway::new(&etcd));
-        site.sh(printed(&report, "kill -STOP"));
+        let truth = read_keys(&Gateway::new(&etcd));
+        dirs.sh(printed(&report, "kill -STOP"));
         etcd.wait_for_exit();
 
         // etcd keeps no .snap file open, so those that were deleted are lost.
-        let report = site.sh(&format!("boltfs check {QUOTED} || true"));
+        let report = dirs.sh(&format!("boltfs check {QUOTED} || true"));
         if report.contains("boltfs repair") {
-            site.sh(printed(&report, "boltfs repair"));
+            dirs.sh(printed(&report, "boltfs repair"));
         }
-        assert_exact(&truth, &read(&Gateway::new(&site.start(DATA, &[]))).0);
+        assert_exact(&truth, &read_keys(&Gateway::new(&dirs.start(DATA))));
     }
 }
 
 // Proves K52.
 #[test]
 fn a_separate_wal_is_saved_to_its_own_directory() {
-    let site = Site::new();
-    let flag = format!("--wal-dir={}", site.case.join("wal").display());
-    let etcd = site.start("d", &[&flag]);
+    let dirs = DataDirs::new();
+    let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
+    let etcd = dirs.start_with("d", &[&flag]);
     fill(&Gateway::new(&etcd), 0..10);
-    let (truth, _) = read(&Gateway::new(&etcd));
-    site.sh("rm -r wal");
-    site.sh(printed(&site.exits(2, "check d"), "kill -STOP"));
+    let truth = read_keys(&Gateway::new(&etcd));
+    dirs.sh("rm -r wal");
+    dirs.sh(printed(&dirs.exits(2, "check d"), "kill -STOP"));
     etcd.wait_for_exit();
-    site.exits(0, "check d --wal-dir wal");
-    assert_exact(&truth, &read(&Gateway::new(&site.start("d", &[&flag]))).0);
+    dirs.exits(0, "check d --wal-dir wal");
+    assert_exact(
+        &truth,
+        &read_keys(&Gateway::new(&dirs.start_with("d", &[&flag]))),
+    );
 }
 
 // Proves K52.
@@ -95,19 +100,19 @@ fn no_command_advises_to_stop_etcd_or_replaces_its_directory() {
         "etcd restore old.db d --force",
     ];
     for deleted in ["snap/db", "wal", "*"] {
-        let site = Site::new();
-        let etcd = site.start("d", &[]);
+        let dirs = DataDirs::new();
+        let etcd = dirs.start("d");
         fill(&Gateway::new(&etcd), 0..5);
         save(&etcd, "old.db");
-        assert_contains(&site.exits(2, "check d"), "Stop etcd first");
-        let before = site.sh(&format!("rm -r d/member/{deleted}; find d"));
+        assert_contains(&dirs.exits(2, "check d"), "Stop etcd first");
+        let before = dirs.sh(&format!("rm -r d/member/{deleted}; find d"));
         for command in COMMANDS {
-            let output = boltfs(&site.case, command);
+            let output = boltfs(&dirs.case, command);
             let is_right = !output.is_success() && output.stderr.contains("kill -STOP");
             assert!(is_right, "{deleted}: {command}: {output}");
         }
-        assert_eq!(site.sh("find d"), before);
+        assert_eq!(dirs.sh("find d"), before);
         // Another directory is not concerned.
-        site.exits(0, "etcd restore old.db other");
+        dirs.exits(0, "etcd restore old.db other");
     }
 }

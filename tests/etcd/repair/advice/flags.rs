@@ -1,7 +1,8 @@
 //! A printed command repeats the path and the `--wal-dir` of the command that printed it.
 
-use crate::repair::damage::Victim;
-use crate::repair::{Site, fill, put};
+use crate::repair::damage::MemberFiles;
+use crate::repair::{fill, put};
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 const DATA: &str = "'the data'";
@@ -41,27 +42,27 @@ fn commands_on_directory(said: &str) -> impl Iterator<Item = &str> {
 // Proves K68.
 #[test]
 fn every_printed_command_names_the_separate_wal() {
-    let site = Site::new();
-    let flag = format!("--wal-dir={}", site.case.join("the wal").display());
-    let etcd = site.start("the data", &[&flag]);
+    let dirs = DataDirs::new();
+    let flag = format!("--wal-dir={}", dirs.case.join("the wal").display());
+    let etcd = dirs.start_with("the data", &[&flag]);
     fill(&Gateway::new(&etcd), 0..40);
     put(&Gateway::new(&etcd), "/app/k000", "second");
     etcd.stop();
-    site.sh("rm *.log; mkdir saved; cp -a --sparse=always the* saved");
-    let victim = Victim(site.case.join("the data"));
+    dirs.sh("rm *.log; mkdir saved; cp -a --sparse=always the* saved");
+    let victim = MemberFiles(dirs.case.join("the data"));
     let damages: [&dyn Fn(); 4] = [
         &|| {},
         &|| victim.zero_meta_pages(),
         &|| victim.zero_pages_with("value020-"),
-        &|| drop(site.sh(&format!("rm {DATA}/member/snap/db"))),
+        &|| drop(dirs.sh(&format!("rm {DATA}/member/snap/db"))),
     ];
     let (mut seen, mut wrong) = (0, Vec::new());
     for damage in damages {
         for command in COMMANDS {
-            site.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");
+            dirs.sh("rm -rf out the*; cp -a --sparse=always saved/* .; touch 'the wal'/*");
             damage();
             let command = command.replace("{}", &format!("{DATA} {WAL}"));
-            let said = site.sh(&format!("boltfs {command} || true"));
+            let said = dirs.sh(&format!("boltfs {command} || true"));
             for printed in commands_on_directory(&said) {
                 seen += 1;
                 if !printed.contains("--wal-dir '") {

@@ -4,8 +4,9 @@ use serde_json::Value;
 
 use super::printed;
 use crate::datadir::cluster::Cluster;
-use crate::repair::damage::Victim;
-use crate::repair::{assert_contains, assert_exact, exits, fill, read};
+use crate::repair::damage::MemberFiles;
+use crate::repair::{assert_exact, exits, fill, read, read_keys};
+use crate::support::assert_contains;
 use crate::support::gateway::Gateway;
 use crate::support::keys::Keys;
 
@@ -18,7 +19,7 @@ fn with_a_stale_member() -> (Cluster, Keys) {
     stale.stop();
     first.wait_until_healthy();
     fill(&Gateway::new(&first), 5..35);
-    let (truth, _) = read(&Gateway::new(&second));
+    let truth = read_keys(&Gateway::new(&second));
     first.stop();
     second.stop();
     sh(
@@ -42,7 +43,7 @@ fn follow(cluster: &Cluster, report: &str) -> (i32, Keys) {
     assert_contains(&output.text(), "Repaired");
     let directory = command.split(' ').nth(2).expect("a directory");
     let etcd = cluster.start(directory[1..].parse().expect("m0, m1 or m2"));
-    (output.code().unwrap(), read(&Gateway::new(&etcd)).0)
+    (output.code().unwrap(), read_keys(&Gateway::new(&etcd)))
 }
 
 // Proves K67.
@@ -85,7 +86,7 @@ fn the_member_with_the_latest_recoverable_state_wins() {
         &cluster,
         "rm -r m0 m1 m2; cp -a --sparse=always saved/* .; rm m0/member/wal/*",
     );
-    Victim(cluster.case.join("m0")).zero_meta_pages();
+    MemberFiles(cluster.case.join("m0")).zero_meta_pages();
     assert_contains(&exits(&cluster.case, 1, "check m2 m0"), "Continue with m0");
 
     // No directory says whose it is, so the operator has to.
@@ -100,7 +101,7 @@ fn the_member_with_the_latest_recoverable_state_wins() {
             &cluster,
             &format!("rm -rf m0 saved.db; cp -a saved/m0 .; rm m0/member/wal/*; set +e; {command}"),
         );
-        assert_exact(&truth, &read(&Gateway::new(&cluster.start(0))).0);
+        assert_exact(&truth, &read_keys(&Gateway::new(&cluster.start(0))));
         sh(&cluster, "rm -r m0; cp -a saved/m0 .; rm m0/member/wal/*");
     }
 }
@@ -111,7 +112,7 @@ fn the_command_for_the_last_directory_keeps_the_last_acknowledged_write() {
     let cluster = Cluster::new(&[]);
     let members = cluster.grow(cluster.start(0));
     fill(&Gateway::new(&members[0]), 0..5);
-    let (truth, _) = read(&Gateway::new(&members[0]));
+    let truth = read_keys(&Gateway::new(&members[0]));
     drop(members);
     sh(&cluster, "rm m0/member/snap/db");
     let report = exits(&cluster.case, 1, "check m0");

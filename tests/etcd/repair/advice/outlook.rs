@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 
 use super::printed;
 use crate::datadir::cluster::Cluster;
-use crate::repair::{Site, assert_contains, call, exits, fill, put};
+use crate::repair::{call, exits, fill, put};
+use crate::support::assert_contains;
+use crate::support::data_dirs::{DataDirs, RARE_COMMITS};
 use crate::support::gateway::Gateway;
-use crate::wal::replay::RARELY;
 
 fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
     let status = call(gateway, "maintenance/status", json!({}));
@@ -18,29 +19,29 @@ fn set_alarm(gateway: &Gateway, action: &str, kind: &str) {
 // Proves K55.
 #[test]
 fn an_alarm_is_named_even_if_only_the_wal_has_it() {
-    let site = Site::new();
-    let etcd = site.start("d", RARELY);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start_with("d", RARE_COMMITS);
     fill(&Gateway::new(&etcd), 0..5);
     etcd.stop();
-    let etcd = site.start("d", RARELY);
+    let etcd = dirs.start_with("d", RARE_COMMITS);
     set_alarm(&Gateway::new(&etcd), "ACTIVATE", "NOSPACE");
     etcd.kill();
-    let report = site.exits(0, "check d");
+    let report = dirs.exits(0, "check d");
     assert_contains(&report, "NOSPACE");
-    assert_contains(&site.exits(0, "repair d"), "the alarm NOSPACE is active");
-    site.sh(printed(&report, "boltfs etcd compact"));
-    assert!(!site.exits(0, "check d").contains("alarm"));
+    assert_contains(&dirs.exits(0, "repair d"), "the alarm NOSPACE is active");
+    dirs.sh(printed(&report, "boltfs etcd compact"));
+    assert!(!dirs.exits(0, "check d").contains("alarm"));
 
-    let etcd = site.start("d", &[]);
+    let etcd = dirs.start("d");
     put(&Gateway::new(&etcd), "/written", "x");
     set_alarm(&Gateway::new(&etcd), "ACTIVATE", "CORRUPT");
     etcd.stop();
-    assert_contains(&site.exits(0, "check d"), "CORRUPT");
-    let etcd = site.start("d", RARELY);
+    assert_contains(&dirs.exits(0, "check d"), "CORRUPT");
+    let etcd = dirs.start_with("d", RARE_COMMITS);
     assert!(!etcd.ctl(&["put", "/refused", "x"]).is_success());
     etcd.ask(&["alarm", "disarm"]);
     etcd.kill();
-    assert!(!site.exits(0, "check d").contains("alarm"));
+    assert!(!dirs.exits(0, "check d").contains("alarm"));
 }
 
 // Proves K55.

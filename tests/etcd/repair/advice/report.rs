@@ -5,13 +5,13 @@ use serde_json::Value;
 
 use super::printed;
 use crate::common::process::needs_root;
-use crate::repair::damage::{Victim, remove};
+use crate::repair::damage::{MemberFiles, remove};
 use crate::repair::faults::small;
 use crate::repair::load::Source;
 use crate::repair::options::enable_authentication;
-use crate::repair::{
-    Site, assert_contains, assert_exact, boltfs, fill, fingerprint, leaves_alone, put, save,
-};
+use crate::repair::{assert_exact, boltfs, fill, fingerprint, leaves_alone, put, save};
+use crate::support::assert_contains;
+use crate::support::data_dirs::DataDirs;
 use crate::support::gateway::Gateway;
 
 #[track_caller]
@@ -22,25 +22,25 @@ fn assert_first_line(report: &str, words: &str) {
 // Proves K76.
 #[test]
 fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
-    let (site, source, d) = small(false);
+    let (dirs, source, d) = small(false);
     assert_eq!(
-        site.exits(0, "check d").lines().next(),
+        dirs.exits(0, "check d").lines().next(),
         Some("d: sound."),
         "no statistics, and no note on the file format"
     );
-    site.copy("d", "intact");
+    dirs.copy("d", "intact");
     d.garble_record("value048-");
     let outcome = format!(
         "120 keys as of revision {}; nothing is lost",
         source.revision
     );
     for (status, command) in [(1, "check d"), (0, "repair d --dry-run"), (0, "repair d")] {
-        assert_first_line(&site.exits(status, command), &outcome);
+        assert_first_line(&dirs.exits(status, command), &outcome);
     }
-    site.copy("intact", "d");
+    dirs.copy("intact", "d");
     remove(&d.db());
     assert_first_line(
-        &site.exits(1, "check d"),
+        &dirs.exits(1, "check d"),
         "only 100 keys; most keys are lost",
     );
 }
@@ -48,32 +48,32 @@ fn the_first_line_tells_no_loss_from_the_loss_of_most_keys() {
 // Proves K76.
 #[test]
 fn a_backup_is_asked_for_only_if_it_helps_and_was_not_given() {
-    let (site, source, d) = small(false);
-    site.copy("d", "intact");
+    let (dirs, source, d) = small(false);
+    dirs.copy("d", "intact");
     remove(&d.wal());
     for command in ["check d", "repair d --dry-run", "repair d"] {
-        let report = site.exits(1, command);
+        let report = dirs.exits(1, command);
         assert!(!report.contains("--from"), "{report}");
     }
 
-    site.copy("intact", "d");
+    dirs.copy("intact", "d");
     d.zero_pages_with("value110-");
-    assert_contains(&site.exits(1, "check d"), "--from SNAPSHOT");
-    let report = site.exits(1, "repair d --dry-run --from first.snapshot");
+    assert_contains(&dirs.exits(1, "check d"), "--from SNAPSHOT");
+    let report = dirs.exits(1, "repair d --dry-run --from first.snapshot");
     assert!(!report.contains("SNAPSHOT"), "{report}");
     assert_contains(printed(&report, "boltfs repair"), "--from first.snapshot");
-    let report = site.exits(1, "repair d");
+    let report = dirs.exits(1, "repair d");
     let again = printed(&report, "boltfs repair").replace("SNAPSHOT", "early.snapshot");
-    let report = site.sh(&again);
+    let report = dirs.sh(&again);
     assert_contains(&report, "start etcd with --data-dir NEWDIR, then");
-    assert_exact(&source.keys, &site.serve("NEWDIR").0);
+    assert_exact(&source.keys, &dirs.keys_served("NEWDIR"));
 }
 
 // Proves K76.
 #[test]
 fn the_file_has_every_key_quoted_and_the_way_back() {
-    let site = Site::new();
-    let etcd = site.start("other", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("other");
     fill(&Gateway::new(&etcd), 100..130);
     put(&Gateway::new(&etcd), "/z\nlost: /forged\u{1b}[2J", "v");
     put(
@@ -82,106 +82,106 @@ fn the_file_has_every_key_quoted_and_the_way_back() {
         "v",
     );
     etcd.stop();
-    let etcd = site.start("d", &[]);
+    let etcd = dirs.start("d");
     // Authentication proves that the other database is of another cluster, so its keys are lost.
     let gateway = Gateway::new(&etcd);
     enable_authentication(&gateway);
     fill(&gateway.log_in("root", "pw").expect("root logs in"), 0..40);
     etcd.stop();
-    site.sh("cp other/member/snap/db d/member/snap/db");
-    let before = fingerprint(&site.case, "d/member");
+    dirs.sh("cp other/member/snap/db d/member/snap/db");
+    let before = fingerprint(&dirs.case, "d/member");
 
-    let said = site.exits(1, "repair d --force");
+    let said = dirs.exits(1, "repair d --force");
     assert!(said.len() < 2000, "{said}");
     let path = printed(&said, "go back: ").replace("go back: ", "");
-    assert_eq!(site.sh(&format!("stat -c %a {path}")), "600\n");
-    let file = site.sh(&format!("cat {path}"));
+    assert_eq!(dirs.sh(&format!("stat -c %a {path}")), "600\n");
+    let file = dirs.sh(&format!("cat {path}"));
     let lost = file.lines().filter(|line| line.starts_with("lost: "));
     assert_eq!(lost.count(), 32, "{file}");
     assert_contains(&file, r"lost: $'/z\nlost: /forged\x1b[2J': ");
     assert_contains(&file, "lost: '/a kkk");
-    site.sh(printed(&file, "run: ").trim_start_matches("run: "));
-    assert_eq!(fingerprint(&site.case, "d/member"), before);
+    dirs.sh(printed(&file, "run: ").trim_start_matches("run: "));
+    assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 
-    let result = boltfs(&site.case, "repair d --force --json");
+    let result = boltfs(&dirs.case, "repair d --force --json");
     let result: Value = serde_json::from_slice(&result.stdout).expect("JSON");
     assert_eq!(result["plan"]["losses"].as_array().map(Vec::len), Some(32));
     let text = |key: &str| result[key].as_str().expect(key).to_owned();
-    site.sh(&format!(
+    dirs.sh(&format!(
         "test -f {}; test -d {}",
         text("report"),
         text("old_member")
     ));
-    site.sh(&text("way_back"));
-    assert_eq!(fingerprint(&site.case, "d/member"), before);
+    dirs.sh(&text("way_back"));
+    assert_eq!(fingerprint(&dirs.case, "d/member"), before);
 }
 
 #[test]
 fn a_state_that_stops_at_a_lost_write_counts_and_lists_the_later_ones() {
-    let (site, _, d) = small(true);
-    d.roll_back(&site.case.join("early.db"));
+    let (dirs, _, d) = small(true);
+    d.roll_back(&dirs.case.join("early.db"));
     d.garble_record("value090-");
     let outcome = "90 keys as of revision 91; at least 10 later writes are lost";
     for command in ["check d", "repair d"] {
-        let report = site.exits(1, command);
+        let report = dirs.exits(1, command);
         assert_first_line(&report, outcome);
         assert!(!report.contains("--from"), "{report}");
     }
-    let file = site.sh("cat d/repair-*.txt");
+    let file = dirs.sh("cat d/repair-*.txt");
     assert_eq!(file.matches("left out: /app/k09").count(), 9, "{file}");
-    let report = site.sh(&format!("not {}", printed(&file, "boltfs repair")));
+    let report = dirs.sh(&format!("not {}", printed(&file, "boltfs repair")));
     assert_first_line(&report, "a mixture");
-    assert_eq!(site.serve("NEWDIR").0.len(), 99);
+    assert_eq!(dirs.keys_served("NEWDIR").len(), 99);
 }
 
 #[test]
 fn many_broken_objects_in_an_undamaged_directory_are_counted() {
-    let site = Site::new();
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    let etcd = dirs.start("d");
     for number in 0..30 {
         let key = format!("/registry/pods/default/p{number}");
         put(&Gateway::new(&etcd), &key, b"k8s\0\xff\xff");
     }
     etcd.stop();
-    let report = site.exits(1, "check d");
+    let report = dirs.exits(1, "check d");
     assert_contains(&report, "d: 30 errors.");
     assert_contains(&report, "more in --json");
 }
 
 #[test]
 fn a_backup_from_before_the_last_repair_leads_to_a_restore() {
-    let (site, _, d) = small(true);
+    let (dirs, _, d) = small(true);
     d.zero_meta_pages();
-    site.exits(0, "repair d");
-    let etcd = site.start("d", &[]);
+    dirs.exits(0, "repair d");
+    let etcd = dirs.start("d");
     put(&Gateway::new(&etcd), "/later", "v");
     etcd.stop();
     remove(&d.db());
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from late.snapshot");
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from late.snapshot");
     assert!(!refusal.contains("--from"), "{refusal}");
     assert_contains(&refusal, "revision 96");
-    site.sh(printed(&refusal, "boltfs etcd restore"));
-    assert_eq!(site.serve("d").0.len(), 95);
+    dirs.sh(printed(&refusal, "boltfs etcd restore"));
+    assert_eq!(dirs.keys_served("d").len(), 95);
 }
 
 #[test]
 fn a_changed_value_is_not_called_a_missing_write() {
-    let (site, source, _) = small(false);
-    site.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
-    let refusal = leaves_alone(&site.case, "d", 1, "repair d --from early.snapshot");
+    let (dirs, source, _) = small(false);
+    dirs.sh("LC_ALL=C sed -i s/value110-/VALUE110-/g d/member/snap/db");
+    let refusal = leaves_alone(&dirs.case, "d", 1, "repair d --from early.snapshot");
     assert!(!refusal.contains("lacks writes"), "{refusal}");
-    site.sh(printed(&refusal, "boltfs etcd restore"));
-    assert_exact(&source.keys, &site.serve("d").0);
+    dirs.sh(printed(&refusal, "boltfs etcd restore"));
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
 
 #[test]
 fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
     needs_root!();
-    let (site, source, d) = small(true);
+    let (dirs, source, d) = small(true);
     d.zero_meta_pages();
     // With no room at all the rebuild fails, and with little room the new WAL.
     for spare in ["0", "2M"] {
-        let output = site.case.sh_in_namespace(&format!(
+        let output = dirs.case.sh_in_namespace(&format!(
             "exec 2>&1; rm -rf new; mkdir -p small; mount -t tmpfs -o size=80m tmpfs small
              cp -a --sparse=always d small; fallocate -l 64000000 small/d/member/wal/0.tmp
              head -c {spare} /dev/zero >small/spare; fallocate -l 1 small/d/member/snap/db
@@ -195,19 +195,19 @@ fn a_full_disk_gets_the_amount_and_two_ways_out_as_root() {
         let needed: u64 = needed.and_then(|mib| mib.parse().ok()).expect(&said);
         assert!((62..128).contains(&needed), "{said}");
         assert_contains(&said, "0.tmp (61 MiB) is safe to delete");
-        assert_exact(&source.keys, &site.serve("new").0);
+        assert_exact(&source.keys, &dirs.keys_served("new"));
     }
 }
 
 // Proves K68.
 #[test]
 fn the_copy_of_a_running_etcd_that_is_advised_has_the_separate_wal() {
-    let site = Site::new();
-    let flag = format!("--wal-dir={}", site.case.join("wal").display());
-    let etcd = site.start("d", &[&flag, "--backend-batch-interval=1h"]);
+    let dirs = DataDirs::new();
+    let flag = format!("--wal-dir={}", dirs.case.join("wal").display());
+    let etcd = dirs.start_with("d", &[&flag, "--backend-batch-interval=1h"]);
     fill(&Gateway::new(&etcd), 0..5);
     for command in ["check", "repair", "ls", "stats", "wipe", "etcd compact"] {
-        let said = site.sh(&format!("not boltfs {command} d --wal-dir wal"));
+        let said = dirs.sh(&format!("not boltfs {command} d --wal-dir wal"));
         // A command that has --snapshot itself advises that in place of the second command.
         let commands = if said.contains("add --snapshot") {
             1
@@ -220,27 +220,27 @@ fn the_copy_of_a_running_etcd_that_is_advised_has_the_separate_wal() {
             "{said}"
         );
     }
-    let said = site.exits(2, "check d --wal-dir wal");
+    let said = dirs.exits(2, "check d --wal-dir wal");
     let command = printed(&said, "boltfs snapshot")
         .split_inclusive("COPY")
         .next();
-    site.sh(command.expect("a command"));
-    assert_eq!(site.sh("boltfs etcd get COPY -o keys").lines().count(), 5);
+    dirs.sh(command.expect("a command"));
+    assert_eq!(dirs.sh("boltfs etcd get COPY -o keys").lines().count(), 5);
 }
 
 #[test]
 fn a_single_member_with_a_new_wal_has_no_peer() {
-    let site = Site::new();
-    site.start("first", &[]).stop();
-    site.exits(0, "etcd restore first d");
-    site.sh("rm -r d/member/wal");
-    let etcd = site.start("d", &[]);
+    let dirs = DataDirs::new();
+    dirs.start("first").stop();
+    dirs.exits(0, "etcd restore first d");
+    dirs.sh("rm -r d/member/wal");
+    let etcd = dirs.start("d");
     fill(&Gateway::new(&etcd), 0..5);
     save(&etcd, "unused.snapshot");
     let source = Source::killed("d", etcd);
-    let report = site.exits(0, "check d");
+    let report = dirs.exits(0, "check d");
     assert!(!report.contains("peers"), "{report}");
-    Victim(site.case.join("d")).zero_meta_pages();
-    assert_first_line(&boltfs(&site.case, "repair d").text(), "Repaired");
-    assert_exact(&source.keys, &site.serve("d").0);
+    MemberFiles(dirs.case.join("d")).zero_meta_pages();
+    assert_first_line(&boltfs(&dirs.case, "repair d").text(), "Repaired");
+    assert_exact(&source.keys, &dirs.keys_served("d"));
 }
