@@ -1,27 +1,47 @@
-//! Checks that each statement of docs/semantics.md is proved by a test. A test names its statements
-//! in a comment above it: `// Proves V4, T12.`
+//! Checks that each statement of the semantics in docs/ is proved by a test. A test names its
+//! statements in a comment above it: `// Proves V4, T12.`
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
-use std::path::Path;
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
+use crate::sources::{self, root};
+
+const PAGES: [&str; 2] = ["docs/semantics.md", "docs/semantics-etcd.md"];
+
+fn read(page: &str) -> String {
+    fs::read_to_string(root().join(page)).unwrap()
 }
 
 /// Returns the labels of the statements, each of which starts with `- **LABEL Title.** `.
 fn labels() -> Vec<String> {
-    let text = fs::read_to_string(root().join("docs/semantics.md")).unwrap();
-    let (_contents, sections) = text.split_once("\n## ").unwrap();
-    let items = sections.lines().filter_map(|line| line.strip_prefix("- "));
-    let label = |item: &str| {
-        let (heading, _) = item.strip_prefix("**")?.split_once(".** ")?;
-        let (label, _title) = heading.split_once(' ')?;
-        Some(label.to_owned())
-    };
-    items
-        .map(|item| label(item).unwrap_or_else(|| panic!("no label and title: {item}")))
+    statements()
+        .iter()
+        .map(|statement| label_of(statement))
         .collect()
+}
+
+/// Returns the text of each statement, without the `- ` of its list item.
+fn statements() -> Vec<String> {
+    let mut statements = Vec::new();
+    for page in PAGES {
+        let text = read(page);
+        let (_contents, sections) = text.split_once("\n## ").unwrap();
+        for item in sections.split("\n- ").skip(1) {
+            let statement = item.split("\n\n").next().unwrap();
+            statements.push(statement.to_owned());
+        }
+    }
+    statements
+}
+
+fn label_of(statement: &str) -> String {
+    let heading = statement
+        .strip_prefix("**")
+        .and_then(|rest| rest.split_once(".** "));
+    match heading.and_then(|(heading, _)| heading.split_once(' ')) {
+        Some((label, _title)) => label.to_owned(),
+        None => panic!("no label and title: {statement}"),
+    }
 }
 
 /// Returns the tests in `source` that name statements, each with its labels.
@@ -52,26 +72,11 @@ fn proofs(source: &str) -> Vec<(String, Vec<String>)> {
     found
 }
 
-/// Appends the text of every Rust file below `directory` to `found`.
-fn sources(directory: &Path, found: &mut Vec<String>) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(fs::read_to_string(path).unwrap());
-        }
-    }
-}
-
 #[test]
 fn every_statement_is_proved_by_a_test() {
-    let mut texts = Vec::new();
-    for directory in ["src", "tests"] {
-        sources(&root().join(directory), &mut texts);
-    }
+    let files = sources::files(&["src", "tests"], "rs");
     let mut proved = BTreeMap::<_, Vec<_>>::new();
-    for (test, labels) in texts.iter().flat_map(|text| proofs(text)) {
+    for (test, labels) in files.iter().flat_map(|file| proofs(&file.text)) {
         for label in labels {
             proved.entry(label).or_default().push(test.clone());
         }
@@ -103,22 +108,35 @@ fn labels_count_up() {
     }
 }
 
+/// A `// Proves` comment vouches for a whole statement, so a statement must stay small.
+#[test]
+fn no_statement_has_more_than_five_lines() {
+    let statements = statements();
+    let long = statements.iter().filter(|text| text.lines().count() > 5);
+    let long: Vec<_> = long.map(|statement| label_of(statement)).collect();
+    assert!(long.is_empty(), "split {long:?}");
+}
+
 #[test]
 fn the_table_of_contents_lists_every_section_in_order() {
-    let text = fs::read_to_string(root().join("docs/semantics.md")).unwrap();
-    let listed: Vec<_> = text
-        .lines()
-        .filter_map(|line| Some(line.trim_start().strip_prefix("- [")?.split_once("](#")?.0))
-        .collect();
-    let headings: Vec<_> = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")))
-        .collect();
-    assert_eq!(listed, headings);
+    for page in PAGES {
+        let text = read(page);
+        let listed: Vec<_> = text
+            .lines()
+            .filter_map(|line| Some(line.trim_start().strip_prefix("- [")?.split_once("](#")?.0))
+            .collect();
+        let headings: Vec<_> = text
+            .lines()
+            .filter_map(|line| line.strip_prefix("## ").or(line.strip_prefix("### ")))
+            .collect();
+        assert_eq!(listed, headings, "{page}");
+    }
 }
 
 #[test]
 fn the_readme_links_to_the_semantics() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
-    assert!(readme.contains("(docs/semantics.md)"));
+    let readme = read("README.md");
+    for page in PAGES {
+        assert!(readme.contains(&format!("({page})")), "{page}");
+    }
 }
