@@ -1,8 +1,9 @@
 //! `boltfs generate`: the man page, the completions of shells, and a script that installs the
 //! helpers of mount(8) and umount(8).
 
+use std::fs;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{Args, Command, ValueEnum};
@@ -40,8 +41,9 @@ pub enum Shell {
 
 /// Print man pages, shell completions or a helper installer
 ///
-/// man, semantics: the man pages. completions: completions for SHELL. helpers: a shell script that
-/// installs the helpers of mount(8) and umount(8); run it as `boltfs generate helpers | sudo sh`.
+/// man, semantics: the man pages boltfs(1) and boltfs-semantics(7); man --dir also writes the page
+/// of each command. completions: completions for SHELL. helpers: a shell script that installs the
+/// helpers of mount(8) and umount(8); run it as `boltfs generate helpers | sudo sh`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: boltfs generate completions bash > boltfs.bash")]
 pub struct GenerateArgs {
@@ -52,17 +54,37 @@ pub struct GenerateArgs {
     /// The shell to complete for
     #[arg(value_name = "SHELL", required_if_eq("kind", "completions"))]
     shell: Option<Shell>,
+
+    /// With man: write all pages into DIR/man1 and DIR/man7, and print nothing
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
 }
 
 impl GenerateArgs {
     /// Writes the requested text to standard output. `command` is the command-line definition.
     ///
     /// # Errors
-    /// Standard output cannot be written, or the path of this program is unknown.
+    /// The output cannot be written, or the path of this program is unknown.
     pub fn run(self, mut command: Command) -> Result<u8> {
         if self.shell.is_some() && self.kind != Kind::Completions {
             let e = "SHELL is only valid with `completions`";
             return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
+        }
+        if self.dir.is_some() && self.kind != Kind::Man {
+            let e = "--dir is only valid with `man`";
+            return Ok(usage(command.error(ErrorKind::ArgumentConflict, e)));
+        }
+        // The help hides some options to fit on one screen. Show them all here.
+        let command = command.mut_args(|arg| {
+            let is_operand = arg.is_positional();
+            arg.hide(is_operand)
+        });
+        if let Some(directory) = &self.dir {
+            write_pages(command, directory).map_err(|e| {
+                let what = format!("cannot write to {}: {e}", directory.maybe_quote());
+                Failure::new(what, "Give a directory that you can write to.")
+            })?;
+            return Ok(SUCCESS);
         }
         let text = generate(self.kind, self.shell, command).map_err(|e| {
             let what = format!("cannot find the path of this program: {e}");
@@ -74,17 +96,23 @@ impl GenerateArgs {
     }
 }
 
+/// Writes every man page below `directory`, in the layout that man(1) searches.
+fn write_pages(command: Command, directory: &Path) -> io::Result<()> {
+    for page in manual::all(command)? {
+        let section = directory.join(format!("man{}", page.section));
+        fs::create_dir_all(&section)?;
+        let file = section.join(format!("{}.{}", page.name, page.section));
+        fs::write(file, page.text)?;
+    }
+    Ok(())
+}
+
 /// Returns the text to print. Only the search for this program's path can fail.
 fn generate(kind: Kind, shell: Option<Shell>, command: Command) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    // The help hides some options to fit on one screen. Show them all here.
-    let command = command.mut_args(|arg| {
-        let is_operand = arg.is_positional();
-        arg.hide(is_operand)
-    });
     match (kind, shell) {
-        (Kind::Man, _) => manual::write(command, &mut text)?,
-        (Kind::Semantics, _) => manual::write_semantics(VERSION, &mut text)?,
+        (Kind::Man, _) => text = manual::overview(command)?.text,
+        (Kind::Semantics, _) => text = manual::semantics()?.text,
         (Kind::Helpers, _) => text = helpers(&std::env::current_exe()?).into_bytes(),
         (Kind::Completions, Some(Shell::Bash) | None) => {
             complete(clap_complete::Shell::Bash, command, &mut text);
@@ -130,8 +158,7 @@ fn helpers(program: &Path) -> String {
     script
 }
 
-fn complete(shell: clap_complete::Shell, command: Command, out: &mut dyn Write) {
-    let mut command = command;
+fn complete(shell: clap_complete::Shell, mut command: Command, out: &mut dyn Write) {
     clap_complete::generate(shell, &mut command, "boltfs", out);
 }
 
@@ -175,9 +202,10 @@ fn with_paths(script: &str) -> String {
             .and_then(|line| line.strip_suffix(')'));
         command = branch.unwrap_or(command);
         let is_operand = line.starts_with("':") || line.starts_with("'*:");
-        match COMMANDS.contains(&command) && is_operand && !line.starts_with("'::number ") {
-            true => text.push_str(&line.replace(":_default'", ":_boltfs_paths'")),
-            false => text.push_str(line),
+        if COMMANDS.contains(&command) && is_operand && !line.starts_with("'::number ") {
+            text.push_str(&line.replace(":_default'", ":_boltfs_paths'"));
+        } else {
+            text.push_str(line);
         }
     }
     text

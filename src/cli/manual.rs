@@ -1,70 +1,221 @@
-//! Generates the man pages: boltfs(1) from clap's definition and `manual.md`, and
-//! boltfs-semantics(7) from docs/semantics.md.
+//! Generates the man pages from clap's definition and from Markdown.
 //!
-//! The texts are Markdown with headings, paragraphs, lists, indented code and tables.
+//! | page | sources |
+//! | --- | --- |
+//! | boltfs(1) | the options of a mount, and `manual/boltfs.md` |
+//! | boltfs-COMMAND(1) | the command's help, and its section of `manual/commands.md`, if any |
+//! | boltfs-semantics(7) | docs/semantics.md and docs/semantics-etcd.md |
+
+mod markdown;
 
 use std::io::{self, Write};
 
-use clap::{ArgAction, Command};
+use clap::Command;
 use clap_mangen::Man;
-use clap_mangen::roff::{Inline, Roff, bold, italic, roman};
+use clap_mangen::roff::{Roff, bold, roman};
 
-const TEXT: &str = include_str!("manual.md");
-const SEMANTICS: &str = include_str!("../../docs/semantics.md");
+use super::version::VERSION;
 
-/// The first section of `manual.md` that follows the options and commands.
+const OVERVIEW: &str = include_str!("manual/boltfs.md");
+const COMMAND_NOTES: &str = include_str!("manual/commands.md");
+const SEMANTICS: [&str; 2] = [
+    include_str!("../../docs/semantics.md"),
+    include_str!("../../docs/semantics-etcd.md"),
+];
+
+/// The first section of the overview that follows the options and commands.
 const AFTER_COMMANDS: &str = "\n# MOUNT OPTIONS\n";
 
-/// Writes boltfs(1).
-///
-/// # Errors
-/// Writing to `out` fails.
-pub fn write(command: Command, out: &mut dyn Write) -> io::Result<()> {
-    let mut page = Vec::new();
-    write_page(command, &mut page)?;
-    // Prevent hyphenation of options: a user who copies one would copy the hyphen too.
-    let page = String::from_utf8_lossy(&page).replace(r"\fB\-\-", r"\%\fB\-\-");
-    out.write_all(page.as_bytes())
+/// A man page.
+pub struct Page {
+    /// The name, such as `boltfs-etcd-restore`.
+    pub name: String,
+    /// The section of the manual.
+    pub section: u8,
+    /// The page as roff.
+    pub text: Vec<u8>,
 }
 
-fn write_page(command: Command, out: &mut dyn Write) -> io::Result<()> {
-    // The man page includes the options that the short help hides.
-    let mut command = command.mut_args(|arg| arg.hide_short_help(false));
-    command.build();
-    let man = Man::new(command.clone())
-        .title("BOLTFS")
+impl Page {
+    /// Starts a page with its title line and its section NAME.
+    fn new(name: &str, section: u8, summary: &str) -> io::Result<Page> {
+        let title = name.to_uppercase();
+        let number = section.to_string();
         // No date, so that the output is reproducible. An empty argument would be dropped.
-        .date("\"\"")
-        .manual("boltfs manual");
-    man.render_title(out)?;
-    man.render_name_section(out)?;
-    man.render_synopsis_section(out)?;
-    let (before, after) = split_before(TEXT, AFTER_COMMANDS);
-    write_markdown(before, out)?;
-    man.render_options_section(out)?;
-    write_commands(&command, out)?;
-    write_markdown(after, out)
+        let date = "\"\"";
+        let source = format!("boltfs {VERSION}");
+        let mut head = Roff::new();
+        head.control("TH", [&*title, &number, date, &source, "boltfs manual"]);
+        head.control("SH", ["NAME"]);
+        head.text([roman(format!("{name} - {summary}"))]);
+        let mut text = Vec::new();
+        head.to_writer(&mut text)?;
+        Ok(Page {
+            name: name.to_owned(),
+            section,
+            text,
+        })
+    }
+
+    /// Prevents the hyphenation of options: a user who copies one would copy the hyphen too.
+    fn finish(mut self) -> Page {
+        let text = String::from_utf8_lossy(&self.text).replace(r"\fB\-\-", r"\%\fB\-\-");
+        self.text = text.into_bytes();
+        self
+    }
 }
 
-/// Writes boltfs-semantics(7).
+/// A command that has a page of its own.
+struct Subcommand {
+    /// The words after `boltfs`, such as `etcd restore`.
+    words: String,
+    definition: Command,
+}
+
+impl Subcommand {
+    fn page_name(&self) -> String {
+        format!("boltfs-{}", self.words.replace(' ', "-"))
+    }
+}
+
+/// Returns all pages. `boltfs` is the definition of the command line.
 ///
 /// # Errors
-/// Writing to `out` fails.
-pub fn write_semantics(version: &str, out: &mut dyn Write) -> io::Result<()> {
-    let mut head = Roff::new();
-    let version = format!("boltfs {version}");
-    head.control(
-        "TH",
-        ["BOLTFS-SEMANTICS", "7", "\"\"", &version, "boltfs manual"],
-    );
-    head.control("SH", ["NAME"]);
-    head.text([roman(
-        "boltfs-semantics - what a mounted database does and does not do",
-    )]);
-    head.to_writer(out)?;
-    // Skip the title and the table of contents, and raise each heading by one level.
-    let sections = split_before(SEMANTICS, "\n## ").1.replace("\n##", "\n#");
-    write_markdown(&sections, out)
+/// A page cannot be rendered.
+pub fn all(boltfs: Command) -> io::Result<Vec<Page>> {
+    let mut pages = vec![overview(boltfs.clone())?, semantics()?];
+    for command in subcommands(&built(boltfs)) {
+        pages.push(command_page(&command)?);
+    }
+    Ok(pages)
+}
+
+/// Returns boltfs(1).
+///
+/// # Errors
+/// The page cannot be rendered.
+pub fn overview(boltfs: Command) -> io::Result<Page> {
+    let boltfs = built(boltfs);
+    let mut page = Page::new("boltfs", 1, &summary(&boltfs))?;
+    let out = &mut page.text;
+    let man = Man::new(boltfs.clone());
+    man.render_synopsis_section(out)?;
+    let (before, after) = split_before(OVERVIEW, AFTER_COMMANDS);
+    markdown::write(before, out)?;
+    man.render_options_section(out)?;
+    write_command_list(&subcommands(&boltfs), out)?;
+    markdown::write(after, out)?;
+    Ok(page.finish())
+}
+
+/// Returns boltfs-semantics(7).
+///
+/// # Errors
+/// The page cannot be rendered.
+pub fn semantics() -> io::Result<Page> {
+    let summary = "the guarantees and limits of mounts and commands";
+    let mut page = Page::new("boltfs-semantics", 7, summary)?;
+    for document in SEMANTICS {
+        // Skip the title and the table of contents, and raise each heading by one level.
+        let (_, sections) = split_before(document, "\n## ");
+        markdown::write(&sections.replace("\n##", "\n#"), &mut page.text)?;
+    }
+    Ok(page)
+}
+
+/// Returns the page of one command.
+fn command_page(command: &Subcommand) -> io::Result<Page> {
+    let mut definition = with_all_options(command.definition.clone());
+    let mut page = Page::new(&command.page_name(), 1, &summary(&definition))?;
+    let usage = definition.render_usage().to_string();
+    let mut text = String::from("# SYNOPSIS\n");
+    for form in usage.trim_start_matches("Usage:").lines() {
+        text += &format!("\n`{}`\n", form.trim());
+    }
+    let about = definition.get_long_about().or(definition.get_about());
+    let about = about.map(ToString::to_string).unwrap_or_default();
+    // The first paragraph is the summary, from which clap may have removed the full stop.
+    let (first, details) = split_before(&about, "\n\n");
+    let first = first.trim_end_matches('.');
+    text += &format!("\n# DESCRIPTION\n\n{first}.{details}\n");
+    text += notes_on(&command.words);
+    markdown::write(&text, &mut page.text)?;
+
+    Man::new(definition.clone()).render_options_section(&mut page.text)?;
+
+    let mut text = examples(&definition);
+    text += "\n# SEE ALSO\n\n*boltfs*(1), *boltfs-semantics*(7)\n";
+    markdown::write(&text, &mut page.text)?;
+    Ok(page.finish())
+}
+
+/// Returns the section of `commands.md` for the command with these words, or nothing.
+fn notes_on(words: &str) -> &'static str {
+    let heading = format!("\n# {words}\n");
+    match COMMAND_NOTES.split_once(&heading) {
+        Some((_, rest)) => split_before(rest, "\n# ").0,
+        None => "",
+    }
+}
+
+/// Returns the text at the end of a command's help, as the Markdown section EXAMPLES.
+fn examples(command: &Command) -> String {
+    let Some(help) = command.get_after_help() else {
+        return String::new();
+    };
+    // Markdown needs an empty line before an indented block.
+    let help = help.to_string().replace(":\n    ", ":\n\n    ");
+    format!("# EXAMPLES\n\n{}\n", help.replace("Example: ", "    "))
+}
+
+/// Writes the section COMMANDS of the overview: the name of each page, and its summary.
+fn write_command_list(commands: &[Subcommand], out: &mut dyn Write) -> io::Result<()> {
+    let mut roff = Roff::new();
+    roff.control("SH", ["COMMANDS"]);
+    for command in commands {
+        roff.control("TP", []);
+        roff.text([bold(command.page_name()), roman("(1)")]);
+        roff.text([roman(summary(&command.definition))]);
+    }
+    roff.to_writer(out)
+}
+
+/// Returns the commands below `parent`. A group, such as `etcd`, is replaced by its commands.
+fn subcommands(parent: &Command) -> Vec<Subcommand> {
+    let mut found = Vec::new();
+    for command in parent.get_subcommands() {
+        let name = command.get_name();
+        if command.has_subcommands() {
+            for inner in subcommands(command) {
+                let words = format!("{name} {}", inner.words);
+                found.push(Subcommand { words, ..inner });
+            }
+        } else if name != "help" {
+            found.push(Subcommand {
+                words: name.to_owned(),
+                definition: command.clone(),
+            });
+        }
+    }
+    found
+}
+
+/// Completes the definition, so that each command has its global options and its full name.
+fn built(boltfs: Command) -> Command {
+    let mut boltfs = with_all_options(boltfs);
+    boltfs.build();
+    boltfs
+}
+
+/// Includes the options that the short help hides.
+fn with_all_options(command: Command) -> Command {
+    command.mut_args(|arg| arg.hide_short_help(false))
+}
+
+/// Returns the one-line description of `command`, without Markdown.
+fn summary(command: &Command) -> String {
+    let about = command.get_about().map(ToString::to_string);
+    about.unwrap_or_default().replace('`', "")
 }
 
 /// Splits `text` before the first `mark`.
@@ -72,230 +223,19 @@ fn split_before<'a>(text: &'a str, mark: &str) -> (&'a str, &'a str) {
     text.split_at(text.find(mark).unwrap_or(text.len()))
 }
 
-fn write_commands(command: &Command, out: &mut dyn Write) -> io::Result<()> {
-    let mut roff = Roff::new();
-    roff.control("SH", ["COMMANDS"]);
-    roff.to_writer(out)?;
-    // Every command, including those that the help hides.
-    let subs = command.get_subcommands();
-    // A group of commands is replaced by its commands.
-    let subs = subs.flat_map(|sub| {
-        if sub.has_subcommands() {
-            sub.get_subcommands().collect()
-        } else {
-            vec![sub]
-        }
-    });
-    for sub in subs {
-        let mut sub = sub.clone();
-        let usage = sub.render_usage().to_string();
-        let usage = usage.trim_start_matches("Usage:").trim();
-        let about = sub.get_long_about().or(sub.get_about());
-        let about = about.map(ToString::to_string).unwrap_or_default();
-        let mut roff = Roff::new();
-        roff.control("SS", [usage]);
-        roff.to_writer(out)?;
-        // clap removes the full stop only from a single line.
-        write_markdown(&format!("{}.", about.trim_end_matches('.')), out)?;
-        // Global options were already listed under OPTIONS.
-        let sub = sub.mut_args(|arg| {
-            let everywhere = arg.is_global_set() || matches!(arg.get_action(), ArgAction::Help);
-            let is_hidden = everywhere || arg.is_hide_set();
-            arg.hide(is_hidden).hide_short_help(false)
-        });
-        if sub.get_arguments().any(|arg| !arg.is_hide_set()) {
-            let mut options = Vec::new();
-            Man::new(sub).render_options_section(&mut options)?;
-            let options = String::from_utf8_lossy(&options).replace(".SH OPTIONS\n", "");
-            out.write_all(options.as_bytes())?;
-        }
-    }
-    Ok(())
-}
-
-fn write_markdown(text: &str, out: &mut dyn Write) -> io::Result<()> {
-    let mut roff = Roff::new();
-    let mut blocks = Blocks {
-        roff: &mut roff,
-        open: Open::Nothing,
-        words: String::new(),
-    };
-    for line in text.lines() {
-        blocks.line(line);
-    }
-    blocks.close();
-    roff.to_writer(out)
-}
-
-/// The kind of block that the last lines belong to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Open {
-    Nothing,
-    Paragraph,
-    Item,
-    Code,
-    TableHead,
-    Table,
-}
-
-struct Blocks<'a> {
-    roff: &'a mut Roff,
-    open: Open,
-    /// The text of the open paragraph or item.
-    words: String,
-}
-
-impl Blocks<'_> {
-    fn line(&mut self, line: &str) {
-        let trimmed = line.trim();
-        let indented = line
-            .strip_prefix("    ")
-            .filter(|_| self.open != Open::Item);
-        if let Some(code) = indented.filter(|_| self.open != Open::Paragraph) {
-            if self.open != Open::Code {
-                self.close();
-                self.roff.control("PP", []);
-                self.roff.control("RS", ["4"]);
-                self.roff.control("EX", []);
-                self.open = Open::Code;
-            }
-            self.roff.text([roman(code)]);
-        } else if trimmed.is_empty() {
-            self.close();
-        } else if let Some(title) = trimmed.strip_prefix("# ") {
-            self.close();
-            self.roff.control("SH", [title]);
-        } else if let Some(title) = trimmed.strip_prefix("## ") {
-            self.close();
-            self.roff.control("SS", [title]);
-        } else if let Some(cells) = trimmed.strip_prefix('|') {
-            self.row(cells.strip_suffix('|').unwrap_or(cells));
-        } else if let Some(item) = line.strip_prefix("- ") {
-            self.close();
-            let labelled = item
-                .strip_prefix("**")
-                .and_then(|item| item.split_once(' '));
-            // `**LABEL Title.** Text`: the label becomes the tag, and the title stays bold.
-            let (label, width, words) = match labelled {
-                Some((label, rest)) => (label, "4", format!("**{rest}")),
-                None => ("\\(bu", "2", item.to_owned()),
-            };
-            self.roff.control("IP", [label, width]);
-            self.open = Open::Item;
-            self.words = words;
-        } else {
-            if !matches!(self.open, Open::Paragraph | Open::Item) {
-                self.close();
-                self.roff.control("PP", []);
-                self.open = Open::Paragraph;
-            }
-            if !self.words.is_empty() {
-                self.words.push(' ');
-            }
-            self.words.push_str(trimmed);
-        }
-    }
-
-    /// Writes a row of a table: the first cell as a term, the others as its description.
-    fn row(&mut self, cells: &str) {
-        match self.open {
-            // The separator below the header row.
-            Open::Table if cells.starts_with(" ---") => {}
-            Open::Table => {
-                let (term, meaning) = cells.split_once(" | ").unwrap_or((cells, ""));
-                self.roff.control("TP", []);
-                self.roff.text(inlines(term.trim()));
-                self.roff
-                    .text(inlines(&meaning.trim().replace(" | ", "; ")));
-            }
-            Open::TableHead => self.open = Open::Table,
-            _ => {
-                self.close();
-                self.open = Open::TableHead;
-            }
-        }
-    }
-
-    fn close(&mut self) {
-        if self.open == Open::Code {
-            self.roff.control("EE", []);
-            self.roff.control("RE", []);
-        }
-        if !self.words.is_empty() {
-            let words = std::mem::take(&mut self.words);
-            self.roff.text(inlines(&words));
-        }
-        self.open = Open::Nothing;
-    }
-}
-
-/// Renders `code` and **strong** words in bold and *emphasised* ones in italics. A link becomes its
-/// text.
-fn inlines(text: &str) -> Vec<Inline> {
-    let mut parts = Vec::new();
-    let mut rest = text;
-    while let Some(start) = rest.find(['`', '*', '[']) {
-        let (before, from) = rest.split_at(start);
-        let (mark, end) = match from.as_bytes() {
-            [b'`', ..] => ("`", "`"),
-            [b'*', b'*', ..] => ("**", "**"),
-            [b'*', ..] => ("*", "*"),
-            _ => ("[", "]("),
-        };
-        let inner = from.strip_prefix(mark).unwrap_or_default();
-        let Some((inner, after)) = inner.split_once(end) else {
-            break;
-        };
-        parts.push(roman(before));
-        match mark {
-            "[" => {
-                parts.extend(inlines(inner));
-                rest = after.split_once(')').map_or("", |(_, after)| after);
-                continue;
-            }
-            "*" => parts.push(italic(inner)),
-            _ => parts.push(bold(inner)),
-        }
-        rest = after;
-    }
-    parts.push(roman(rest));
-    parts
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn roff(markdown: &str) -> String {
-        let mut out = Vec::new();
-        write_markdown(markdown, &mut out).unwrap();
-        let text = String::from_utf8(out).unwrap();
-        let preamble = Roff::new().render();
-        text.strip_prefix(&preamble).unwrap_or(&text).to_owned()
-    }
+    use crate::cli::help::definition;
 
     #[test]
-    fn blocks() {
-        assert_eq!(
-            roff("# A\n\none\ntwo\n\n- x\n  y\n- z\n\n    code\n      more\n\nend"),
-            ".SH A\n.PP\none two\n.IP \\(bu 2\nx y\n.IP \\(bu 2\nz\n.PP\n.RS 4\n.EX\ncode\n  more\n\
-             .EE\n.RE\n.PP\nend\n"
-        );
-        assert_eq!(
-            roff("- **N1 A title.** x\n  [y](z)\n"),
-            ".IP N1 4\n\\fBA title.\\fR x y\n"
-        );
-        assert_eq!(
-            roff("| a | b |\n| --- | --- |\n| `x` | is *y* |\n"),
-            ".TP\n\\fBx\\fR\nis \\fIy\\fR\n"
-        );
-    }
-
-    #[test]
-    fn inline_marks() {
-        assert_eq!(
-            roff("a `b*c` **d** *e*(8) [f](g) 2 * 3"),
-            ".PP\na \\fBb*c\\fR \\fBd\\fR \\fIe\\fR(8) f 2 * 3\n"
-        );
+    fn each_section_of_the_notes_names_a_command() {
+        let commands = subcommands(&definition());
+        let headings = COMMAND_NOTES.lines();
+        for words in headings.filter_map(|line| line.strip_prefix("# ")) {
+            let is_known = commands.iter().any(|command| command.words == words);
+            assert!(is_known, "{words}");
+            assert_ne!(notes_on(words), "", "{words}");
+        }
     }
 }

@@ -1,19 +1,30 @@
-//! What is installed, and what it tells about itself: the help, the man page, the completions of
-//! three shells.
+//! The installed files and the documentation in them: help, man pages and shell completions.
 
 mod completions;
 mod install;
 mod manual;
 
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::run;
 
-/// Standard output of `boltfs`, which must succeed.
+/// Returns the standard output of `boltfs`, which must succeed.
 #[track_caller]
 fn printed(args: &[&str]) -> String {
     run(Command::new(BOLTFS).args(args)).expect_success().text()
+}
+
+/// Returns the commands that `boltfs --help` lists, such as `ls` and `etcd get`.
+fn commands() -> Vec<String> {
+    let help = printed(&["--help"]);
+    let (_, list) = help.split_once("\nLook:\n").unwrap();
+    let (list, _) = list.split_once("\nUsage:").unwrap();
+    let entries = list.lines().filter_map(|line| line.strip_prefix("  "));
+    let names = entries.map(|entry| entry.split("  ").next().unwrap().to_owned());
+    names.collect()
 }
 
 #[test]
@@ -28,7 +39,7 @@ fn help_is_on_one_screen() {
         assert!(help.contains(line), "no {line}in {help}");
     }
     assert!(help.contains("export, apply"), "{help}");
-    // The long one has what is hidden there, too.
+    // The long help also has the options that the short one hides.
     let long = printed(&["--help"]);
     assert!(long.contains("Exit status: "), "{long}");
     for hidden in ["--bump-revision <N>", "--mark-compacted"] {
@@ -40,7 +51,7 @@ fn help_is_on_one_screen() {
 }
 
 #[test]
-fn the_scripts_tell_what_they_do() {
+fn the_scripts_have_a_help() {
     for script in ["demo", "test"] {
         let path = format!("{}/scripts/{script}", env!("CARGO_MANIFEST_DIR"));
         for help in ["-h", "--help"] {
@@ -51,6 +62,23 @@ fn the_scripts_tell_what_they_do() {
     }
 }
 
+/// With an almost empty `PATH`, packages are missing, and no program can change the machine.
+#[test]
+fn the_test_script_lists_its_changes() {
+    let dir = TempDir::new("plan");
+    for program in ["dirname", "nproc", "mktemp", "stat", "rm"] {
+        symlink(format!("/usr/bin/{program}"), dir.join(program)).unwrap();
+    }
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/test");
+    let output = run(Command::new(script).arg("--plan").env("PATH", dir.path()));
+    let plan = output.expect_success().text();
+    let line = plan.lines().find(|line| line.contains("apt-get"));
+    assert!(
+        line.is_some_and(|line| line.contains(" golang-go ")),
+        "{plan}"
+    );
+}
+
 #[test]
 fn the_version_is_that_of_the_crate() {
     let version = format!("boltfs {}\n", env!("CARGO_PKG_VERSION"));
@@ -59,15 +87,16 @@ fn the_version_is_that_of_the_crate() {
 }
 
 #[test]
-fn only_what_there_is_can_be_generated() {
-    for wrong in [
+fn generate_rejects_unknown_arguments() {
+    for args in [
         &["generate"][..],
         &["generate", "csh"],
         &["generate", "completions"],
         &["generate", "completions", "csh"],
         &["generate", "man", "bash"],
+        &["generate", "helpers", "--dir", "."],
     ] {
-        let output = run(Command::new(BOLTFS).args(wrong));
+        let output = run(Command::new(BOLTFS).args(args));
         assert_eq!(output.code(), Some(2), "{output}");
         assert!(output.stderr.starts_with("error: "), "{output}");
         assert_eq!(output.text(), "");

@@ -1,10 +1,11 @@
-//! `scripts/install`.
+//! Tests of `scripts/install`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::commands;
 use crate::common::TempDir;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
@@ -22,7 +23,7 @@ fn install(destdir: Option<&Path>, args: &[&str]) -> Output {
     run(&mut command)
 }
 
-/// The files and links below a directory, sorted.
+/// Returns the files and links below a directory, sorted.
 fn files(dir: &Path) -> Vec<String> {
     fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(dir).unwrap().flatten() {
@@ -43,17 +44,30 @@ fn files(dir: &Path) -> Vec<String> {
     names
 }
 
-const FILES: [&str; 6] = [
-    "bin/boltfs",
-    "share/bash-completion/completions/boltfs",
-    "share/fish/vendor_completions.d/boltfs.fish",
-    "share/man/man1/boltfs.1",
-    "share/man/man7/boltfs-semantics.7",
-    "share/zsh/site-functions/_boltfs",
-];
+/// Returns the files that every installation has below its prefix, sorted.
+fn installed_files() -> Vec<String> {
+    let mut files = [
+        "bin/boltfs",
+        "share/bash-completion/completions/boltfs",
+        "share/fish/vendor_completions.d/boltfs.fish",
+        "share/man/man1/boltfs.1",
+        "share/man/man7/boltfs-semantics.7",
+        "share/zsh/site-functions/_boltfs",
+    ]
+    .map(String::from)
+    .to_vec();
+    for command in commands() {
+        files.push(format!(
+            "share/man/man1/boltfs-{}.1",
+            command.replace(' ', "-")
+        ));
+    }
+    files.sort();
+    files
+}
 
 #[test]
-fn for_the_whole_system_with_helpers() {
+fn a_system_installation_has_the_mount_helpers() {
     let dir = TempDir::new("install");
     let sbin = fs::canonicalize("/sbin").unwrap();
     let sbin = sbin.strip_prefix("/").unwrap();
@@ -61,17 +75,17 @@ fn for_the_whole_system_with_helpers() {
         let args = if prefix == "/usr" { &["/usr"][..] } else { &[] };
         let output = install(Some(dir.path()), args).expect_success();
         let below = |path: &str| format!("{}/{path}", &prefix[1..]);
-        let mut wanted: Vec<_> = FILES.map(below).to_vec();
+        let mut expected: Vec<_> = installed_files().iter().map(|file| below(file)).collect();
         for helper in ["mount.fuse.boltfs", "umount.fuse.boltfs"] {
-            wanted.push(below(&format!("share/man/man8/{helper}.8")));
-            wanted.push(sbin.join(helper).display().to_string());
+            expected.push(below(&format!("share/man/man8/{helper}.8")));
+            expected.push(sbin.join(helper).display().to_string());
             let link = fs::read_link(dir.path().join(sbin).join(helper)).unwrap();
             assert_eq!(link, Path::new(prefix).join("bin/boltfs"));
         }
-        wanted.sort();
-        assert_eq!(files(dir.path()), wanted, "{output}");
-        // It names each.
-        assert_eq!(output.text().lines().count(), wanted.len(), "{output}");
+        expected.sort();
+        assert_eq!(files(dir.path()), expected, "{output}");
+        // The script prints the path of each file.
+        assert_eq!(output.text().lines().count(), expected.len(), "{output}");
         let binary = fs::metadata(dir.join(&below("bin/boltfs"))).unwrap();
         assert_eq!(binary.permissions().mode() & 0o7777, 0o755);
         let again = install(Some(dir.path()), args).expect_success();
@@ -90,26 +104,26 @@ fn for_the_whole_system_with_helpers() {
 }
 
 #[test]
-fn for_oneself_without_helpers() {
+fn a_user_installation_has_no_mount_helpers() {
     let dir = TempDir::new("install");
     let prefix = dir.join("home/.local");
     let prefix = prefix.to_str().unwrap();
     let output = install(None, &[prefix]).expect_success();
-    assert_eq!(files(Path::new(prefix)), FILES);
-    for said in ["Without helpers in /sbin", "bin is not in your PATH"] {
-        assert!(output.text().contains(said), "{output}");
+    assert_eq!(files(Path::new(prefix)), installed_files());
+    for note in ["Without helpers in /sbin", "bin is not in your PATH"] {
+        assert!(output.text().contains(note), "{output}");
     }
     let program = Path::new(prefix).join("bin/boltfs");
     let version = run(Command::new(program).arg("--version")).expect_success();
     assert!(version.text().starts_with("boltfs "));
-    // It is asked for twice.
+    // A second uninstall succeeds, too.
     install(None, &["--uninstall", prefix]).expect_success();
     assert_eq!(files(Path::new(prefix)), Vec::<String>::new());
     install(None, &["--uninstall", prefix]).expect_success();
 }
 
 #[test]
-fn another_helper_is_left_alone() {
+fn an_uninstall_keeps_the_helpers_of_another_prefix() {
     let dir = TempDir::new("install");
     install(Some(dir.path()), &["/opt/boltfs"]).expect_success();
     install(Some(dir.path()), &["/usr/local"]).expect_success();
@@ -127,7 +141,7 @@ fn another_helper_is_left_alone() {
 }
 
 #[test]
-fn wrong_usage() {
+fn wrong_arguments_are_refused() {
     for wrong in [&["relative"][..], &["--help"], &["/a", "/b"]] {
         let output = install(Some(Path::new("/no/such/place")), wrong).expect_failure();
         assert!(!output.stderr.is_empty(), "{output}");

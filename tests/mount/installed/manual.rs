@@ -1,52 +1,108 @@
 //! Tests of the generated man pages, as man(1) renders them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
-use super::printed;
+use super::{commands, printed};
 use crate::common::TempDir;
-use crate::common::process::{Output, run};
+use crate::common::process::run;
 
-/// Renders a man page for an 80-column terminal. Returns man's output, and the text without the
-/// overstrikes for bold and underline.
-fn shown(page: &str) -> (Output, String) {
+/// The rendered text of each page that `boltfs generate man --dir` writes, by file name.
+static PAGES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     let dir = TempDir::new("man");
-    let file = dir.join(page);
-    fs::write(&file, printed(&["generate", page])).unwrap();
+    printed(&["generate", "man", "--dir", dir.path().to_str().unwrap()]);
+    let mut pages = BTreeMap::new();
+    for section in ["man1", "man7"] {
+        for entry in fs::read_dir(dir.join(section)).unwrap() {
+            let entry = entry.unwrap();
+            let name = entry.file_name().into_string().unwrap();
+            pages.insert(name, render(&entry.path()));
+        }
+    }
+    pages
+});
+
+/// Renders a man page for an 80-column terminal, without the overstrikes for bold and underline.
+/// Panics if man(1) has a warning.
+fn render(file: &Path) -> String {
     let output = run(Command::new("man")
         .args(["--warnings=w", "-l"])
-        .arg(&file)
+        .arg(file)
         .env("MANWIDTH", "80")
         .env("MAN_KEEP_FORMATTING", "")
         .env("MANROFFOPT", "-c")
         .env("LC_ALL", "C.UTF-8"))
     .expect_success();
+    assert_eq!(output.stderr, "", "{}", file.display());
     let mut text = String::new();
     for character in output.text().chars() {
-        match character {
-            '\u{8}' => drop(text.pop()),
-            other => text.push(other),
+        if character == '\u{8}' {
+            text.pop();
+        } else {
+            text.push(character);
         }
     }
-    (output, text)
+    text
 }
 
 #[test]
-fn the_man_pages_render_without_warnings() {
-    for page in ["man", "semantics"] {
-        let (output, text) = shown(page);
-        assert_eq!(output.stderr, "");
-        let wide = text.lines().find(|line| line.chars().count() > 80);
-        assert_eq!(wide, None);
-        let version = format!("boltfs {}", env!("CARGO_PKG_VERSION"));
-        let foot = text.trim_end().lines().last().unwrap_or_default();
-        assert!(foot.starts_with(&version), "{foot}");
+fn every_page_fits_the_terminal_and_names_the_version() {
+    let version = format!("boltfs {}", env!("CARGO_PKG_VERSION"));
+    for (name, text) in PAGES.iter() {
+        // An example is never wrapped, so that it can be pasted.
+        let (text_before_examples, _) = text.rsplit_once("\nEXAMPLES\n").unwrap_or((text, ""));
+        let wrapped = if name == "boltfs.1" {
+            text
+        } else {
+            text_before_examples
+        };
+        let wide = wrapped.lines().find(|line| line.chars().count() > 80);
+        assert_eq!(wide, None, "{name}");
+        let footer = text.trim_end().lines().last().unwrap_or_default();
+        assert!(footer.starts_with(&version), "{name}: {footer}");
     }
+}
+
+#[test]
+fn the_printed_pages_are_the_written_ones() {
+    let dir = TempDir::new("man");
+    for (kind, name) in [("man", "boltfs.1"), ("semantics", "boltfs-semantics.7")] {
+        fs::write(dir.join(name), printed(&["generate", kind])).unwrap();
+        assert_eq!(render(&dir.join(name)), PAGES[name]);
+    }
+}
+
+#[test]
+fn every_command_has_a_page_that_the_overview_names() {
+    let commands = commands();
+    assert_eq!(PAGES.len(), commands.len() + 2);
+    for command in commands {
+        let name = format!("boltfs-{}", command.replace(' ', "-"));
+        assert!(
+            PAGES["boltfs.1"].contains(&format!(" {name}(1)\n")),
+            "{name}"
+        );
+        let text = &PAGES[&format!("{name}.1")];
+        for part in ["\nDESCRIPTION\n", "\nOPTIONS\n", "\nEXAMPLES\n"] {
+            assert!(text.contains(part), "no {part} in {text}");
+        }
+        let (_, synopsis) = text.split_once("\nSYNOPSIS\n").unwrap();
+        let first_word = command.split(' ').next().unwrap();
+        let words: Vec<_> = synopsis.split_whitespace().take(2).collect();
+        assert_eq!(words, ["boltfs", first_word], "{text}");
+    }
+    assert!(
+        PAGES["boltfs-wipe.1"].contains("Btrfs"),
+        "the notes are missing"
+    );
 }
 
 #[test]
 fn the_man_page_has_its_sections_and_examples() {
-    let (_, text) = shown("man");
+    let text = &PAGES["boltfs.1"];
     let at = |heading: &str| {
         let line = format!("\n{heading}\n");
         text.find(&line)
@@ -85,7 +141,6 @@ fn the_man_page_has_its_sections_and_examples() {
         "125, 126, 127",
         "umask=OCTAL",
         "BOLTFS_MOUNT",
-        "SHA-256",
     ] {
         assert!(text.contains(words), "no {words} in {text}");
     }
@@ -103,8 +158,11 @@ fn the_man_page_has_its_sections_and_examples() {
 
 #[test]
 fn the_semantics_page_has_every_statement() {
-    let (_, text) = shown("semantics");
-    let semantics = include_str!("../../../docs/semantics.md");
+    let text = &PAGES["boltfs-semantics.7"];
+    let semantics = concat!(
+        include_str!("../../../docs/semantics.md"),
+        include_str!("../../../docs/semantics-etcd.md"),
+    );
     let labels: Vec<_> = semantics
         .lines()
         .filter_map(|line| Some(line.strip_prefix("- **")?.split_once(' ')?.0))
@@ -112,50 +170,46 @@ fn the_semantics_page_has_every_statement() {
     assert!(labels.len() > 50, "{labels:?}");
     for label in labels {
         assert!(
-            text.contains(&format!("\n       {label} ")),
+            text.lines()
+                .any(|line| line.split_whitespace().next() == Some(label)),
             "no {label} in {text}"
         );
     }
     for part in [
         "\nError codes\n",
         "\n   Recovery after a crash\n",
-        " N1  Text keys.",
+        " N1    Text keys.",
+        "\nEncryption at rest\n",
     ] {
         assert!(text.contains(part), "no {part} in {text}");
     }
 }
 
-/// The man page has every option of the help, and no option that does not exist.
+/// Returns the long options that `text` mentions.
+fn options(text: &str) -> BTreeSet<String> {
+    text.split(|c: char| c.is_whitespace() || ",();`/[]=".contains(c))
+        .filter(|word| word.len() > 2 && word.starts_with("--"))
+        .map(|word| word.trim_end_matches(['.', ':']).to_owned())
+        .collect()
+}
+
+/// Each page has every option of its help, and no page has an option that does not exist.
 #[test]
-fn the_man_page_has_every_option() {
-    let (_, text) = shown("man");
-    let help = printed(&["--help"]);
-    let options = |text: &str| -> Vec<String> {
-        text.split(|c: char| c.is_whitespace() || ",();`/[]".contains(c))
-            .filter(|word| word.len() > 2 && word.starts_with("--"))
-            .map(|word| word.trim_end_matches(['.', ':']).to_owned())
-            .collect()
-    };
-    let (in_page, in_help) = (options(&text), options(&help));
-    let (_, subs) = help.split_once("\nLook:\n").unwrap();
-    let (subs, _) = subs.split_once("\nUsage:").unwrap();
-    let subs = subs.lines().filter_map(|line| line.strip_prefix("  "));
-    let subs = subs.map(|line| {
-        let words = line.split("  ").next().unwrap_or_default();
-        printed(&words.split(' ').chain(["--help"]).collect::<Vec<_>>())
-    });
-    let subs: Vec<_> = subs.collect();
-    let in_subs: Vec<_> = subs.iter().flat_map(|help| options(help)).collect();
-    for option in in_help.iter().chain(&in_subs) {
-        assert!(in_page.contains(option), "{option} is not in {text}");
+fn the_man_pages_have_every_option() {
+    let mut known = BTreeSet::new();
+    for command in commands().into_iter().chain([String::new()]) {
+        let words: Vec<_> = command.split_whitespace().collect();
+        let in_help = options(&printed(&[&words[..], &["--help"]].concat()));
+        let page = format!("{}.1", [&["boltfs"], &words[..]].concat().join("-"));
+        let in_page = options(&PAGES[&page]);
+        let missing: Vec<_> = in_help.difference(&in_page).collect();
+        assert!(missing.is_empty(), "{page} lacks {missing:?}");
+        known.extend(in_help);
     }
-    for option in &in_page {
-        let known = in_help.contains(option) || in_subs.contains(option);
-        // An option of etcdctl.
-        assert!(
-            known || option == "--skip-hash-check",
-            "{option} is in {text}"
-        );
+    for (name, text) in PAGES.iter().filter(|(name, _)| name.ends_with(".1")) {
+        let in_page = options(text);
+        let unknown: Vec<_> = in_page.difference(&known).collect();
+        assert!(unknown.is_empty(), "{name} has {unknown:?}");
     }
 }
 
