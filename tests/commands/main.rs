@@ -21,7 +21,6 @@ mod names;
 mod notes;
 mod one_command;
 mod redacted;
-mod released;
 mod replaced;
 mod saved_meanwhile;
 mod sequence;

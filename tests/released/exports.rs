@@ -1,0 +1,70 @@
+//! A directory that a released version exported can be applied.
+
+use std::fs;
+
+use crate::RELEASED;
+use crate::common::case::Case;
+use crate::common::steps::at_each_step;
+
+/// The releases, which wrote export formats 1 and 2.
+const VERSIONS: [&str; 2] = ["0.1.0", "0.2.0"];
+
+/// Returns a copy of a database and of its export `out`, as `version` left them after one `apply`
+/// and two more edits.
+fn export_of(version: &str) -> Case {
+    let case = Case::new();
+    case.sh(&format!(
+        "cp -r '{RELEASED}/{version}/exported'/* .; sed -i s,/srv/db,$PWD/db, out/.boltfs/origin"
+    ))
+    .expect_success();
+    case
+}
+
+// Proves U5.
+#[test]
+fn a_released_export_is_applied() {
+    for version in VERSIONS {
+        assert_applies(&export_of(version));
+    }
+}
+
+fn assert_applies(case: &Case) {
+    let output = case.sh(
+        "boltfs status out | grep pending; boltfs apply out; boltfs ls -R db jobs
+         boltfs cat db config/name; boltfs apply out; printf four > out/config/name
+         boltfs put db jobs/3 <(printf x); not boltfs apply out; boltfs apply --merge out
+         boltfs cat db config/name; boltfs status out | tail -1",
+    );
+    let output = output.expect_success();
+    let expected = "2 changes are pending:\njobs/2\njobs/done/\njobs/done/0\nthreefour\
+                  Nothing was changed in it.\n";
+    assert_eq!(output.text(), expected);
+    assert!(output.stderr.contains("nothing to commit"), "{output}");
+    let jobs = [b"jobs".to_vec()];
+    assert_eq!(case.content().bucket(&jobs).map(|jobs| jobs.seq), Some(42));
+}
+
+// Proves U5.
+#[test]
+fn an_interrupted_apply_of_a_released_export_is_completed() {
+    for version in VERSIONS {
+        assert_completes_interrupted_apply(&export_of(version));
+    }
+}
+
+fn assert_completes_interrupted_apply(case: &Case) {
+    let (db, out) = (case.db(), case.join("out"));
+    let before = fs::read(&db).unwrap();
+    case.sh("cp -a out kept").expect_success();
+    let command = [env!("CARGO_BIN_EXE_boltfs"), "apply", out.to_str().unwrap()];
+    let steps = at_each_step(&command, |step| {
+        case.sh("printf two > out/config/name; boltfs apply out")
+            .expect_success();
+        let name = case.value("config", "name");
+        assert_eq!(name.as_deref(), Some("two"), "{step:?}");
+        assert_eq!(case.value("jobs", "1"), None, "{step:?}");
+        fs::write(&db, &before).unwrap();
+        case.sh("rm -r out; cp -a kept out").expect_success();
+    });
+    assert!(steps > 8, "{steps}");
+}

@@ -1,0 +1,59 @@
+//! The journal of a killed mount of a released version is recovered completely.
+//!
+//! The migration of format 1 is tested with the other faults of a journal, in `tests/faults/`.
+
+use std::fs;
+
+use crate::RELEASED;
+use crate::common::case::Case;
+
+/// Returns a database and its journal, as a killed mount of 0.2.0 left them. That mount had
+/// committed `b/committed`, and had then edited buckets and an etcd key.
+fn killed_mount() -> Case {
+    let directory = format!("{RELEASED}/0.2.0/killed");
+    let case = Case::with(|db| {
+        fs::copy(format!("{directory}/db"), db).unwrap();
+    });
+    let journal = fs::read(format!("{directory}/db.boltfs-journal")).unwrap();
+    assert!(journal.starts_with(b"boltfs journal 2"));
+    fs::write(case.join("db.boltfs-journal"), journal).unwrap();
+    case
+}
+
+/// Recovers and commits the edits, and lets bbolt read the result.
+fn assert_recovers_all_edits(option: &str) {
+    let case = killed_mount();
+    case.boltfs(&[option, "db", "mnt"]).expect_success();
+    case.boltfs(&["umount", "mnt"]).expect_success();
+
+    assert_eq!(case.value("b", "committed").as_deref(), Some("first"));
+    assert_eq!(case.value("b", "appended").as_deref(), Some("old and new"));
+    assert_eq!(case.value("b", "json").as_deref(), Some(r#"{"a":2}"#));
+    assert_eq!(case.value("b", "removed"), None);
+    assert_eq!(case.value("members", "dd212e7b59732e04"), None);
+
+    let content = case.content();
+    let sequence = |path: &[&str]| {
+        let path: Vec<_> = path.iter().map(|name| name.as_bytes().to_vec()).collect();
+        content.bucket(&path).map(|bucket| bucket.seq)
+    };
+    assert_eq!(sequence(&["b"]), Some(42));
+    assert_eq!(sequence(&["b", "old"]), None);
+    assert_eq!(sequence(&["b", "new"]), Some(7));
+    let moved = case.boltfs(&["cat", "db", "b/new/key"]);
+    assert_eq!(moved.expect_success().text(), "moved");
+
+    let object = case.boltfs(&["etcd", "get", "db", "/registry/configmaps/shop/app"]);
+    let object = object.expect_success().text();
+    assert!(object.contains("database: 10.0.0.11"), "{object}");
+}
+
+#[test]
+fn a_journal_of_0_2_0_is_recovered() {
+    assert_recovers_all_edits("--recover");
+}
+
+#[test]
+fn a_partial_recovery_of_a_journal_of_0_2_0_skips_nothing() {
+    assert_recovers_all_edits("--recover-partial");
+}
