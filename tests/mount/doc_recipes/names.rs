@@ -11,48 +11,76 @@ fn bucket<const N: usize>(values: [(&[u8], &str); N]) -> Node {
     Node::Bucket(Tree { seq: 0, nodes })
 }
 
-/// The rows of "Names and values": their purpose, what is run after their commands, and what all of
-/// them print.
-const NAMES: &[(&str, &str, &str)] = &[
-    ("read a key that contains a slash", "", "slash\n"),
-    ("read a text key with a few binary bytes", "", "chunk\n"),
-    ("read a binary key", "", "binary\nfourteen\n"),
-    ("list IDs as numbers", "", "14\n"),
-    (
-        "decode binary keys",
-        "| grep ^0x00",
-        "0x000000000000000e\ta number: 14\n",
-    ),
-    (
-        "find keys too long for a file name",
-        "| grep -c long",
-        "1\n",
-    ),
-    ("decode a binary value", "", "binary\n"),
-    (
-        "store a binary number",
-        "; cat mnt/b/count",
-        "\0\0\0\0\0\0\0\x08",
-    ),
-    (
-        "search binary values, as in etcd's `key` bucket",
-        "",
-        "mnt/key/0x00:\0a WORD in it\n",
-    ),
-    (
-        "copy or restore byte for byte",
-        "; cat mnt/b/json",
-        "{\"a\":1}\n",
-    ),
-    (
-        "create a key",
-        "; cat mnt/new/KEY; not touch mnt/KEY 2> /dev/null",
-        "VALUE",
-    ),
+/// The way to run one row of the table.
+struct NameRow {
+    /// The first column.
+    task: &'static str,
+    /// The rest of the command line.
+    then: &'static str,
+    /// The expected output.
+    printed: &'static str,
+}
+
+const NAMES: &[NameRow] = &[
+    NameRow {
+        task: "read a key that contains a slash",
+        then: "",
+        printed: "slash\n",
+    },
+    NameRow {
+        task: "read a text key with a few binary bytes",
+        then: "",
+        printed: "chunk\n",
+    },
+    NameRow {
+        task: "read a binary key",
+        then: "",
+        printed: "binary\nfourteen\n",
+    },
+    NameRow {
+        task: "list IDs as numbers",
+        then: "",
+        printed: "14\n",
+    },
+    NameRow {
+        task: "decode binary keys",
+        then: "| grep ^0x00",
+        printed: "0x000000000000000e\ta number: 14\n",
+    },
+    NameRow {
+        task: "find keys too long for a file name",
+        then: "| grep -c long",
+        printed: "1\n",
+    },
+    NameRow {
+        task: "decode a binary value",
+        then: "",
+        printed: "binary\n",
+    },
+    NameRow {
+        task: "store a binary number",
+        then: "; cat mnt/b/count",
+        printed: "\0\0\0\0\0\0\0\x08",
+    },
+    NameRow {
+        task: "search binary values, as in etcd's `key` bucket",
+        then: "",
+        printed: "mnt/key/0x00:\0a WORD in it\n",
+    },
+    NameRow {
+        task: "copy or restore byte for byte",
+        then: "; cat mnt/b/json",
+        printed: "{\"a\":1}\n",
+    },
+    NameRow {
+        task: "create a key",
+        then: "; cat mnt/new/KEY; not touch mnt/KEY 2> /dev/null",
+        printed: "VALUE",
+    },
 ];
 
 #[test]
-fn each_row_of_names_and_values_does_what_it_says() {
+fn each_row_of_names_and_values_works() {
     let long = "long".repeat(100);
     let nodes = [
         (
@@ -72,12 +100,13 @@ fn each_row_of_names_and_values_does_what_it_says() {
         let nodes = nodes.into();
         Oracle::shared()
             .create(db, &Tree { seq: 0, nodes }, Options::default())
-            .expect("bbolt makes a database");
+            .unwrap();
     });
     let rows = rows("docs/use.md", "Names and values");
     assert_eq!(rows.len(), NAMES.len(), "{rows:#?}");
-    for ((said, commands), (purpose, then, printed)) in rows.iter().zip(NAMES) {
-        assert_eq!(said, purpose);
+    for ((task, commands), row) in rows.iter().zip(NAMES) {
+        assert_eq!(task, row.task);
+        let then = row.then;
         let line = commands.join("; ");
         let mount = if line.ends_with(" db mnt") {
             ""
@@ -85,7 +114,7 @@ fn each_row_of_names_and_values_does_what_it_says() {
             "boltfs db mnt; "
         };
         let output = case.sh(&format!("{mount}{line}{then}; boltfs umount mnt"));
-        assert_eq!(output.expect_success().text(), *printed, "{said}");
+        assert_eq!(output.expect_success().text(), row.printed, "{task}");
     }
     assert_eq!(case.value("new", "KEY").as_deref(), Some("VALUE"));
 }
