@@ -1,4 +1,4 @@
-//! `bolt::check` on real files: the fixtures, and whatever the real bbolt finds wrong.
+//! `bolt::check` on the fixtures, compared with the findings of the real bbolt.
 
 mod changed;
 mod command;
@@ -22,31 +22,31 @@ fn open(bytes: Vec<u8>) -> Result<Snapshot, boltfs::bolt::Error> {
     Snapshot::open(Map::from(bytes), options)
 }
 
-/// Checks with one thread and with three, which must agree.
+/// Checks `snapshot` with one thread and with three, and asserts that the reports agree.
 fn run(snapshot: &Snapshot) -> Report {
     let options = Options {
         threads: 1,
         ..Default::default()
     };
     let report = check(snapshot, options, &mut |_| {});
-    consistent(snapshot, &report);
+    assert_consistent(snapshot, &report);
     let options = Options {
         threads: 3,
         ..options
     };
-    let together = check(snapshot, options, &mut |_| {});
-    assert_eq!(all_text(&together), all_text(&report));
-    assert_eq!(together.counts, report.counts);
-    assert!(together.walks == 1 || !report.is_sound());
-    assert_eq!(together.reachable, report.reachable);
-    assert_eq!(together.free, report.free);
-    assert_eq!(together.freelist_ok, report.freelist_ok);
-    counted_alike(snapshot, &report);
+    let parallel = check(snapshot, options, &mut |_| {});
+    assert_eq!(all_text(&parallel), all_text(&report));
+    assert_eq!(parallel.counts, report.counts);
+    assert!(parallel.walks == 1 || !report.is_sound());
+    assert_eq!(parallel.reachable, report.reachable);
+    assert_eq!(parallel.free, report.free);
+    assert_eq!(parallel.freelist_ok, report.freelist_ok);
+    assert_stats_agree(snapshot, &report);
     report
 }
 
-/// What takes the room is counted to the end of any file, and of a sound one as the check does.
-fn counted_alike(snapshot: &Snapshot, report: &Report) {
+/// Asserts that `stats` terminates on any file, and agrees with the check on a sound one.
+fn assert_stats_agree(snapshot: &Snapshot, report: &Report) {
     let stats = stats(snapshot.root(), &mut |_| ());
     if report.worst() >= Some(Severity::Warning) {
         return;
@@ -68,8 +68,8 @@ fn counted_alike(snapshot: &Snapshot, report: &Report) {
     );
 }
 
-/// What must hold of any report on any file.
-fn consistent(snapshot: &Snapshot, report: &Report) {
+/// Asserts the invariants that hold for the report on any file.
+fn assert_consistent(snapshot: &Snapshot, report: &Report) {
     let hwm = snapshot.meta().hwm;
     assert!(report.reachable.iter().all(|pgid| (2..hwm).contains(&pgid)));
     if let Some(free) = &report.free {
@@ -97,18 +97,18 @@ fn all_text(report: &Report) -> String {
     lines.join("\n")
 }
 
-/// bbolt 1.5.0 said, in the manifest, that something is wrong, or did not live to say it.
-fn bbolt_objects(fixture: &Fixture) -> bool {
-    let said = &fixture.entry["go_bbolt_1_5_0_readonly"];
-    let check = &said["check"];
+/// Returns true if, according to the manifest, bbolt 1.5.0 reported an error or crashed.
+fn bbolt_reports_error(fixture: &Fixture) -> bool {
+    let result = &fixture.entry["go_bbolt_1_5_0_readonly"];
+    let check = &result["check"];
     let found = check
         .as_array()
         .is_some_and(|lines| lines != &[Value::from("ok")]);
-    found || said.get("crash").is_some()
+    found || result.get("crash").is_some()
 }
 
 #[test]
-fn fixtures_are_judged_as_their_manifest_says() {
+fn findings_on_fixtures_match_the_manifest() {
     for fixture in Fixture::all() {
         let (_directory, path) = fixture.copy();
         let (name, class) = (fixture.name(), fixture.class());
@@ -129,10 +129,10 @@ fn fixtures_are_judged_as_their_manifest_says() {
             "recoverable" | "corrupt" => assert!(!report.is_sound(), "{name} passes"),
             _ => {}
         }
-        if bbolt_objects(&fixture) {
-            assert!(!report.is_sound(), "bbolt finds fault with {name}");
+        if bbolt_reports_error(&fixture) {
+            assert!(!report.is_sound(), "bbolt reports an error in {name}");
         }
-        // In a file that must be read in full, no content may be called unreadable.
+        // Only a corrupt file may have unreadable content.
         if class != "corrupt" {
             let lost = report.findings.iter().find(|f| f.kind == Kind::Unreadable);
             assert!(lost.is_none(), "{name}: {text}");
@@ -167,7 +167,7 @@ fn fixtures_are_judged_as_their_manifest_says() {
     }
 }
 
-/// Keys and buckets of a manifest's content.
+/// Counts the keys and the buckets in the `content` of a manifest entry.
 fn count(content: &Value) -> (u64, u64) {
     let keys = content["keys"].as_object().map_or(0, |keys| keys.len()) as u64;
     let empty = serde_json::Map::new();

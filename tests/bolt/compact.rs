@@ -1,10 +1,11 @@
-//! `boltfs compact`: all content in a new file without free pages, judged by the real bbolt.
+//! `boltfs compact` copies all content to a file without free pages. The real bbolt verifies it.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 
+use crate::assertions::assert_stderr;
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle::Page;
@@ -17,21 +18,15 @@ fn compact(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("compact").args(arguments))
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    assert!(output.stderr.contains(said), "not {said:?} but {output}");
-}
-
-/// Number of free pages that bbolt sees.
-fn free(file: &Path) -> usize {
+/// Returns the number of free pages, as bbolt counts them.
+fn free_pages(file: &Path) -> usize {
     let pages = Oracle::shared().pages(file).expect("bbolt lists the pages");
     pages.iter().filter(|page| page.kind == "free").count()
 }
 
 // Proves R1.
 #[test]
-fn every_readable_fixture_is_the_same_without_free_pages() {
+fn every_readable_fixture_keeps_its_content_and_loses_its_free_pages() {
     let mut compacted = 0;
     for fixture in Fixture::all() {
         let name = fixture.name();
@@ -41,16 +36,16 @@ fn every_readable_fixture_is_the_same_without_free_pages() {
         let (directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
         let content = read(&open(&path).unwrap()).tree;
-        let made = directory.join("made");
-        let output = compact(&[&path, &made]);
-        assert_said(&output, 0, "made has all content of ");
+        let copy = directory.join("made");
+        let output = compact(&[&path, &copy]);
+        assert_stderr(&output, 0, "made has all content of ");
         assert!(bytes == fs::read(&path).unwrap(), "{name} was changed");
-        content.assert_same(&read_all(&made), name);
-        Oracle::shared().assert_sound(&made);
-        let theirs = Oracle::shared().dump(&made).expect("bbolt reads it");
+        content.assert_same(&read_all(&copy), name);
+        Oracle::shared().assert_sound(&copy);
+        let theirs = Oracle::shared().dump(&copy).expect("bbolt reads it");
         content.assert_same(&theirs, name);
-        assert_eq!(free(&made), 0, "{name}");
-        let probe = Oracle::shared().probe(&made, Options::default()).unwrap();
+        assert_eq!(free_pages(&copy), 0, "{name}");
+        let probe = Oracle::shared().probe(&copy, Options::default()).unwrap();
         assert_eq!(probe.write, Ok(()), "{name}");
         assert_eq!(probe.after, [""; 0], "{name}");
         compacted += 1;
@@ -60,14 +55,14 @@ fn every_readable_fixture_is_the_same_without_free_pages() {
 
 // Proves R1.
 #[test]
-fn damaged_content_is_refused_and_there_is_no_file() {
+fn corrupted_content_is_refused_without_an_output_file() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
         let (directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
-        let made = directory.join("made");
-        for arguments in [[made.to_str().unwrap()], ["--in-place"]] {
+        let copy = directory.join("made");
+        for arguments in [[copy.to_str().unwrap()], ["--in-place"]] {
             let output = compact(&[&path, &arguments[0]]);
             assert_eq!(output.code(), Some(1), "{name}: {output}");
         }
@@ -80,19 +75,19 @@ fn damaged_content_is_refused_and_there_is_no_file() {
 
 // Proves R2.
 #[test]
-fn the_file_itself_can_be_compacted() {
+fn compaction_in_place_keeps_the_inode() {
     let (directory, path) = Fixture::named("freelist-66000.db").copy();
     let content = read_all(&path);
     fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
     let before = fs::metadata(&path).unwrap();
     let other = directory.join("other name");
     fs::hard_link(&path, &other).unwrap();
-    assert_said(&compact(&[&path, &"--in-place"]), 0, "boltfs: compacted ");
+    assert_stderr(&compact(&[&path, &"--in-place"]), 0, "boltfs: compacted ");
     let after = fs::metadata(&path).unwrap();
     assert!(after.len() < before.len() / 100, "{}", after.len());
     assert_eq!(after.ino(), before.ino(), "it is the same file");
     assert_eq!((after.mode(), after.uid()), (before.mode(), before.uid()));
-    assert_eq!(free(&path), 0);
+    assert_eq!(free_pages(&path), 0);
     fs::remove_file(&other).unwrap();
     Oracle::shared().assert_sound(&path);
     content.assert_same(&read_all(&path), "--in-place");
@@ -101,27 +96,27 @@ fn the_file_itself_can_be_compacted() {
 
 // Proves R1.
 #[test]
-fn an_etcd_snapshot_stays_one() {
+fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
-    let made = directory.join("made");
-    compact(&[&path, &made]).expect_success();
+    let copy = directory.join("made");
+    compact(&[&path, &copy]).expect_success();
     compact(&[&path, &"--in-place"]).expect_success();
-    for file in [&made, &path] {
+    for file in [&copy, &path] {
         let check = run(Command::new(BOLTFS).arg("check").arg(file)).expect_success();
         assert!(check.text().contains("SHA-256 that matches"), "{check}");
         assert_eq!(fs::metadata(file).unwrap().len() % 512, 32);
     }
-    // A hash that was wrong is not made right.
+    // A wrong hash is dropped, not recomputed.
     let mut bytes = fs::read(&path).unwrap();
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     fs::write(&path, bytes).unwrap();
     let output = compact(&[&path, &"--in-place"]);
-    assert_said(&output, 0, "and is left out");
+    assert_stderr(&output, 0, "and is left out");
     assert_eq!(fs::metadata(&path).unwrap().len() % 512, 0);
 }
 
-/// A new file takes the place of an etcd snapshot. It has all attributes of the old one.
+/// An etcd snapshot is replaced by a new file, which gets all attributes of the old one.
 // Proves T16.
 #[test]
 fn a_snapshot_that_is_replaced_keeps_its_attributes() {
@@ -131,27 +126,27 @@ fn a_snapshot_that_is_replaced_keeps_its_attributes() {
         run(bash.args(["-ec", line]).current_dir(directory.path())).expect_success()
     };
     shell("setfattr -n user.origin -v talos *.db; chmod 640 *.db; ln *.db other");
-    let said = compact(&[&path, &"--in-place"]);
-    assert_said(&said, 0, "remains under 1 other name (hard links)");
+    let output = compact(&[&path, &"--in-place"]);
+    assert_stderr(&output, 0, "remains under 1 other name (hard links)");
     let kept = shell("getfattr --only-values -n user.origin *.db; stat -c ' %a %h' *.db");
     assert_eq!(kept.stdout, b"talos 640 1\n");
-    // What was deleted would stay there.
+    // A wipe is refused, because the other hard link would keep the deleted data.
     shell("rm other; ln *.db other");
     run(Command::new(BOLTFS).args(["rm", path.to_str().unwrap(), "cluster/clusterVersion"]))
         .expect_success();
     shell("ln -f *.db other");
     let wipe = run(Command::new(BOLTFS).arg("wipe").arg(&path));
-    assert_said(
+    assert_stderr(
         &wipe,
         1,
         "has 1 other name (hard links), which would keep the deleted data",
     );
 }
 
-/// As many pages as the content needs: no more than bbolt takes.
+/// At 100% fill the result has no more leaves than bbolt's compaction.
 // Proves R1.
 #[test]
-fn pages_are_filled_as_asked() {
+fn pages_are_filled_to_the_requested_percentage() {
     let directory = TempDir::new("fill");
     let (path, theirs) = (directory.join("db"), directory.join("theirs"));
     let bulk = Bulk {
@@ -171,11 +166,11 @@ fn pages_are_filled_as_asked() {
         pages.iter().filter(is_leaf).count()
     };
     let filled = |percent: &str| {
-        let made = directory.join(percent);
-        compact(&[&path, &made, &"--fill", &percent]).expect_success();
-        read_all(&path).assert_same(&read_all(&made), percent);
-        oracle.assert_sound(&made);
-        leaves(&made)
+        let copy = directory.join(percent);
+        compact(&[&path, &copy, &"--fill", &percent]).expect_success();
+        read_all(&path).assert_same(&read_all(&copy), percent);
+        oracle.assert_sound(&copy);
+        leaves(&copy)
     };
     let [full, most, half] = ["100", "90", "50"].map(filled);
     let theirs = leaves(&theirs);
@@ -188,12 +183,12 @@ fn pages_are_filled_as_asked() {
     assert_eq!(compact(&[&path, &"x", &"--fill", &"49"]).code(), Some(2));
 }
 
-/// Values that are a little longer than a page, or than two, take no more room than before.
+/// Values slightly longer than a whole number of pages must not waste the rest of a page.
 #[test]
 fn long_values_share_pages() {
     let directory = TempDir::new("long-values");
     for value in [4100, 5000, 6000, 9000, 17_000, 33_000] {
-        let (path, made) = (directory.join("db"), directory.join("made"));
+        let (path, copy) = (directory.join("db"), directory.join("made"));
         let bulk = Bulk {
             keys: 300,
             value,
@@ -203,69 +198,69 @@ fn long_values_share_pages() {
         oracle
             .create_bulk(&path, &bulk, Options::default())
             .unwrap();
-        compact(&[&path, &made]).expect_success();
-        read_all(&path).assert_same(&read_all(&made), "compacted");
-        oracle.assert_sound(&made);
-        let len = fs::metadata(&made).unwrap().len();
+        compact(&[&path, &copy]).expect_success();
+        read_all(&path).assert_same(&read_all(&copy), "compacted");
+        oracle.assert_sound(&copy);
+        let len = fs::metadata(&copy).unwrap().len();
         let content = 300 * (u64::from(value) + 28);
         assert!(len < content * 115 / 100 + (64 << 10), "{value}: {len}");
         fs::remove_file(&path).unwrap();
-        fs::remove_file(&made).unwrap();
+        fs::remove_file(&copy).unwrap();
     }
 }
 
 // Proves R2.
 #[test]
-fn bad_input_is_refused_in_words() {
+fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
-    let made = directory.join("made");
-    fs::write(&made, "mine").unwrap();
-    assert_said(&compact(&[&path, &made]), 1, "exists already, and is never");
-    assert_eq!(fs::read(&made).unwrap(), b"mine");
-    assert_said(&compact(&[&path, &path]), 1, "exists already, and is never");
-    fs::remove_file(&made).unwrap();
+    let copy = directory.join("made");
+    fs::write(&copy, "mine").unwrap();
+    assert_stderr(&compact(&[&path, &copy]), 1, "exists already, and is never");
+    assert_eq!(fs::read(&copy).unwrap(), b"mine");
+    assert_stderr(&compact(&[&path, &path]), 1, "exists already, and is never");
+    fs::remove_file(&copy).unwrap();
 
-    let into = |db: &Path| compact(&[&db, &made]);
-    assert_said(&into(directory.path()), 1, "is a directory");
-    assert_said(&into(&directory.join("none")), 1, "does not exist");
-    assert_said(
+    let into = |db: &Path| compact(&[&db, &copy]);
+    assert_stderr(&into(directory.path()), 1, "is a directory");
+    assert_stderr(&into(&directory.join("none")), 1, "does not exist");
+    assert_stderr(
         &compact(&[&path, &directory.join("none/made")]),
         1,
         "Give a file in a directory that exists.",
     );
     assert_eq!(compact(&[&path]).code(), Some(2));
-    assert_eq!(compact(&[&path, &made, &"--in-place"]).code(), Some(2));
+    assert_eq!(compact(&[&path, &copy, &"--in-place"]).code(), Some(2));
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
-    assert_said(&into(&foreign), 1, "big-endian");
+    assert_stderr(&into(&foreign), 1, "big-endian");
 
     let refused = while_in_use(&path, || into(&path));
-    assert_said(&refused, 1, "is in use by ");
+    assert_stderr(&refused, 1, "is in use by ");
 
     let journal = directory.join("three-levels.db.boltfs-journal");
     fs::write(&journal, "edits").unwrap();
     let in_place = compact(&[&path, &"--in-place"]);
-    assert_said(&in_place, 1, "holds edits of an earlier mount");
+    assert_stderr(&in_place, 1, "holds edits of an earlier mount");
     fs::remove_file(&journal).unwrap();
 
     let whole = fs::read(&path).unwrap();
     let limited = format!(
         "ulimit -f 8; exec {BOLTFS} compact {} {}",
         path.display(),
-        made.display()
+        copy.display()
     );
     let output = run(Command::new("bash").args(["-c", &limited]));
-    assert_said(&output, 1, "Try again with a higher limit (ulimit -f).");
+    assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
     assert!(whole == fs::read(&path).unwrap());
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_said(&into(&path), 1, "truncated");
+    assert_stderr(&into(&path), 1, "truncated");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-/// Killed, or with an error, at each system call that changes the disk: a new file is whole or not
-/// there. With `--in-place` the database has all content at any moment.
+/// After a kill or an error at any system call that writes, the output is complete or absent. With
+/// `--in-place` the database has all content at every step.
 // Proves R2, R11.
 #[test]
-fn nothing_half_made_is_left() {
+fn an_interrupted_compaction_leaves_no_partial_file() {
     for (fixture, target) in [
         ("three-levels.db", "made"),
         ("three-levels.db", "--in-place"),
@@ -273,9 +268,9 @@ fn nothing_half_made_is_left() {
     ] {
         let (directory, path) = Fixture::named(fixture).copy();
         let (content, bytes) = (read_all(&path), fs::read(&path).unwrap());
-        let made = directory.join("made");
+        let copy = directory.join("made");
         let target = match target {
-            "made" => made.to_str().unwrap(),
+            "made" => copy.to_str().unwrap(),
             option => option,
         };
         let command = [BOLTFS, "compact", path.to_str().unwrap(), target];
@@ -284,7 +279,7 @@ fn nothing_half_made_is_left() {
             let names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
             for name in names {
                 if name.to_string_lossy().starts_with('.') {
-                    // The second name of a moment: it goes with the next run.
+                    // A hidden temporary link, which the next run removes.
                     assert!(step.is_kill && target == "--in-place", "{step:?}: {name:?}");
                     continue;
                 }
@@ -292,7 +287,7 @@ fn nothing_half_made_is_left() {
                 content.assert_same(&read_all(&file), &step.what);
                 Oracle::shared().assert_sound(&file);
             }
-            let _ = fs::remove_file(&made);
+            let _ = fs::remove_file(&copy);
             fs::write(&path, &bytes).unwrap();
         });
         assert!(steps > 8, "{steps}");

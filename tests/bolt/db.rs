@@ -1,18 +1,18 @@
-//! `Db`, the library's door, against the real bbolt: each writes what the other has written.
+//! The library's `Db` and the real bbolt take turns writing to one file.
 
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 
 use boltfs::bolt::{Bucket, BucketMut, CommitError, Db, Error, empty_database};
-use nix::sys::resource::{Resource, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::common::process::run;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::tree::{Edit, Node, Tree};
 use crate::common::{Options, Oracle, TempDir};
 
-/// Makes one edit. Returns whether it was refused.
+/// Applies one edit, or returns the error that refuses it.
 fn apply(root: &mut BucketMut<'_, '_>, edit: &Edit) -> Result<(), Error> {
     let refused = || Error::other("there is no such bucket");
     match edit {
@@ -51,8 +51,8 @@ fn within<T>(
     }
 }
 
-/// What a transaction that writes sees.
-fn seen(bucket: &mut BucketMut<'_, '_>) -> Tree {
+/// Returns the content that a write transaction sees.
+fn read_uncommitted(bucket: &mut BucketMut<'_, '_>) -> Tree {
     let mut tree = Tree {
         seq: bucket.sequence(),
         ..Tree::default()
@@ -61,19 +61,21 @@ fn seen(bucket: &mut BucketMut<'_, '_>) -> Tree {
     for item in bucket.iter() {
         let (key, value) = item.expect("nothing is damaged");
         match value {
-            Some(value) => drop(tree.nodes.insert(key.to_vec(), Node::Value(value.to_vec()))),
+            Some(value) => {
+                tree.nodes.insert(key.to_vec(), Node::Value(value.to_vec()));
+            }
             None => names.push(key.to_vec()),
         }
     }
     for name in names {
         let mut inner = bucket.bucket(&name).unwrap().expect("it was listed");
-        let inner = seen(&mut inner);
+        let inner = read_uncommitted(&mut inner);
         tree.nodes.insert(name, Node::Bucket(inner));
     }
     tree
 }
 
-/// What a transaction that reads sees.
+/// Returns the content that a read transaction sees.
 fn read(bucket: Bucket<'_>) -> Result<Tree, Error> {
     let mut tree = Tree {
         seq: bucket.sequence(),
@@ -98,9 +100,10 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
         .collect();
     let name = |rng: &mut Rng| format!("n{:02}", rng.below(40)).into_bytes();
     if paths.is_empty() || rng.one_in(12) {
-        let mut path = match paths.is_empty() || rng.one_in(3) {
-            true => Vec::new(),
-            false => rng.pick(&paths).clone(),
+        let mut path = if paths.is_empty() || rng.one_in(3) {
+            Vec::new()
+        } else {
+            rng.pick(&paths).clone()
         };
         path.truncate(3);
         path.push(name(rng));
@@ -128,7 +131,7 @@ fn random_edit(rng: &mut Rng, model: &Tree) -> Edit {
     }
 }
 
-/// A bucket with a long value.
+/// Returns the edits that create a bucket with one long value.
 fn first_edits() -> Vec<Edit> {
     let path = vec![b"first".to_vec()];
     let bucket = Edit::CreateBucket { path: path.clone() };
@@ -137,9 +140,9 @@ fn first_edits() -> Vec<Edit> {
 }
 
 #[test]
-fn each_writes_what_the_other_has_written() {
+fn db_and_bbolt_edit_the_same_file_in_turn() {
     let oracle = Oracle::shared();
-    seeded(12, |_, rng| {
+    seeded_from(0xbf56_ff5f_ed3f, 12, |_, rng| {
         let dir = TempDir::new("db");
         let path = dir.join("db");
         let options = Options {
@@ -158,7 +161,7 @@ fn each_writes_what_the_other_has_written() {
         for _ in 0..4 {
             let mut db = Db::open(&path).unwrap();
             for _ in 0..rng.range(1, 4) {
-                let undone = rng.one_in(4);
+                let rolls_back = rng.one_in(4);
                 let mut next = model.clone();
                 let done = db.update(|root| {
                     for _ in 0..rng.range(1, 60) {
@@ -170,18 +173,19 @@ fn each_writes_what_the_other_has_written() {
                             "{edit:?}: {ours:?} {wanted:?}"
                         );
                     }
-                    next.assert_same(&seen(root), "what was changed is seen");
-                    match undone {
-                        true => Err(Error::other("never mind")),
-                        false => Ok(()),
+                    next.assert_same(&read_uncommitted(root), "the write transaction");
+                    if rolls_back {
+                        Err(Error::other("roll back"))
+                    } else {
+                        Ok(())
                     }
                 });
-                assert_eq!(done.is_err(), undone, "{done:?}");
-                if !undone {
+                assert_eq!(done.is_err(), rolls_back, "{done:?}");
+                if !rolls_back {
                     model = next;
                 }
-                model.assert_same(&db.view(read).unwrap(), "what is read");
-                // The account of free pages is handed on from one transaction to the next.
+                model.assert_same(&db.view(read).unwrap(), "the read transaction");
+                // The set of free pages is carried over from one transaction to the next.
                 let report = db.check();
                 assert!(report.is_sound(), "{:?}", report.findings);
             }
@@ -235,9 +239,9 @@ fn impossible_edits_are_refused() {
     assert_eq!(also.view(sequence).unwrap(), Some(1));
 }
 
-/// The file is cut while it is read: an error, not zeros.
+/// A file that is truncated during a read gives an error, not zeros.
 #[test]
-fn a_cut_file_is_an_error() {
+fn truncation_during_a_read_is_an_error() {
     let dir = TempDir::new("db");
     let path = dir.join("db");
     std::fs::write(&path, boltfs::bolt::empty_database(4096)).unwrap();
@@ -252,15 +256,15 @@ fn a_cut_file_is_an_error() {
     assert!(matches!(cut, Err(Error::Io { .. })), "{cut:?}");
 }
 
-/// After a durable commit the file is mapped anew, which takes room for addresses. Who is told that
-/// nothing was committed would make the change twice.
+/// After a durable commit the file is mapped again, which needs address space. If that fails, the
+/// error must report the commit: otherwise the caller would apply the change twice.
 #[test]
-fn what_is_committed_is_told_as_committed() {
-    const FILE: &str = "BOLTFS_TEST_WITHOUT_ROOM";
+fn a_failed_remap_reports_that_the_commit_is_durable() {
+    const FILE: &str = "BOLTFS_TEST_ADDRESS_SPACE";
     if let Some(file) = std::env::var_os(FILE) {
-        return commit_without_room(Path::new(&file));
+        return commit_without_address_space(Path::new(&file));
     }
-    let directory = TempDir::new("without-room");
+    let directory = TempDir::new("address-space");
     let path = directory.join("db");
     fs::write(&path, empty_database(4096)).unwrap();
     let file = File::options().write(true).open(&path).unwrap();
@@ -275,12 +279,16 @@ fn what_is_committed_is_told_as_committed() {
     assert_eq!(content.nodes.len(), 1);
 }
 
-fn commit_without_room(path: &Path) {
+fn commit_without_address_space(path: &Path) {
     let mut db = Db::open(path).unwrap();
     let sizes = fs::read_to_string("/proc/self/statm").unwrap();
     let pages: u64 = sizes.split(' ').next().unwrap().parse().unwrap();
-    let most = pages * 4096 + (1 << 30);
-    setrlimit(Resource::RLIMIT_AS, most, most).unwrap();
+    let bytes = Some(pages * 4096 + (1 << 30));
+    let limit = Rlimit {
+        current: bytes,
+        maximum: bytes,
+    };
+    setrlimit(Resource::As, limit).unwrap();
     let e = db
         .update(|root| root.create_bucket(b"b").map(drop))
         .unwrap_err();

@@ -1,4 +1,4 @@
-//! Every database of tests/fixtures against MANIFEST.json.
+//! Compares every database in tests/fixtures with MANIFEST.json.
 
 mod corruption;
 
@@ -13,8 +13,8 @@ use crate::common::read;
 use crate::common::tree::to_hex;
 use crate::common::{Fixture, Oracle};
 
-/// The content of a bucket in the manifest's form.
-fn described(bucket: Bucket<'_>) -> Value {
+/// Returns the content of a bucket in the format of the manifest.
+fn describe(bucket: Bucket<'_>) -> Value {
     let (mut keys, mut buckets) = (Object::new(), Object::new());
     for element in bucket.iter() {
         let element = element.expect("the bucket is readable");
@@ -23,7 +23,7 @@ fn described(bucket: Bucket<'_>) -> Value {
             let sub = bucket
                 .sub_bucket(&element)
                 .expect("the sub-bucket is readable");
-            buckets.insert(name, described(sub));
+            buckets.insert(name, describe(sub));
         } else {
             let sum = to_hex(&Sha256::digest(element.value));
             keys.insert(name, json!({"len": element.value.len(), "sha256": sum}));
@@ -42,7 +42,7 @@ fn is_refused_by_design(fixture: &Fixture) -> bool {
 }
 
 #[test]
-fn the_files_are_those_of_the_manifest() {
+fn sizes_and_hashes_match_the_manifest() {
     let mut count = 0;
     for fixture in Fixture::all() {
         let (_dir, file) = fixture.copy();
@@ -80,7 +80,7 @@ fn sound_and_recoverable_files_read_exactly() {
             );
             assert!(reading.doubled.is_empty(), "{name}: {:?}", reading.doubled);
             assert_eq!(
-                described(snapshot.root()),
+                describe(snapshot.root()),
                 fixture.entry["content"],
                 "{name}"
             );
@@ -89,8 +89,8 @@ fn sound_and_recoverable_files_read_exactly() {
 }
 
 #[test]
-fn metas_and_freelists_are_those_of_the_manifest() {
-    // Freelists whose page says nothing that could be believed.
+fn metas_and_freelists_match_the_manifest() {
+    // Fixtures whose freelist page cannot be parsed.
     let unreadable = [
         "freelist-zeroed.db",
         "freelist-count-huge.db",
@@ -156,13 +156,13 @@ fn bbolt_reads_the_same_from_healthy_files() {
 }
 
 #[test]
-fn a_big_endian_file_is_refused_and_says_why() {
+fn a_big_endian_file_is_refused_with_a_reason() {
     let (_dir, file) = Fixture::named("big-endian-s390x.db").copy();
-    let text = refusal(&file);
+    let text = open_error(&file);
     assert!(text.contains("big-endian"), "{text}");
 }
 
-fn refusal(file: &Path) -> String {
+fn open_error(file: &Path) -> String {
     match read::open(file) {
         Ok(_) => panic!("{} is opened", file.display()),
         Err(error) => error.to_string(),

@@ -1,4 +1,4 @@
-//! Commands that make a file, on a disk without room: the error says so, and nothing is left.
+//! Commands that create a file on a full disk report ENOSPC and leave nothing behind.
 
 use std::fs;
 
@@ -23,7 +23,7 @@ fn nothing_is_left_on_a_full_disk_as_root() {
         assert_eq!(left, "", "{line}");
         assert!(bytes == fs::read(case.db()).unwrap(), "{line}");
     }
-    // To overwrite what is there takes no room.
+    // A wipe only overwrites existing blocks, so it needs no free space.
     let lines = "$as_root mount -o remount,size=4m full; cp --sparse=never db full/db
         dd if=/dev/zero bs=4K of=full/filler 2> /dev/null || true
         boltfs wipe full/db; cp full/db wiped; $as_root umount full";

@@ -1,5 +1,5 @@
-//! Another program waits for the lock while boltfs changes the database. It finds the new content,
-//! or it gets an error; it never works on in a file that is gone.
+//! Another program waits for the lock while boltfs changes the database. That program must see the
+//! new content or get an error. It must never write to a file that was replaced.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -13,8 +13,8 @@ use crate::common::read::read_all;
 use crate::common::steps::stopped_at;
 use crate::common::{Edit, Fixture, Node, Options, Oracle};
 
-/// A change by the real bbolt, which opens the database while `boltfs arguments` is at work.
-fn write_beside(case: &Case, arguments: &str) -> Result<(), Failure> {
+/// Lets the real bbolt open the database while `boltfs arguments` runs, and then write a key.
+fn write_concurrently(case: &Case, arguments: &str) -> Result<(), Failure> {
     let (boltfs, stopped) = stopped_at(case, "pwrite64", 1, arguments);
     let stopped = stopped.expect("it writes something");
     let path = [b"from outside".to_vec()];
@@ -28,7 +28,7 @@ fn write_beside(case: &Case, arguments: &str) -> Result<(), Failure> {
     ];
     let db = case.db();
     let file = fs::metadata(&db).expect("it is there").ino();
-    let before = users(file);
+    let before = count_openers(file);
     let writer = thread::spawn(move || {
         let options = Options {
             patient: true,
@@ -37,16 +37,16 @@ fn write_beside(case: &Case, arguments: &str) -> Result<(), Failure> {
         Oracle::new().edit(&db, &[edits], options)
     });
     wait_until("the program has opened the database", PATIENCE, || {
-        users(file) > before
+        count_openers(file) > before
     });
     signal("CONT", &stopped);
-    let (status, said) = boltfs.end();
-    assert_eq!(status, 0, "{said}");
+    let (status, stderr) = boltfs.end();
+    assert_eq!(status, 0, "{stderr}");
     writer.join().expect("it ends").map(drop)
 }
 
-/// How many processes have the file with this inode open.
-fn users(inode: u64) -> usize {
+/// Returns the number of processes that have the file with this inode open.
+fn count_openers(inode: u64) -> usize {
     let has_open = |process: &fs::DirEntry| {
         let files = fs::read_dir(process.path().join("fd"));
         let mut files = files.into_iter().flatten().flatten();
@@ -70,16 +70,16 @@ fn copy_of(fixture: &str) -> Case {
 
 // Proves R2.
 #[test]
-fn who_waits_for_a_compaction_finds_the_new_content() {
+fn a_waiter_can_write_after_a_compaction_in_place() {
     let case = copy_of("three-levels.db");
-    write_beside(&case, "compact --in-place db").expect("bbolt writes");
+    write_concurrently(&case, "compact --in-place db").expect("bbolt writes");
     assert!(has_key(&case.db()));
     Oracle::shared().assert_sound(&case.db());
 }
 
 // Proves T16.
 #[test]
-fn who_waits_for_a_snapshot_that_is_replaced_gets_an_error() {
+fn a_waiter_for_a_replaced_snapshot_gets_an_error() {
     let edit = "rm db cluster/clusterVersion";
     for (before, arguments) in [
         ("check db", edit),
@@ -88,7 +88,7 @@ fn who_waits_for_a_snapshot_that_is_replaced_gets_an_error() {
     ] {
         let case = copy_of("etcd-snapshot.db");
         case.sh(&format!("boltfs {before}")).expect_success();
-        match write_beside(&case, arguments) {
+        match write_concurrently(&case, arguments) {
             Ok(()) => panic!("{arguments}: it wrote to a file that is gone"),
             Err(failure) => assert!(failure.to_string().contains("invalid"), "{failure}"),
         }

@@ -1,8 +1,9 @@
-//! The bbolt format: reading, writing and checking database files, judged by the real bbolt.
+//! Tests that read, write and check database files. The real bbolt verifies the results.
 
 #[path = "../common/mod.rs"]
 mod common;
 
+mod assertions;
 mod check;
 mod compact;
 mod db;

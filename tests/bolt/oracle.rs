@@ -1,14 +1,13 @@
-//! The oracle itself: that it says what bbolt says, and that the plain map of the tests means the
-//! same as bbolt.
+//! Tests of the oracle, and of the model `Tree` against the real bbolt.
 
 use std::fs;
 
 use crate::common::oracle::Failure;
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::{Bulk, Edit, Node, Options, Oracle, Rng, TempDir, Tree};
 
 #[test]
-fn what_is_written_is_read_back() {
+fn a_created_database_is_dumped_unchanged() {
     let oracle = Oracle::new();
     let dir = TempDir::new("oracle");
     let file = dir.join("db");
@@ -67,7 +66,7 @@ fn errors_and_panics_are_reported() {
         "{failure}"
     );
 
-    // A bucket whose root lies far out: bbolt's check dies in a goroutine of its own.
+    // With a root page far outside the file, bbolt's check panics in another goroutine.
     let mut tree = Tree::default();
     let mut bucket = Tree::default();
     bucket
@@ -88,9 +87,9 @@ fn errors_and_panics_are_reported() {
 }
 
 #[test]
-fn the_plain_map_means_what_bbolt_means() {
+fn the_model_agrees_with_bbolt() {
     let oracle = Oracle::new();
-    seeded(60, |seed, rng| {
+    seeded_from(0xd9a4_5b17_c26c, 60, |seed, rng| {
         let dir = TempDir::new("map");
         let file = dir.join("db");
         let options = Options {
@@ -101,8 +100,7 @@ fn the_plain_map_means_what_bbolt_means() {
             ..Options::default()
         };
         let mut tree = Tree::default();
-        // Below 1024 bytes a page a fresh file is too short for bbolt to open again until it has
-        // grown.
+        // With pages below 1024 bytes, bbolt cannot reopen a new file until it has grown.
         let name = b"grown".to_vec();
         let growth = [
             Edit::CreateBucket {
@@ -134,7 +132,7 @@ fn the_plain_map_means_what_bbolt_means() {
     });
 }
 
-/// An edit that the tree accepts, applied to it.
+/// Applies a random edit to `tree`. Returns it, or `None` if it was invalid.
 fn valid_edit(rng: &mut Rng, tree: &mut Tree) -> Option<Edit> {
     let paths = tree.bucket_paths();
     let mut path = if paths.is_empty() || rng.one_in(8) {

@@ -13,6 +13,7 @@ use std::process::Command;
 
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
+use crate::assertions::assert_output;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
 use crate::common::{Edit, Options, Oracle, TempDir, Tree};
@@ -31,13 +32,6 @@ fn advised_command(checked: &Output) -> Option<Vec<String>> {
     let (_, command) = text.lines().last()?.rsplit_once(": boltfs ")?;
     let words: Vec<_> = command.split(' ').map(str::to_owned).collect();
     ["repair", "salvage"].contains(&&*words[0]).then_some(words)
-}
-
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    let text = output.text() + &output.stderr;
-    assert!(text.contains(said), "not {said:?} but {output}");
 }
 
 /// A database `db` that the real bbolt writes, and that a test then damages.
@@ -64,8 +58,8 @@ impl Database {
         database
     }
 
-    /// Has 20 buckets below `v1/containers` and one large lease, and then changes one container.
-    /// Returns the content before that last transaction.
+    /// Creates 20 buckets below `v1/containers` and one large lease, and then changes one
+    /// container. Returns the content before that last transaction.
     fn fill_like_containerd(&self) -> Tree {
         let mut edits = vec![bucket("v1"), bucket("v1/containers"), bucket("v1/leases")];
         edits.push(put("v1/leases", "the-lease", &"l".repeat(600)));

@@ -1,5 +1,5 @@
-//! `boltfs repair`: one transaction without an edit, after which the real bbolt opens, checks and
-//! writes the file; refused where content is damaged.
+//! `boltfs repair` commits an empty transaction, after which the real bbolt can open, check and
+//! write the file. It refuses files with corrupted content.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -10,6 +10,7 @@ use boltfs::bolt::check::check;
 use boltfs::bolt::repair::Plan;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
+use crate::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
 use crate::common::mount::BOLTFS;
@@ -18,8 +19,8 @@ use crate::common::read::read;
 use crate::common::tree::Tree;
 use crate::common::{Fixture, Options, Oracle, TempDir};
 
-/// What a repair has something to do about.
-const MENDED: &[&str] = &[
+/// Fixtures that `repair` changes.
+const REPAIRABLE: &[&str] = &[
     "freelist-count-huge.db",
     "freelist-count-past-page.db",
     "freelist-has-0-and-1.db",
@@ -47,7 +48,7 @@ pub const UNVERIFIED: &[&str] = &[
     "freelist-zeroed.db",
 ];
 
-/// Damaged, and the older of the two states is not.
+/// Corrupted fixtures whose older state is sound.
 const OLDER_IS_SOUND: &[&str] = &[
     "bucket-root-is-freelist.db",
     "bucket-root-past-hwm.db",
@@ -59,7 +60,7 @@ fn repair(path: &Path, options: &[&str]) -> Output {
     run(Command::new(BOLTFS).arg("repair").arg(path).args(options))
 }
 
-/// The content of one state, by our own reader, which must be able to read all of it.
+/// Returns the content of one state, which our reader must read without errors.
 fn content(path: &Path, meta: Option<u8>) -> Tree {
     let map = Map::of(&File::open(path).unwrap()).unwrap();
     let options = OpenOptions {
@@ -71,9 +72,9 @@ fn content(path: &Path, meta: Option<u8>) -> Tree {
     reading.tree
 }
 
-/// bbolt opens, checks and writes the file, and reads `content`.
+/// Asserts that bbolt can open, check and write the file, and reads `content` from it.
 #[track_caller]
-fn assert_bbolt_takes(path: &Path, content: &Tree, what: &str) {
+fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     let oracle = Oracle::shared();
     oracle.assert_sound(path);
     let probe = oracle
@@ -86,38 +87,32 @@ fn assert_bbolt_takes(path: &Path, content: &Tree, what: &str) {
     content.assert_same(&found, what);
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    assert!(output.stderr.contains(said), "not {said:?} but {output}");
-}
-
 // Proves D15.
 #[test]
-fn everything_but_content_is_repaired() {
-    for name in MENDED {
+fn freelists_metas_and_tree_shapes_are_repaired() {
+    for name in REPAIRABLE {
         let (_directory, path) = Fixture::named(name).copy();
         let before = content(&path, None);
         let mut options = Vec::new();
         if name.starts_with("meta-active") {
-            assert_said(&repair(&path, &[]), 1, "boltfs salvage");
+            assert_stderr(&repair(&path, &[]), 1, "boltfs salvage");
             options.push("--force");
         }
         let status = i32::from(UNVERIFIED.contains(name));
-        assert_said(&repair(&path, &options), status, "boltfs: repaired ");
-        assert_bbolt_takes(&path, &before, name);
+        assert_stderr(&repair(&path, &options), status, "boltfs: repaired ");
+        assert_bbolt_accepts(&path, &before, name);
         let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
         assert!(check.text().contains(": sound. Transaction "), "{check}");
-        // What was done once is not done again.
+        // A second repair changes nothing.
         let bytes = fs::read(&path).unwrap();
-        assert_said(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
+        assert_stderr(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
         assert!(bytes == fs::read(&path).unwrap(), "{name}");
     }
 }
 
 // Proves D15.
 #[test]
-fn damaged_content_is_refused_and_the_file_stays() {
+fn corrupted_content_is_refused_and_the_file_is_unchanged() {
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
@@ -144,16 +139,16 @@ fn damaged_content_is_refused_and_the_file_stays() {
         refused += 1;
     }
     assert!(refused > 36, "{refused}");
-    for name in MENDED {
+    for name in REPAIRABLE {
         assert_ne!(Fixture::named(name).class(), "corrupt", "{name}");
     }
 }
 
-/// The machine stops at any moment, or in the middle of any write: all content is there.
+/// A power failure between two writes, or during one, loses no content.
 // Proves D15, R11.
 #[test]
 fn a_power_cut_leaves_all_content() {
-    for name in MENDED {
+    for name in REPAIRABLE {
         let (_directory, path) = Fixture::named(name).copy();
         let before = content(&path, None);
         let bytes = fs::read(&path).unwrap();
@@ -177,28 +172,19 @@ fn a_power_cut_leaves_all_content() {
     }
 }
 
-#[track_caller]
-fn assert_holds(file: &[u8], content: &Tree, what: &str) {
-    let map = Map::from(file.to_vec());
-    let snapshot = Snapshot::open(map, OpenOptions::default()).expect(what);
-    let reading = read(&snapshot);
-    assert!(reading.errors.is_empty(), "{what}: {:?}", reading.errors);
-    content.assert_same(&reading.tree, what);
-}
-
 // Proves D15.
 #[test]
-fn every_other_file_is_left_alone() {
+fn a_sound_file_is_not_modified() {
     let mut left = 0;
     for fixture in Fixture::all() {
         let name = fixture.name();
         let foreign = name == "big-endian-s390x.db";
-        if fixture.class() == "corrupt" || MENDED.contains(&name) || foreign {
+        if fixture.class() == "corrupt" || REPAIRABLE.contains(&name) || foreign {
             continue;
         }
         let (_directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
-        assert_said(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
+        assert_stderr(&repair(&path, &[]), 0, "boltfs: nothing to repair in ");
         assert!(bytes == fs::read(&path).unwrap(), "{name}");
         left += 1;
     }
@@ -213,22 +199,22 @@ fn the_older_state_becomes_the_current_one() {
         let before = content(&path, Some(1));
         let copy = path.with_extension("copy");
         let found = repair(&path, &["--output", copy.to_str().unwrap()]);
-        assert_said(&found, 1, "rolled back to transaction 3");
-        assert_bbolt_takes(&copy, &before, name);
+        assert_stderr(&found, 1, "rolled back to transaction 3");
+        assert_bbolt_accepts(&copy, &before, name);
 
         let done = repair(&path, &["--meta", "1"]);
-        assert_said(&done, 0, "rolled back to transaction 3");
-        assert_bbolt_takes(&path, &before, name);
+        assert_stderr(&done, 0, "rolled back to transaction 3");
+        assert_bbolt_accepts(&path, &before, name);
     }
-    // Of a sound file too; and one whose newer meta page leads nowhere is opened by its older one.
+    // A sound file can be rolled back too.
     let (_directory, path) = Fixture::named("three-levels.db").copy();
     let before = content(&path, Some(0));
     repair(&path, &["--meta", "0"]).expect_success();
-    assert_bbolt_takes(&path, &before, "three-levels.db");
+    assert_bbolt_accepts(&path, &before, "three-levels.db");
 }
 
 #[test]
-fn a_check_names_the_repair() {
+fn check_advises_a_repair_only_if_it_helps() {
     for name in [
         "freelist-live-page.db",
         "freelist-missing.db",
@@ -257,48 +243,48 @@ fn backup_output_and_dry_run() {
     let (made, kept) = (in_directory("made"), in_directory("kept"));
 
     let dry = repair(&path, &["--dry-run"]);
-    assert_said(
+    assert_stderr(
         &dry,
         0,
         "boltfs: dry run, nothing was written; would repair ",
     );
     assert!(bytes == fs::read(&path).unwrap());
 
-    assert_said(
+    assert_stderr(
         &repair(&path, &["--output", &made]),
         0,
         &format!("boltfs: {made} is a repaired copy of {}: ", path.display()),
     );
     assert!(bytes == fs::read(&path).unwrap());
-    assert_bbolt_takes(Path::new(&made), &before, "--output");
-    assert_said(&repair(&path, &["--output", &made]), 1, "exists already");
+    assert_bbolt_accepts(Path::new(&made), &before, "--output");
+    assert_stderr(&repair(&path, &["--output", &made]), 1, "exists already");
 
-    assert_said(&repair(&path, &["--backup", &kept]), 0, "boltfs: repaired ");
+    assert_stderr(&repair(&path, &["--backup", &kept]), 0, "boltfs: repaired ");
     assert!(bytes == fs::read(&kept).unwrap());
-    assert_bbolt_takes(&path, &before, "--backup");
-    assert_said(&repair(&path, &["--backup", &kept]), 1, "exists already");
+    assert_bbolt_accepts(&path, &before, "--backup");
+    assert_stderr(&repair(&path, &["--backup", &kept]), 1, "exists already");
 
-    // A script's next line finds its file where nothing was to be done, too.
+    // `--output` creates its file even if there is nothing to repair.
     let copy = in_directory("copy");
     let done = repair(&path, &["--output", &copy]);
-    assert_said(&done, 0, "nothing to repair in ");
+    assert_stderr(&done, 0, "nothing to repair in ");
     assert!(fs::read(&path).unwrap() == fs::read(&copy).unwrap());
     let none = in_directory("none");
     for files in [["--output", &none], ["--backup", &none]] {
         let dry = repair(&path, &[&["--dry-run"], &files[..]].concat());
-        assert_said(&dry, 0, "nothing to repair in ");
+        assert_stderr(&dry, 0, "nothing to repair in ");
         assert!(!Path::new(&none).exists());
     }
 }
 
-/// Its hash is renewed, and a crash leaves the old file or the new one: it is replaced as a whole.
+/// A snapshot is replaced atomically by a new file, with a new hash if the old one was valid.
 // Proves D15.
 #[test]
-fn an_etcd_snapshot_stays_one() {
+fn an_etcd_snapshot_is_replaced_and_gets_no_wrong_hash() {
     let (_directory, path) = Fixture::named("etcd-snapshot.db").copy();
     let before = content(&path, None);
     let inode = fs::metadata(&path).unwrap().ino();
-    // The meta page that is not in use: no content, and a hash that does not match any more.
+    // Corrupt the unused meta page: the content is intact, but the hash no longer matches.
     let meta = 4096 + 60;
     File::options()
         .write(true)
@@ -307,12 +293,12 @@ fn an_etcd_snapshot_stays_one() {
         .write_all_at(&[1], meta)
         .unwrap();
     let done = repair(&path, &[]);
-    assert_said(&done, 0, "both meta pages are valid");
-    assert_said(&done, 0, "does not match its content, and is left out");
+    assert_stderr(&done, 0, "both meta pages are valid");
+    assert_stderr(&done, 0, "does not match its content, and is left out");
     assert_ne!(fs::metadata(&path).unwrap().ino(), inode);
-    assert_bbolt_takes(&path, &before, "etcd-snapshot.db");
+    assert_bbolt_accepts(&path, &before, "etcd-snapshot.db");
 
-    // Going back: the hash was right, so it is made anew.
+    // The hash was valid before the rollback, so it is recomputed.
     let (_directory, path) = Fixture::named("etcd-snapshot.db").copy();
     repair(&path, &["--meta", "1"]).expect_success();
     let check = run(Command::new(BOLTFS).arg("check").arg(&path)).expect_success();
@@ -322,13 +308,13 @@ fn an_etcd_snapshot_stays_one() {
 
 // Proves D15.
 #[test]
-fn the_edits_of_a_killed_mount_and_a_lock_are_respected() {
+fn a_journal_or_a_lock_prevents_the_repair() {
     let (directory, path) = Fixture::named("freelist-past-hwm.db").copy();
     let bytes = fs::read(&path).unwrap();
     let journal = directory.join("freelist-past-hwm.db.boltfs-journal");
     fs::write(&journal, b"edits").unwrap();
-    assert_said(&repair(&path, &[]), 1, "holds edits of an earlier mount");
-    assert_said(
+    assert_stderr(&repair(&path, &[]), 1, "holds edits of an earlier mount");
+    assert_stderr(
         &repair(&path, &["--dry-run"]),
         0,
         "dry run, nothing was written",
@@ -336,13 +322,13 @@ fn the_edits_of_a_killed_mount_and_a_lock_are_respected() {
     fs::remove_file(&journal).unwrap();
 
     let refused = while_in_use(&path, || repair(&path, &[]));
-    assert_said(&refused, 1, "is in use by ");
+    assert_stderr(&refused, 1, "is in use by ");
     assert!(bytes == fs::read(&path).unwrap());
 }
 
-/// A disk with no room left, and a repair that is killed at any write: the file is as it was.
+/// A file size limit stands in for a full disk.
 #[test]
-fn a_full_disk_leaves_the_file_as_it_was() {
+fn a_full_disk_leaves_the_file_unchanged() {
     let (directory, path) = Fixture::named("freelist-live-page.db").copy();
     let bytes = fs::read(&path).unwrap();
     let made = directory.join("made");
@@ -354,19 +340,19 @@ fn a_full_disk_leaves_the_file_as_it_was() {
         run(Command::new("bash").args(["-c", &line]))
     };
     let output = limited(&format!("--output {}", made.display()));
-    assert_said(&output, 1, "nothing was committed");
+    assert_stderr(&output, 1, "nothing was committed");
     assert!(!made.exists());
     let output = limited(&format!("--backup {}", made.display()));
-    assert_said(&output, 1, "the backup ");
+    assert_stderr(&output, 1, "the backup ");
     assert!(!made.exists());
     assert!(bytes == fs::read(&path).unwrap());
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-/// The file has a few megabytes of data and is 4 GiB long.
+/// The file is 4 GiB long, and has only a few megabytes of data.
 // Proves D18.
 #[test]
-fn holes_are_kept() {
+fn copies_of_a_sparse_file_are_sparse() {
     let directory = TempDir::new("holes");
     let (_fixture, path) = Fixture::named("freelist-past-hwm.db").copy();
     let file = File::options().write(true).open(&path).unwrap();
@@ -393,10 +379,10 @@ fn holes_are_kept() {
     }
 }
 
-/// Zeros at the head, and a database behind them: never to be removed.
+/// The advice must never be to remove a file that has data after zeroed meta pages.
 // Proves D16.
 #[test]
-fn lost_meta_pages_are_no_reason_to_remove_a_file() {
+fn removal_is_not_advised_for_a_file_without_meta_pages() {
     for (name, zeros) in [
         ("all-bytes.db", 8 << 10),
         ("all-bytes.db", 16 << 10),
@@ -418,8 +404,9 @@ fn lost_meta_pages_are_no_reason_to_remove_a_file() {
             &["-r", &shown, &point],
         ] {
             let output = run(Command::new(BOLTFS).args(args));
-            let said = format!("the file starts with {data} zero bytes, where the two meta pages");
-            assert!(output.stderr.contains(&said), "{output}");
+            let expected =
+                format!("the file starts with {data} zero bytes, where the two meta pages");
+            assert!(output.stderr.contains(&expected), "{output}");
             assert!(
                 output.stderr.contains("Keep this file as it is"),
                 "{output}"
@@ -428,17 +415,17 @@ fn lost_meta_pages_are_no_reason_to_remove_a_file() {
         }
         assert!(bytes == fs::read(&path).unwrap());
     }
-    // Nothing but zeros: nothing is lost with it.
+    // A file of only zeros can be removed without loss.
     let directory = TempDir::new("zeros");
     let path = directory.join("zeros");
     for len in [4096, 1 << 20] {
         fs::write(&path, vec![0; len]).unwrap();
         let output = run(Command::new(BOLTFS).arg("check").arg(&path));
-        assert_said(&output, 2, "remove the file and use --create");
+        assert_stderr(&output, 2, "remove the file and use --create");
         let mut bytes = vec![0; len];
         bytes[len - 1] = 1;
         fs::write(&path, bytes).unwrap();
         let output = run(Command::new(BOLTFS).arg("check").arg(&path));
-        assert_said(&output, 2, "Keep this file as it is");
+        assert_stderr(&output, 2, "Keep this file as it is");
     }
 }

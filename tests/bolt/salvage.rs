@@ -1,4 +1,4 @@
-//! `boltfs salvage`: what is left of a damaged database, judged by what it held before.
+//! `boltfs salvage`, compared with the content that the database had before its corruption.
 
 mod one_page;
 
@@ -10,6 +10,7 @@ use std::process::Command;
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 use serde_json::Value;
 
+use crate::assertions::assert_output;
 use crate::common::build::{Build, paged, plain};
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
@@ -23,41 +24,49 @@ fn salvage(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("salvage").args(arguments))
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    let text = output.text() + &output.stderr;
-    assert!(text.contains(said), "not {said:?} but {output}");
+/// The result of a salvage.
+struct Salvaged {
+    /// The content that is at its original path.
+    in_place: Tree,
+    /// The content of `lost+found`.
+    orphans: Tree,
 }
 
-/// The salvaged content, without `lost+found`, and that.
-fn split(mut tree: Tree) -> (Tree, Tree) {
-    match tree.nodes.remove(&b"lost+found"[..]) {
-        Some(Node::Bucket(lost)) => (tree, lost),
-        _ => (tree, Tree::default()),
+impl Salvaged {
+    fn split(mut tree: Tree) -> Salvaged {
+        let orphans = match tree.nodes.remove(&b"lost+found"[..]) {
+            Some(Node::Bucket(orphans)) => orphans,
+            _ => Tree::default(),
+        };
+        Salvaged {
+            in_place: tree,
+            orphans,
+        }
+    }
+
+    /// Reads `file`, which must pass bbolt's check.
+    fn read(file: &Path) -> Salvaged {
+        Oracle::shared().assert_sound(file);
+        Salvaged::split(read_all(file))
     }
 }
 
-/// The same of a file in which bbolt finds nothing wrong.
-fn parts(file: &Path) -> (Tree, Tree) {
-    Oracle::shared().assert_sound(file);
-    split(read_all(file))
-}
-
-/// What stands at a path: a value, or a bucket with its sequence number.
+/// The entry at a path: a value, or a bucket with its sequence number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Content {
     Value(Vec<u8>),
     Bucket(u64),
 }
 
-/// Every key and bucket, by its path.
+/// Returns every key and bucket by its path.
 fn elements(tree: &Tree) -> BTreeMap<Vec<Vec<u8>>, Content> {
     let mut found = BTreeMap::new();
     for (name, node) in &tree.nodes {
         let path = vec![name.clone()];
         match node {
-            Node::Value(value) => drop(found.insert(path, Content::Value(value.clone()))),
+            Node::Value(value) => {
+                found.insert(path, Content::Value(value.clone()));
+            }
             Node::Bucket(below) => {
                 for (rest, content) in elements(below) {
                     found.insert([&path[..], &rest].concat(), content);
@@ -71,7 +80,7 @@ fn elements(tree: &Tree) -> BTreeMap<Vec<Vec<u8>>, Content> {
 
 // Proves R3.
 #[test]
-fn a_sound_database_is_whole() {
+fn a_sound_database_is_salvaged_completely() {
     for fixture in Fixture::all() {
         let name = fixture.name();
         if fixture.class() == "corrupt" || name == "big-endian-s390x.db" {
@@ -79,22 +88,24 @@ fn a_sound_database_is_whole() {
         }
         let (directory, path) = fixture.copy();
         let before = fs::read(&path).unwrap();
-        let made = directory.join("made");
-        // It may have been the newer one.
+        let out = directory.join("made");
+        // An invalid meta page may have been the newer one.
         let has_both = open(&path).unwrap().metas().slots.iter().all(Result::is_ok);
-        let output = salvage(&[&path, &made]);
-        match has_both {
-            true if UNVERIFIED.contains(&name) => assert_said(&output, 1, "not verified"),
-            true => assert_said(&output, 0, "all content is there"),
-            false => assert_said(&output, 1, "is damaged: if it was the newer one"),
+        let output = salvage(&[&path, &out]);
+        if !has_both {
+            assert_output(&output, 1, "is damaged: if it was the newer one");
+        } else if UNVERIFIED.contains(&name) {
+            assert_output(&output, 1, "not verified");
+        } else {
+            assert_output(&output, 0, "all content is there");
         }
-        read_all(&path).assert_same(&parts(&made).0, name);
+        read_all(&path).assert_same(&Salvaged::read(&out).in_place, name);
         assert!(before == fs::read(&path).unwrap(), "{name} was changed");
     }
 }
 
-/// Of the 117 keys and buckets that each damaged fixture was made with: how many are not in their
-/// place, and how many keys are nowhere. Of those that are not here, all is in its place.
+/// The expected losses among the 117 entries of a corrupted fixture: its name, the entries missing
+/// from their paths, and the keys that are not in `lost+found` either. Others lose nothing.
 const LOST: &[(&str, usize, usize)] = &[
     ("truncated-2-pages.db", 117, 112),
     ("cycle-branch-ancestor.db", 11, 11),
@@ -119,7 +130,7 @@ const LOST: &[(&str, usize, usize)] = &[
 
 // Proves R3.
 #[test]
-fn of_damaged_fixtures_all_is_saved_that_can_be() {
+fn corrupted_fixtures_lose_only_the_expected_entries() {
     let (_directory, sound) = Fixture::named("freelist-live-page.db").copy();
     let whole = elements(&read_all(&sound));
     assert_eq!(whole.len(), 117);
@@ -127,18 +138,16 @@ fn of_damaged_fixtures_all_is_saved_that_can_be() {
     for fixture in Fixture::of_class("corrupt") {
         let name = fixture.name();
         let (directory, path) = fixture.copy();
-        let made = directory.join("made");
-        let output = salvage(&[&path, &made]);
+        let out = directory.join("made");
+        let output = salvage(&[&path, &out]);
         if output.code() == Some(2) {
             let nothing = ["zero-length.db", "random-16k.db"];
-            assert!(
-                nothing.contains(&name) && !made.exists(),
-                "{name}: {output}"
-            );
+            assert!(nothing.contains(&name) && !out.exists(), "{name}: {output}");
             continue;
         }
-        let (tree, aside) = parts(&made);
-        let (tree, aside) = (elements(&tree), elements(&aside));
+        let salvaged = Salvaged::read(&out);
+        let tree = elements(&salvaged.in_place);
+        let orphans = elements(&salvaged.orphans);
         for (path, content) in &tree {
             assert_eq!(
                 whole.get(path),
@@ -151,16 +160,16 @@ fn of_damaged_fixtures_all_is_saved_that_can_be() {
             .iter()
             .filter(|(path, _)| !tree.contains_key(*path))
             .collect();
-        let is_aside = |path: &[Vec<u8>], content: &Content| {
-            let mut found = aside.iter();
+        let is_orphan = |path: &[Vec<u8>], content: &Content| {
+            let mut found = orphans.iter();
             found.any(|(at, there)| at.last() == path.last() && there == content)
         };
         let gone = missing.iter().filter(|(path, content)| {
-            matches!(content, Content::Value(_)) && !is_aside(path, content)
+            matches!(content, Content::Value(_)) && !is_orphan(path, content)
         });
         let gone = gone.count();
-        // What is not there is told.
-        let is_whole = missing.is_empty() && aside.is_empty();
+        // Any loss is reported by the exit status.
+        let is_whole = missing.is_empty() && orphans.is_empty();
         assert!(is_whole || output.code() == Some(1), "{output}");
         if !missing.is_empty() {
             found.push((name, missing.len(), gone));
@@ -171,11 +180,11 @@ fn of_damaged_fixtures_all_is_saved_that_can_be() {
 
 // Proves R3.
 #[test]
-fn what_is_missing_is_listed() {
+fn missing_key_ranges_are_reported() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
-    let (made, report) = (directory.join("made"), directory.join("report"));
-    let output = salvage(&[&path, &made, &"--report", &report]);
-    assert_said(
+    let (out, report) = (directory.join("made"), directory.join("report"));
+    let output = salvage(&[&path, &out, &"--report", &report]);
+    assert_output(
         &output,
         1,
         "missing: bucket bad: the keys from \"key-010\" to before \"key-021\": page 9 is all zeros",
@@ -192,12 +201,12 @@ fn what_is_missing_is_listed() {
 
     let (directory, path) = Fixture::named("branch-zeroed.db").copy();
     let output = salvage(&[&path, &directory.join("made")]);
-    assert_said(&output, 1, "filled: bucket bad: its keys: page ");
-    assert_said(&output, 1, "their keys follow each other");
+    assert_output(&output, 1, "filled: bucket bad: its keys: page ");
+    assert_output(&output, 1, "their keys follow each other");
 }
 
-/// Both meta pages are zeros: the pages tell how large they are, and which may be the root. Which
-/// of the last two states is the later one, they do not tell.
+/// Without meta pages, the page size and the root candidates are inferred from the other pages.
+/// They do not show which of the last two states is the newer one.
 // Proves R5.
 #[test]
 fn without_meta_pages_the_root_is_found_or_chosen() {
@@ -214,14 +223,15 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
         let mut bytes = fs::read(&path).unwrap();
         bytes[..2 * current.page_size()].fill(0);
         fs::write(&path, &bytes).unwrap();
-        let made = directory.join("made");
-        let output = salvage(&[&path, &made]);
+        let out = directory.join("made");
+        let output = salvage(&[&path, &out]);
         let candidate = format!("both meta pages are lost: --root {root} gives ");
-        assert_said(&output, 1, &candidate);
-        assert_said(&output, 1, "; this was taken");
-        let (tree, aside) = parts(&made);
-        let (tree, aside) = (elements(&tree), elements(&aside));
-        let everything = tree.iter().chain(&aside);
+        assert_output(&output, 1, &candidate);
+        assert_output(&output, 1, "; this was taken");
+        let salvaged = Salvaged::read(&out);
+        let tree = elements(&salvaged.in_place);
+        let orphans = elements(&salvaged.orphans);
+        let everything = tree.iter().chain(&orphans);
         let saved: Vec<_> = everything
             .map(|(path, content)| (path.last(), content))
             .collect();
@@ -236,12 +246,12 @@ fn without_meta_pages_the_root_is_found_or_chosen() {
 
         let chosen = directory.join("chosen");
         salvage(&[&path, &chosen, &"--root", &root.to_string()]).expect_success();
-        whole.assert_same(&parts(&chosen).0, name);
+        whole.assert_same(&Salvaged::read(&chosen).in_place, name);
     }
 }
 
-/// The root pages of both states are lost. bbolt copies a root page with each commit, so that an
-/// earlier one is probably there.
+/// The root pages of both states are lost. bbolt rewrites the root page in each commit, so an
+/// earlier copy is likely to exist.
 // Proves R5.
 #[test]
 fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
@@ -260,19 +270,19 @@ fn an_earlier_root_page_takes_the_place_of_a_lost_one() {
         bytes[4096 * root..][..4096].fill(0);
     }
     fs::write(&path, &bytes).unwrap();
-    let made = directory.join("made");
-    let output = salvage(&[&path, &made]);
-    assert_said(&output, 1, "the last root page is lost: --root ");
-    assert_said(&output, 1, "the content is not verified");
-    let (tree, _) = parts(&made);
-    // A member that was added last stood on the page that is lost.
+    let out = directory.join("made");
+    let output = salvage(&[&path, &out]);
+    assert_output(&output, 1, "the last root page is lost: --root ");
+    assert_output(&output, 1, "the content is not verified");
+    let tree = Salvaged::read(&out).in_place;
+    // The most recently added member was on the lost page, so only `key` is compared.
     assert_eq!(tree.nodes[&b"key"[..]], before.nodes[&b"key"[..]]);
 }
 
-/// As of a file that was cut off: then the state before may be whole.
+/// After a truncation, for example, only the previous state may be complete.
 // Proves R5.
 #[test]
-fn a_state_that_is_not_the_last_is_named() {
+fn a_fallback_to_an_older_state_is_reported() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let current = open(&path).unwrap();
     let (txid, root) = (current.meta().txid, current.meta().root as usize);
@@ -280,14 +290,14 @@ fn a_state_that_is_not_the_last_is_named() {
     let mut bytes = whole.clone();
     bytes[current.page_size() * root..][..current.page_size()].fill(0);
     fs::write(&path, &bytes).unwrap();
-    let said = format!("the root page of the last transaction, {txid}, is lost");
-    assert_said(&salvage(&[&path, &directory.join("a")]), 1, &said);
+    let expected = format!("the root page of the last transaction, {txid}, is lost");
+    assert_output(&salvage(&[&path, &directory.join("a")]), 1, &expected);
 
     let mut bytes = whole;
     bytes[current.page_size() * usize::from(current.slot())..][..64].fill(0);
     fs::write(&path, &bytes).unwrap();
-    let said = format!("meta page {} is damaged", current.slot());
-    assert_said(&salvage(&[&path, &directory.join("b")]), 1, &said);
+    let expected = format!("meta page {} is damaged", current.slot());
+    assert_output(&salvage(&[&path, &directory.join("b")]), 1, &expected);
 }
 
 // Proves R5.
@@ -301,17 +311,16 @@ fn the_older_state_can_be_salvaged() {
             allow_truncated: false,
         };
         let content = read(&Snapshot::open(map, options).unwrap()).tree;
-        let made = directory.join(&slot.to_string());
-        salvage(&[&path, &made, &"--meta", &slot.to_string()]).expect_success();
-        content.assert_same(&parts(&made).0, "--meta");
+        let out = directory.join(&slot.to_string());
+        salvage(&[&path, &out, &"--meta", &slot.to_string()]).expect_success();
+        content.assert_same(&Salvaged::read(&out).in_place, "--meta");
     }
 }
 
-/// A deleted key is in `lost+found` as long as its page is not used again, and in no compacted
-/// file.
+/// A deleted key appears in `lost+found` until its page is reused or the file is compacted.
 // Proves R4.
 #[test]
-fn what_was_deleted_is_found_again() {
+fn deleted_keys_are_recovered_from_free_pages() {
     let directory = TempDir::new("deleted");
     let path = directory.join("db");
     let bucket = vec![b"b".to_vec()];
@@ -320,7 +329,7 @@ fn what_was_deleted_is_found_again() {
         key: key.into(),
         value: format!("the value of {key}").into(),
     };
-    let made = vec![
+    let out = vec![
         Edit::CreateBucket {
             path: bucket.clone(),
         },
@@ -333,24 +342,24 @@ fn what_was_deleted_is_found_again() {
     };
     let options = Options::default();
     Oracle::shared()
-        .edit(&path, &[made, vec![gone]], options)
+        .edit(&path, &[out, vec![gone]], options)
         .unwrap();
     let found = directory.join("found");
-    assert_said(
+    assert_output(
         &salvage(&[&path, &found]),
         0,
         "deleted keys or other values, from pages that this state does not use",
     );
-    let (tree, aside) = parts(&found);
-    read_all(&path).assert_same(&tree, "what is there");
-    let aside = elements(&aside)
+    let salvaged = Salvaged::read(&found);
+    read_all(&path).assert_same(&salvaged.in_place, "the live keys");
+    let orphans = elements(&salvaged.orphans)
         .into_iter()
         .filter(|(_, c)| matches!(c, Content::Value(_)));
-    let aside: Vec<_> = aside
+    let orphans: Vec<_> = orphans
         .map(|(path, value)| (path.last().cloned(), value))
         .collect();
     let value = Content::Value(b"the value of gone".to_vec());
-    assert_eq!(aside, [(Some(b"gone".to_vec()), value)]);
+    assert_eq!(orphans, [(Some(b"gone".to_vec()), value)]);
 
     let compacted = directory.join("compacted");
     run(Command::new(BOLTFS)
@@ -364,16 +373,15 @@ fn what_was_deleted_is_found_again() {
     );
 }
 
-/// Old branch pages still lead to pages that have been used for something else since, or lead in a
-/// circle. None of the leaves that they hold is forgotten.
+/// Stale branch pages may link to reused pages, or form a cycle. Their leaves are still salvaged.
 #[test]
-fn old_links_hide_no_page() {
+fn stale_branch_pages_hide_no_leaf() {
     let directory = TempDir::new("old-links");
-    let (path, made) = (directory.join("db"), directory.join("made"));
+    let (path, out) = (directory.join("db"), directory.join("made"));
     let mut build = Build::new(4096);
     let kept = build.leaf(&[plain(b"kept", b"1")]);
     build.root = build.leaf(&[paged(b"b", kept)]);
-    // The upper branch has keys from "m" on below the lower one.
+    // The upper branch limits the lower one to keys from "m" on.
     let ruled_out = build.leaf(&[plain(b"a-ruled-out", b"2")]);
     let other = build.leaf(&[plain(b"a-other", b"3")]);
     let lower = build.branch(&[(b"n", ruled_out)]);
@@ -385,9 +393,9 @@ fn old_links_hide_no_page() {
     build.branch(&[(b"c", first)]);
     fs::write(&path, build.file()).unwrap();
 
-    salvage(&[&path, &made]).expect_success();
-    let aside = elements(&parts(&made).1);
-    let names = aside.iter().filter_map(|(path, content)| match content {
+    salvage(&[&path, &out]).expect_success();
+    let orphans = elements(&Salvaged::read(&out).orphans);
+    let names = orphans.iter().filter_map(|(path, content)| match content {
         Content::Value(_) => path.last().map(|name| show(std::slice::from_ref(name))),
         Content::Bucket(_) => None,
     });
@@ -398,60 +406,60 @@ fn old_links_hide_no_page() {
 
 // Proves R3.
 #[test]
-fn bad_input_is_refused_in_words() {
+fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("page-zeroed.db").copy();
-    let made = directory.join("made");
-    fs::write(&made, "mine").unwrap();
-    assert_said(
-        &salvage(&[&path, &made]),
+    let out = directory.join("made");
+    fs::write(&out, "mine").unwrap();
+    assert_output(
+        &salvage(&[&path, &out]),
         2,
         "exists already, and is never replaced",
     );
-    assert_said(
+    assert_output(
         &salvage(&[&path, &path]),
         2,
         "exists already, and is never replaced",
     );
-    let report = salvage(&[&path, &directory.join("new"), &"--report", &made]);
-    assert_said(&report, 2, "exists already, and is never replaced");
-    assert_eq!(fs::read(&made).unwrap(), b"mine");
-    fs::remove_file(&made).unwrap();
-    assert_said(
-        &salvage(&[&path, &made, &"--report", &made]),
+    let report = salvage(&[&path, &directory.join("new"), &"--report", &out]);
+    assert_output(&report, 2, "exists already, and is never replaced");
+    assert_eq!(fs::read(&out).unwrap(), b"mine");
+    fs::remove_file(&out).unwrap();
+    assert_output(
+        &salvage(&[&path, &out, &"--report", &out]),
         2,
         "Give two names.",
     );
-    assert_said(&salvage(&[&directory.path(), &made]), 2, "is a directory");
-    assert_said(
-        &salvage(&[&directory.join("none"), &made]),
+    assert_output(&salvage(&[&directory.path(), &out]), 2, "is a directory");
+    assert_output(
+        &salvage(&[&directory.join("none"), &out]),
         2,
         "does not exist",
     );
     assert_eq!(salvage(&[&path]).code(), Some(2));
     assert_eq!(
-        salvage(&[&path, &made, &"--meta", &"0", &"--root", &"3"]).code(),
+        salvage(&[&path, &out, &"--meta", &"0", &"--root", &"3"]).code(),
         Some(2)
     );
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
-    assert_said(&salvage(&[&foreign, &made]), 2, "big-endian");
+    assert_output(&salvage(&[&foreign, &out]), 2, "big-endian");
 
-    let refused = while_in_use(&path, || salvage(&[&path, &made]));
-    assert_said(&refused, 2, "is in use by ");
+    let refused = while_in_use(&path, || salvage(&[&path, &out]));
+    assert_output(&refused, 2, "is in use by ");
     let limited = format!(
         "ulimit -f 8; exec {BOLTFS} salvage {} {}",
         path.display(),
-        made.display()
+        out.display()
     );
     let output = run(Command::new("bash").args(["-c", &limited]));
-    assert_said(&output, 2, "Try again with a higher limit (ulimit -f).");
+    assert_output(&output, 2, "Try again with a higher limit (ulimit -f).");
 
-    // Cut off in the middle: what is left is saved.
+    // The rest of a truncated file is salvaged.
     let whole = read_all(&Fixture::named("three-levels.db").copy_to(directory.path()));
     let cut = directory.join("three-levels.db");
     let bytes = fs::read(&cut).unwrap();
     fs::write(&cut, &bytes[..bytes.len() / 8]).unwrap();
-    assert_said(&salvage(&[&cut, &made]), 1, "missing");
-    let (there, whole) = (elements(&parts(&made).0), elements(&whole));
+    assert_output(&salvage(&[&cut, &out]), 1, "missing");
+    let (there, whole) = (elements(&Salvaged::read(&out).in_place), elements(&whole));
     assert!(
         there
             .iter()
@@ -461,22 +469,24 @@ fn bad_input_is_refused_in_words() {
 
 // Proves R3.
 #[test]
-fn nothing_half_made_is_left() {
+fn an_interrupted_salvage_leaves_no_partial_file() {
     let (directory, path) = Fixture::named("freelist-missing.db").copy();
-    let made = directory.join("made");
+    let out = directory.join("made");
     let command = [
         BOLTFS,
         "salvage",
         path.to_str().unwrap(),
-        made.to_str().unwrap(),
+        out.to_str().unwrap(),
     ];
     let steps = at_each_step(&command, |step| {
         let names = fs::read_dir(directory.path()).unwrap().count();
-        match made.exists() {
-            true => assert_eq!(elements(&parts(&made).0).len(), 117, "{step:?}"),
-            false => assert_eq!(names, 1, "{step:?}"),
+        if out.exists() {
+            let salvaged = Salvaged::read(&out);
+            assert_eq!(elements(&salvaged.in_place).len(), 117, "{step:?}");
+        } else {
+            assert_eq!(names, 1, "{step:?}");
         }
-        let _ = fs::remove_file(&made);
+        let _ = fs::remove_file(&out);
     });
     assert!(steps > 8, "{steps}");
 }

@@ -1,5 +1,5 @@
-//! `boltfs snapshot`: copies of a database to which the real bbolt commits as fast as it can. Each
-//! copy is sound, and holds one state that was committed.
+//! `boltfs snapshot` of a database to which the real bbolt commits continuously. Each copy must be
+//! sound, and hold exactly one committed state.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use crate::assertions::assert_stderr;
 use crate::common::mount::BOLTFS;
 use crate::common::oracle;
 use crate::common::process::{Output, is_root, run, sh, wait_until};
@@ -15,24 +16,18 @@ use crate::common::read::{open, read_all};
 use crate::common::steps::at_each_step;
 use crate::common::{Fixture, Node, Oracle, TempDir};
 
-/// For what happens soon on an idle machine.
+/// The timeout for events that take milliseconds on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn snapshot(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("snapshot").args(arguments))
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    assert!(output.stderr.contains(said), "not {said:?} but {output}");
-}
-
-/// bbolt, which commits as fast as it can. It ends when this is dropped, or with this process.
+/// A bbolt process that commits continuously. It ends on drop, or with the test process.
 struct Writer(Child);
 
 impl Writer {
-    /// Makes a database with so many keys of 1,000 bytes.
+    /// Creates a database with `keys` values of 1,000 bytes, and starts to commit.
     fn start(path: &Path, keys: usize) -> Writer {
         let mut command = Command::new(oracle::program());
         command.arg("churn").arg(path).arg(keys.to_string());
@@ -54,10 +49,10 @@ impl Drop for Writer {
     }
 }
 
-/// Returns the number of the transaction that a copy holds, and removes the copy. All that this
-/// transaction wrote is there, and nothing of another one.
+/// Asserts that `copy` has all writes of one transaction and none of another. Removes the copy, and
+/// returns the transaction ID.
 #[track_caller]
-fn take(copy: &Path) -> u64 {
+fn verify_and_remove(copy: &Path) -> u64 {
     Oracle::shared().assert_sound(copy);
     let txid = open(copy).unwrap().meta().txid;
     let tree = read_all(copy);
@@ -87,22 +82,22 @@ fn take(copy: &Path) -> u64 {
 
 // Proves R6.
 #[test]
-fn each_copy_is_one_state_that_was_committed() {
+fn each_copy_holds_one_committed_state() {
     let directory = TempDir::new("snapshot");
     let (path, copy) = (directory.join("db"), directory.join("copy"));
     let _writer = Writer::start(&path, 16);
     let mut last = 0;
     for _ in 0..20 {
         let output = snapshot(&[&path, &copy, &"--wait", &"120"]);
-        assert_said(&output, 0, "no commit ended while it was copied");
-        let now = take(&copy);
-        assert_said(&output, 0, &format!("copy is transaction {now} of "));
+        assert_stderr(&output, 0, "no commit ended while it was copied");
+        let now = verify_and_remove(&copy);
+        assert_stderr(&output, 0, &format!("copy is transaction {now} of "));
         assert!(now >= last, "{now} after {last}");
         last = now;
     }
 }
 
-/// 30 MB are not copied between two commits, unless the writer has to wait for its disk.
+/// Copying 30 MB takes longer than one commit, unless the writer stalls on its disk.
 // Proves R6.
 #[test]
 fn there_is_no_copy_if_commits_come_too_fast() {
@@ -112,10 +107,10 @@ fn there_is_no_copy_if_commits_come_too_fast() {
     wait_until("a commit ends meanwhile", PATIENCE, || {
         let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
         if output.is_success() {
-            take(&copy);
+            verify_and_remove(&copy);
             return false;
         }
-        assert_said(
+        assert_stderr(
             &output,
             1,
             "etcdctl snapshot save FILE. Any other program can be stopped",
@@ -124,19 +119,19 @@ fn there_is_no_copy_if_commits_come_too_fast() {
     });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 
-    // As the message says.
+    // Stop the writer, as the message advises.
     drop(writer);
-    assert_said(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
-    take(&copy);
+    assert_stderr(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
+    verify_and_remove(&copy);
 }
 
-/// A file system of its own, in a file. It goes with this.
+/// A file system on a loop device, which is unmounted on drop.
 struct Disk(TempDir);
 
 impl Disk {
     fn new(kind: &str) -> Disk {
         let disk = Disk(TempDir::new(kind));
-        // Where /dev is not the kernel's, the loop device has to be made.
+        // If /dev is not a devtmpfs, the loop device node must be created.
         disk.sh(&format!(
             "truncate -s 400M disk; /sbin/mkfs.{kind} -q disk > /dev/null 2>&1; mkdir point
             [ -e /dev/loop-control ] || $as_root mknod /dev/loop-control c 10 237
@@ -160,23 +155,23 @@ impl Drop for Disk {
     }
 }
 
-/// Btrfs and XFS copy a file at one moment, so that commits cannot come too fast.
+/// Btrfs and XFS clone a file atomically, whatever the rate of commits.
 // Proves R6.
 #[test]
-fn a_file_system_that_shares_blocks_copies_at_once_as_root() {
+fn a_file_system_with_reflinks_clones_atomically_as_root() {
     for kind in ["btrfs", "xfs"] {
         let disk = Disk::new(kind);
         let (path, copy) = (disk.0.join("point/db"), disk.0.join("point/copy"));
         let _writer = Writer::start(&path, 30_000);
         for _ in 0..5 {
             let output = snapshot(&[&path, &copy, &"--wait", &"0"]);
-            assert_said(&output, 0, "the file system cloned it atomically");
-            take(&copy);
+            assert_stderr(&output, 0, "the file system cloned it atomically");
+            verify_and_remove(&copy);
         }
     }
 }
 
-/// Waits until a transaction ends that had not ended before.
+/// Waits for the next commit to `path`.
 #[track_caller]
 fn await_commit(path: &Path) {
     let txid = || open(path).map_or(0, |snapshot| snapshot.meta().txid);
@@ -184,26 +179,26 @@ fn await_commit(path: &Path) {
     wait_until("the writer goes on", PATIENCE, || txid() > before);
 }
 
-/// Commits come too fast for a copy, so the program is stopped until there is one.
+/// With `--freeze` the writer is stopped during the copy, and resumed afterwards.
 // Proves R6.
 #[test]
-fn a_program_is_stopped_until_the_copy_is_made() {
+fn freeze_stops_the_writer_during_the_copy() {
     let directory = TempDir::new("frozen");
     let (path, copy) = (directory.join("db"), directory.join("copy"));
     let writer = Writer::start(&path, 30_000);
     for _ in 0..3 {
         let output = snapshot(&[&path, &copy, &"--freeze"]);
         let name = format!(": oracle (pid {}) was stopped for ", writer.0.id());
-        assert_said(&output, 0, &name);
-        take(&copy);
+        assert_stderr(&output, 0, &name);
+        verify_and_remove(&copy);
         await_commit(&path);
     }
 }
 
-/// Killed at each step, also while the program is stopped: the program goes on.
+/// The writer resumes even if `boltfs` is killed while the writer is stopped.
 // Proves R6.
 #[test]
-fn a_killed_copy_lets_the_program_go_on() {
+fn the_writer_resumes_after_a_killed_freeze() {
     let directory = TempDir::new("frozen-killed");
     let (path, copy) = (directory.join("db"), directory.join("copy"));
     let _writer = Writer::start(&path, 3_000);
@@ -212,7 +207,7 @@ fn a_killed_copy_lets_the_program_go_on() {
     let steps = at_each_step(&command, |_| {
         await_commit(&path);
         if copy.exists() {
-            take(&copy);
+            verify_and_remove(&copy);
         }
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     });
@@ -221,7 +216,7 @@ fn a_killed_copy_lets_the_program_go_on() {
 
 // Proves R6.
 #[test]
-fn a_database_that_nobody_uses_is_copied_too() {
+fn an_unlocked_database_is_copied() {
     for name in [
         "three-levels.db",
         "nofreelistsync.db",
@@ -233,7 +228,7 @@ fn a_database_that_nobody_uses_is_copied_too() {
         let (directory, path) = Fixture::named(name).copy();
         let bytes = fs::read(&path).unwrap();
         let copy = directory.join("copy");
-        assert_said(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
+        assert_stderr(&snapshot(&[&path, &copy]), 0, "nobody was writing to it");
         assert!(bytes == fs::read(&path).unwrap(), "{name} was changed");
         Oracle::shared().assert_sound(&copy);
         read_all(&path).assert_same(&read_all(&copy), name);
@@ -245,35 +240,35 @@ fn a_database_that_nobody_uses_is_copied_too() {
 
 // Proves R6.
 #[test]
-fn bad_input_is_refused_in_words() {
+fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
-    let refuse = |from: &Path, said| assert_said(&snapshot(&[&from, &copy]), 1, said);
+    let refuse = |from: &Path, expected| assert_stderr(&snapshot(&[&from, &copy]), 1, expected);
     refuse(directory.path(), "is a directory");
     refuse(&directory.join("none"), "does not exist");
-    for (name, said) in [
+    for (name, expected) in [
         ("big-endian-s390x.db", "big-endian"),
         ("page-zeroed.db", "itself is damaged, and there is no copy"),
         ("truncated-2-pages.db", "truncated"),
         ("zero-length.db", "There is nothing in it"),
     ] {
         let (_directory, damaged) = Fixture::named(name).copy();
-        refuse(&damaged, said);
+        refuse(&damaged, expected);
     }
     let again = snapshot(&[&path, &path]);
-    assert_said(&again, 1, "exists already, and is never replaced");
+    assert_stderr(&again, 1, "exists already, and is never replaced");
     let (from, to) = (path.display(), copy.display());
     let limited = format!("ulimit -f 8; exec {BOLTFS} snapshot {from} {to}");
     let output = run(Command::new("bash").args(["-c", &limited]));
-    assert_said(&output, 1, "Try again with a higher limit (ulimit -f).");
+    assert_stderr(&output, 1, "Try again with a higher limit (ulimit -f).");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     assert!(File::open(&path).unwrap().try_lock().is_ok());
 }
 
-/// A program that opens the database for moments only: there may be nobody to be stopped.
+/// The program holds the lock only briefly, so there may be no process to stop.
 // Proves R6.
 #[test]
-fn a_program_that_comes_and_goes_is_no_hindrance() {
+fn freeze_works_with_short_lived_lock_holders() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
     let mut visitor = Command::new("bash");
@@ -291,10 +286,10 @@ fn a_program_that_comes_and_goes_is_no_hindrance() {
 
 // Proves D18.
 #[test]
-fn holes_stay_holes() {
+fn the_copy_of_a_sparse_file_is_sparse() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
     let copy = directory.join("copy");
-    // Pages in use up to 4 GiB, most of them free and never written.
+    // Raise the high-water mark to 4 GiB. Most of the pages are free and were never written.
     let bytes = fs::read(&path).unwrap();
     let state = open(&path).unwrap();
     let size = state.page_size() as u64;
@@ -313,7 +308,7 @@ fn holes_stay_holes() {
         let page = boltfs::bolt::Meta { txid, ..meta }.to_page(slot as u8);
         file.write_all_at(&page, slot * size).unwrap();
     }
-    // A program has it open, so that it is copied page by page.
+    // With the lock held, the file is copied page by page.
     let holder = File::open(&path).unwrap();
     holder.lock().unwrap();
     snapshot(&[&path, &copy]).expect_success();

@@ -1,4 +1,4 @@
-//! `boltfs stats`: what takes the room, beside what the real bbolt counts.
+//! `boltfs stats`, compared with the statistics of the real bbolt.
 
 use std::fs;
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::process::Command;
 use boltfs::view::name::{Decoded, Parent, decode};
 use serde_json::Value;
 
+use crate::assertions::assert_output;
 use crate::common::case::while_in_use;
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
@@ -17,7 +18,7 @@ fn stats(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("stats").args(arguments))
 }
 
-/// What it prints for programs.
+/// Runs `boltfs stats --json`, and returns the parsed output.
 #[track_caller]
 fn json(file: &Path, more: &[&str]) -> Value {
     let output = run(Command::new(BOLTFS)
@@ -30,15 +31,9 @@ fn json(file: &Path, more: &[&str]) -> Value {
     value
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    let all = format!("{}{}", output.text(), output.stderr);
-    assert!(all.contains(said), "not {said:?} but {output}");
-}
-
-/// The same numbers by bbolt's names. bbolt counts a bucket as one of its own, and as a key.
-fn as_bbolt_has_it(bucket: &Value) -> Vec<(&'static str, u64)> {
+/// Converts a bucket's counts to the fields of bbolt's `BucketStats`, which counts the bucket
+/// itself as a bucket, and each sub-bucket as a key.
+fn as_bucket_stats(bucket: &Value) -> Vec<(&'static str, u64)> {
     let n = |name: &str| bucket[name].as_u64().expect("a number");
     vec![
         ("BranchPageN", n("branch_pages")),
@@ -52,7 +47,7 @@ fn as_bbolt_has_it(bucket: &Value) -> Vec<(&'static str, u64)> {
 
 // Proves R8.
 #[test]
-fn each_bucket_has_what_bbolt_counts() {
+fn the_counts_of_each_bucket_match_bbolt() {
     let mut compared = 0;
     for fixture in Fixture::of_class("healthy") {
         let (_directory, path) = fixture.copy();
@@ -70,9 +65,9 @@ fn each_bucket_has_what_bbolt_counts() {
             };
             let theirs = &each[&to_hex(&key)];
             let number = |name: &str| theirs[name].as_u64().expect("a number");
-            for (name_there, ours) in as_bbolt_has_it(&bucket["total"]) {
-                let what = format!("{}: {name}: {name_there}", fixture.name());
-                assert_eq!(number(name_there), ours, "{what}");
+            for (field, ours) in as_bucket_stats(&bucket["total"]) {
+                let what = format!("{}: {name}: {field}", fixture.name());
+                assert_eq!(number(field), ours, "{what}");
             }
             let overflow = number("BranchOverflowN") + number("LeafOverflowN");
             assert_eq!(bucket["total"]["overflow_pages"], overflow, "{name}");
@@ -86,10 +81,10 @@ fn each_bucket_has_what_bbolt_counts() {
     assert!(compared > 100, "{compared}");
 }
 
-/// What compaction saves is what it then does.
+/// The predicted size after a compaction is exact.
 // Proves R8.
 #[test]
-fn a_compaction_saves_what_was_said() {
+fn the_predicted_compacted_size_is_exact() {
     let directory = TempDir::new("stats");
     let mut files: Vec<_> = Fixture::of_class("healthy")
         .map(|fixture| fixture.copy_to(directory.path()))
@@ -109,7 +104,7 @@ fn a_compaction_saves_what_was_said() {
         files.push(path);
     }
     for path in files {
-        let said = json(&path, &[])["file"]["compacted_bytes"].as_u64();
+        let predicted = json(&path, &[])["file"]["compacted_bytes"].as_u64();
         let made = directory.join("made");
         let compact = run(Command::new(BOLTFS).arg("compact").arg(&path).arg(&made));
         let name = path.display();
@@ -117,14 +112,14 @@ fn a_compaction_saves_what_was_said() {
             continue;
         }
         let len = fs::metadata(&made).unwrap().len();
-        assert_eq!(said, Some(len), "{name}");
+        assert_eq!(predicted, Some(len), "{name}");
         fs::remove_file(&made).unwrap();
     }
 }
 
 // Proves R8.
 #[test]
-fn one_bucket_can_be_looked_at() {
+fn one_bucket_can_be_selected() {
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let whole = json(&path, &[]);
     let bad = json(&path, &["bad"]);
@@ -150,17 +145,17 @@ fn one_bucket_can_be_looked_at() {
     assert_eq!(largest[0]["name"], "bad/sub/s0", "{whole}");
 
     let text = stats(&[&path]);
-    assert_said(&text, 0, "  bad/sub/s0\n");
-    assert_said(&text, 0, "18 pages of 1024 bytes: 4 free (4 KiB), 1 for");
-    assert_said(&stats(&[&path, &"bad/no"]), 2, "has no bucket bad/no. See");
-    assert_said(&stats(&[&path, &"bad/last"]), 2, "has no bucket bad/last");
-    assert_said(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
+    assert_output(&text, 0, "  bad/sub/s0\n");
+    assert_output(&text, 0, "18 pages of 1024 bytes: 4 free (4 KiB), 1 for");
+    assert_output(&stats(&[&path, &"bad/no"]), 2, "has no bucket bad/no. See");
+    assert_output(&stats(&[&path, &"bad/last"]), 2, "has no bucket bad/last");
+    assert_output(&stats(&[&path, &"good/last"]), 2, "which is not a bucket");
 }
 
 // Proves R8.
 #[test]
-fn what_cannot_be_read_is_said_not_to_be_counted() {
-    let (mut in_part, mut refused) = (0, 0);
+fn counts_of_a_corrupted_file_are_reported_as_incomplete() {
+    let (mut incomplete, mut refused) = (0, 0);
     for fixture in Fixture::of_class("corrupt") {
         let (_directory, path) = fixture.copy();
         let bytes = fs::read(&path).unwrap();
@@ -168,28 +163,28 @@ fn what_cannot_be_read_is_said_not_to_be_counted() {
         match output.code() {
             Some(0) => {}
             Some(1) => {
-                assert_said(&output, 1, "Incomplete: ");
-                in_part += 1;
+                assert_output(&output, 1, "Incomplete: ");
+                incomplete += 1;
             }
             Some(2) => refused += 1,
             _ => panic!("{}: {output}", fixture.name()),
         }
         assert!(bytes == fs::read(&path).unwrap());
     }
-    assert!(in_part > 10 && refused > 3, "{in_part} {refused}");
+    assert!(incomplete > 10 && refused > 3, "{incomplete} {refused}");
 }
 
 // Proves R8.
 #[test]
-fn bad_input_is_refused_in_words() {
+fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
-    assert_said(&stats(&[&directory.path()]), 2, "is a directory");
-    assert_said(&stats(&[&directory.join("none")]), 2, "does not exist");
+    assert_output(&stats(&[&directory.path()]), 2, "is a directory");
+    assert_output(&stats(&[&directory.join("none")]), 2, "does not exist");
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
-    assert_said(&stats(&[&foreign]), 2, "big-endian");
+    assert_output(&stats(&[&foreign]), 2, "big-endian");
     let refused = while_in_use(&path, || stats(&[&path]));
-    assert_said(&refused, 2, "is in use by ");
+    assert_output(&refused, 2, "is in use by ");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_said(&stats(&[&path]), 1, "Incomplete: ");
+    assert_output(&stats(&[&path]), 1, "Incomplete: ");
 }

@@ -1,4 +1,4 @@
-//! `boltfs wipe`: what was deleted is gone from the file, and all else is as it was.
+//! `boltfs wipe` removes deleted data from the file, and keeps all content.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -7,13 +7,13 @@ use std::process::Command;
 
 use boltfs::bolt::check::check;
 use boltfs::bolt::wipe::{overwrite, renew};
-use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
+use crate::assertions::{assert_holds, assert_stderr};
 use crate::common::case::while_in_use;
 use crate::common::disk::{MemDisk, Op, apply};
 use crate::common::mount::BOLTFS;
 use crate::common::process::{Output, run};
-use crate::common::read::{open, read, read_all};
+use crate::common::read::{open, read_all};
 use crate::common::steps::at_each_step;
 use crate::common::tree::{Edit, Tree};
 use crate::common::{Fixture, Options, Oracle, TempDir};
@@ -24,21 +24,15 @@ fn wipe(arguments: &[&dyn AsRef<std::ffi::OsStr>]) -> Output {
     run(Command::new(BOLTFS).arg("wipe").args(arguments))
 }
 
-#[track_caller]
-fn assert_said(output: &Output, status: i32, said: &str) {
-    assert_eq!(output.code(), Some(status), "{output}");
-    assert!(output.stderr.contains(said), "not {said:?} but {output}");
-}
-
-/// How often the secret is in a file.
-fn secrets(file: &Path) -> usize {
+/// Counts the occurrences of the secret in `file`.
+fn count_secrets(file: &Path) -> usize {
     let bytes = fs::read(file).unwrap();
     let found = bytes.windows(SECRET.len());
     found.filter(|&bytes| bytes == SECRET).count()
 }
 
-/// A database from which bbolt has deleted the secret: as a short value, as a long one, and with a
-/// whole bucket.
+/// Creates a database from which bbolt has deleted the secret three times: as a short value, as a
+/// long value, and with a whole bucket.
 pub fn with_deleted_secret(path: &Path) {
     let put = |bucket: &str, key: String, value: Vec<u8>| Edit::Put {
         path: vec![bucket.into()],
@@ -69,9 +63,9 @@ pub fn with_deleted_secret(path: &Path) {
         .expect("bbolt does it");
 }
 
-/// bbolt finds the file sound, reads `content`, and can write to it.
+/// Asserts that bbolt can check and write the file, and reads `content` from it.
 #[track_caller]
-fn assert_bbolt_takes(path: &Path, content: &Tree, what: &str) {
+fn assert_bbolt_accepts(path: &Path, content: &Tree, what: &str) {
     let oracle = Oracle::shared();
     oracle.assert_sound(path);
     content.assert_same(&oracle.dump(path).expect("bbolt reads it"), what);
@@ -80,16 +74,16 @@ fn assert_bbolt_takes(path: &Path, content: &Tree, what: &str) {
     assert_eq!(probe.after, [""; 0], "{what}");
 }
 
-/// Its own records are content of the file, also those of deleted keys.
+/// The MVCC records of deleted etcd keys are live bbolt content, so a wipe keeps them.
 // Proves R9.
 #[test]
-fn what_etcd_keeps_of_deleted_keys_is_named() {
+fn mvcc_records_of_deleted_keys_are_reported() {
     let directory = TempDir::new("wipe-etcd");
     let path = directory.join("db");
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/etcd-sample.db");
     fs::copy(sample, &path).unwrap();
     for _ in 0..2 {
-        assert_said(
+        assert_stderr(
             &wipe(&[&path]),
             0,
             "etcd keeps 3 old records of deleted keys",
@@ -99,19 +93,19 @@ fn what_etcd_keeps_of_deleted_keys_is_named() {
 
 // Proves R9.
 #[test]
-fn a_deleted_secret_is_gone() {
+fn a_deleted_secret_is_overwritten() {
     let directory = TempDir::new("wipe");
     let path = directory.join("db");
     with_deleted_secret(&path);
     let (content, before) = (read_all(&path), fs::metadata(&path).unwrap().len());
-    assert!(secrets(&path) > 900);
-    assert_said(&wipe(&[&path]), 0, "of unused space overwritten with zeros");
-    assert_eq!(secrets(&path), 0);
+    assert!(count_secrets(&path) > 900);
+    assert_stderr(&wipe(&[&path]), 0, "of unused space overwritten with zeros");
+    assert_eq!(count_secrets(&path), 0);
     assert_eq!(fs::metadata(&path).unwrap().len(), before);
-    assert_bbolt_takes(&path, &content, "wiped");
-    // What was done once is not done again.
+    assert_bbolt_accepts(&path, &content, "wiped");
+    // A second wipe changes nothing.
     let bytes = fs::read(&path).unwrap();
-    assert_said(&wipe(&[&path]), 0, "boltfs: nothing to wipe in ");
+    assert_stderr(&wipe(&[&path]), 0, "boltfs: nothing to wipe in ");
     assert!(bytes == fs::read(&path).unwrap());
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
@@ -126,7 +120,7 @@ fn every_sound_fixture_keeps_its_content() {
         let content = read_all(&path);
         let output = wipe(&[&path]);
         assert_eq!(output.code(), Some(0), "{name}: {output}");
-        assert_bbolt_takes(&path, &content, name);
+        assert_bbolt_accepts(&path, &content, name);
         let snapshot = open(&path).unwrap();
         let report = check(&snapshot, Default::default(), &mut |_| {});
         for pgid in report.free.expect("it is sound").iter() {
@@ -139,16 +133,8 @@ fn every_sound_fixture_keeps_its_content() {
     assert!(wiped > 20, "{wiped}");
 }
 
-#[track_caller]
-fn assert_holds(file: &[u8], content: &Tree, what: &str) {
-    let snapshot = Snapshot::open(Map::from(file.to_vec()), OpenOptions::default()).expect(what);
-    let reading = read(&snapshot);
-    assert!(reading.errors.is_empty(), "{what}: {:?}", reading.errors);
-    content.assert_same(&reading.tree, what);
-}
-
-/// The machine stops at any moment, in the middle of any write, or with any one write since the
-/// last sync on the disk and the others not: all content is there.
+/// A power failure loses no content: between writes, during a write, or with only one of the
+/// unsynced writes on the disk.
 // Proves R9.
 #[test]
 fn a_power_cut_leaves_all_content() {
@@ -198,9 +184,9 @@ fn a_kill_or_an_error_leaves_all_content() {
     let steps = at_each_step(&command, |step| {
         content.assert_same(&read_all(&path), &step.what);
         Oracle::shared().assert_sound(&path);
-        // The next run does the rest.
+        // The next run completes the wipe.
         wipe(&[&path]).expect_success();
-        assert_eq!(secrets(&path), 0, "{step:?}");
+        assert_eq!(count_secrets(&path), 0, "{step:?}");
         content.assert_same(&read_all(&path), &step.what);
         fs::write(&path, &bytes).unwrap();
     });
@@ -210,7 +196,7 @@ fn a_kill_or_an_error_leaves_all_content() {
 
 // Proves R9.
 #[test]
-fn an_etcd_snapshot_stays_one() {
+fn an_etcd_snapshot_keeps_a_valid_hash() {
     let (directory, path) = Fixture::named("etcd-snapshot.db").copy();
     let content = read_all(&path);
     let is_snapshot = || {
@@ -220,15 +206,15 @@ fn an_etcd_snapshot_stays_one() {
     assert!(is_snapshot());
     wipe(&[&path]).expect_success();
     assert!(is_snapshot());
-    assert_said(&wipe(&[&path]), 0, "boltfs: nothing to wipe in ");
+    assert_stderr(&wipe(&[&path]), 0, "boltfs: nothing to wipe in ");
     content.assert_same(&read_all(&path), "wiped");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
 }
 
-/// No writer leaves anything there; other tools do, and damage.
+/// bbolt leaves no data after the content of a page, but other tools and corruption can.
 // Proves R9.
 #[test]
-fn what_lies_on_pages_in_use_is_told() {
+fn stale_data_in_live_pages_is_reported() {
     let directory = TempDir::new("wipe-slack");
     let path = directory.join("db");
     with_deleted_secret(&path);
@@ -236,11 +222,11 @@ fn what_lies_on_pages_in_use_is_told() {
     wipe(&[&path]).expect_success();
     let snapshot = open(&path).unwrap();
     let report = check(&snapshot, Default::default(), &mut |_| {});
-    let has_room = |&pgid: &u64| {
+    let has_slack = |&pgid: &u64| {
         let page = snapshot.page(pgid);
         page.is_ok_and(|page| page.used().unwrap() + 2 * SECRET.len() < page.bytes().len())
     };
-    let pgid = report.reachable.iter().find(has_room).expect("a page");
+    let pgid = report.reachable.iter().find(has_slack).expect("a page");
     let page = snapshot.page(pgid).unwrap();
     let end = page.offset() + page.bytes().len() as u64;
     let file = File::options().write(true).open(&path).unwrap();
@@ -251,13 +237,13 @@ fn what_lies_on_pages_in_use_is_told() {
          all pages: boltfs compact --in-place {0}",
         path.display()
     );
-    assert_said(&wipe(&[&path]), 1, &next);
-    assert_eq!(secrets(&path), 1);
+    assert_stderr(&wipe(&[&path]), 1, &next);
+    assert_eq!(count_secrets(&path), 1);
     run(Command::new(BOLTFS)
         .args(["compact", "--in-place"])
         .arg(&path))
     .expect_success();
-    assert_eq!(secrets(&path), 0);
+    assert_eq!(count_secrets(&path), 0);
     content.assert_same(&read_all(&path), "compacted");
 }
 
@@ -268,33 +254,33 @@ fn backup_and_dry_run() {
     let (path, backup) = (directory.join("db"), directory.join("before"));
     with_deleted_secret(&path);
     let bytes = fs::read(&path).unwrap();
-    assert_said(&wipe(&[&path, &"--dry-run"]), 0, "nothing was written; ");
+    assert_stderr(&wipe(&[&path, &"--dry-run"]), 0, "nothing was written; ");
     assert!(bytes == fs::read(&path).unwrap());
     let output = wipe(&[&path, &"--backup", &backup]);
-    assert_said(&output, 0, "as it was before is kept in ");
+    assert_stderr(&output, 0, "as it was before is kept in ");
     assert!(bytes == fs::read(&backup).unwrap());
-    assert_eq!(secrets(&path), 0);
+    assert_eq!(count_secrets(&path), 0);
     let again = wipe(&[&path, &"--backup", &backup]);
-    assert_said(&again, 1, "exists already, and is never replaced");
+    assert_stderr(&again, 1, "exists already, and is never replaced");
 }
 
 // Proves R9.
 #[test]
-fn bad_input_is_refused_in_words() {
+fn invalid_input_is_refused_with_a_reason() {
     let (directory, path) = Fixture::named("three-levels.db").copy();
-    assert_said(&wipe(&[&directory.path()]), 1, "is a directory");
-    assert_said(&wipe(&[&directory.join("none")]), 1, "does not exist");
+    assert_stderr(&wipe(&[&directory.path()]), 1, "is a directory");
+    assert_stderr(&wipe(&[&directory.join("none")]), 1, "does not exist");
     let refused = while_in_use(&path, || wipe(&[&path]));
-    assert_said(&refused, 1, "is in use by ");
+    assert_stderr(&refused, 1, "is in use by ");
     let journal = directory.join("three-levels.db.boltfs-journal");
     fs::write(&journal, "edits").unwrap();
-    assert_said(&wipe(&[&path]), 1, "holds edits of an earlier mount");
+    assert_stderr(&wipe(&[&path]), 1, "holds edits of an earlier mount");
     fs::remove_file(&journal).unwrap();
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
-    assert_said(&wipe(&[&path]), 1, "it was cut short");
+    assert_stderr(&wipe(&[&path]), 1, "it was cut short");
     let (_other, foreign) = Fixture::named("big-endian-s390x.db").copy();
-    assert_said(&wipe(&[&foreign]), 1, "big-endian");
+    assert_stderr(&wipe(&[&foreign]), 1, "big-endian");
 
     let mut refused = 0;
     for fixture in Fixture::of_class("corrupt") {

@@ -1,6 +1,5 @@
-//! The writer on a disk in memory: after each of many random commits the content is what a plain
-//! map has, every rule of the format holds, and no page of an older state was touched. The same
-//! with the real bbolt is in `interop`.
+//! Random commits to an in-memory disk. After each one the content matches the model, the file
+//! follows the format, and no page of an older state was overwritten.
 
 mod interop;
 mod limits;
@@ -34,7 +33,7 @@ fn random_commits() {
     });
 }
 
-/// A bucket whose tree has many levels: long keys in small pages.
+/// Creates a bucket with a tall B+tree, from long keys in small pages.
 fn deep(rng: &mut Rng, keys: usize) -> Db {
     let mut db = empty(512);
     let mut bucket = Tree::default();
@@ -56,8 +55,7 @@ fn deep(rng: &mut Rng, keys: usize) -> Db {
     db
 }
 
-/// Deletions that leave branches with one child, at either end, alone, and on several levels at
-/// once.
+/// The deletions leave branches with one child: at either end, at the root, and on several levels.
 #[test]
 fn a_deep_tree_shrinks() {
     seeded(40, |_, rng| {

@@ -1,19 +1,19 @@
-//! A check of what a commit has changed finds what a check of the whole database finds.
+//! The check of a commit's changed pages finds every error that a full check finds.
 
 use crate::common::commits::{Db, findings};
 use crate::common::disk::MemDisk;
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::staged::Staged;
 use crate::common::tree::Tree;
 use boltfs::bolt::check::{Severity, check_changed, check_changed_since};
 use boltfs::bolt::{CommitOptions, commit, empty_database};
 
-/// Bytes of a page: few, so that a tree has many.
+/// The page size. Small pages give a tree many pages.
 const PAGE: usize = 512;
 
 #[test]
-fn damage_of_new_pages_is_found() {
-    seeded(150, |_, rng| {
+fn corruption_in_new_pages_is_found() {
+    seeded_from(0xd4e1_1237_773f, 150, |_, rng| {
         let mut db = Db {
             disk: MemDisk::new(empty_database(PAGE as u32)),
             tree: Tree::default(),
@@ -33,7 +33,10 @@ fn damage_of_new_pages_is_found() {
         let done = commit(&disk, &base, None, changes, &options).unwrap();
         let (sound, new) = (disk.bytes(), done.pages());
         let pages: Vec<u64> = new.iter().collect();
-        for _ in 0..if pages.is_empty() { 0 } else { 40 } {
+        if pages.is_empty() {
+            return;
+        }
+        for _ in 0..40 {
             let mut bytes = sound.clone();
             let at = *rng.pick(&pages) as usize * PAGE + rng.below(PAGE);
             bytes[at] = match rng.below(3) {

@@ -1,4 +1,4 @@
-//! `boltfs check` as a person or a script runs it.
+//! The output and the exit status of `boltfs check`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
@@ -18,25 +18,25 @@ fn check(path: &Path) -> Output {
 }
 
 #[track_caller]
-fn exits(output: &Output, status: i32) {
+fn assert_status(output: &Output, status: i32) {
     assert_eq!(output.code(), Some(status), "{output}");
 }
 
 // Proves D14.
 #[test]
-fn sound_files_pass_and_are_not_touched() {
+fn sound_files_pass_and_are_not_modified() {
     for name in ["three-levels.db", "nofreelistsync.db", "etcd-snapshot.db"] {
         let (_directory, path) = Fixture::named(name).copy();
-        // Reading is enough.
+        // Read permission is sufficient.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o400)).expect("may be changed");
         let before = (
             fs::read(&path).unwrap(),
             fs::metadata(&path).unwrap().modified().unwrap(),
         );
         let output = check(&path);
-        exits(&output, 0);
+        assert_status(&output, 0);
         assert!(output.text().contains(": sound. Transaction "), "{output}");
-        // Progress belongs on a terminal.
+        // Progress is only printed to a terminal.
         assert_eq!(output.stderr, "");
         let after = (
             fs::read(&path).unwrap(),
@@ -48,10 +48,10 @@ fn sound_files_pass_and_are_not_touched() {
 
 // Proves D14.
 #[test]
-fn damage_is_named_with_what_to_do() {
+fn corruption_is_reported_with_the_next_step() {
     let (_directory, path) = Fixture::named("page-zeroed.db").copy();
     let output = check(&path);
-    exits(&output, 1);
+    assert_status(&output, 1);
     assert!(
         output.text().starts_with(
             "error: bucket bad: page 9 is all zeros (a write that never reached the disk); the \
@@ -71,17 +71,17 @@ fn damage_is_named_with_what_to_do() {
 
     let (_directory, path) = Fixture::named("freelist-live-page.db").copy();
     let output = check(&path);
-    exits(&output, 1);
+    assert_status(&output, 1);
     assert!(
         output
             .text()
             .contains("\nRepair it, with no change of content: boltfs repair "),
         "{output}"
     );
-    // A leak is no danger: no error, and no success without a word.
+    // Leaked pages are harmless: the check warns and exits with 0.
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let output = check(&path);
-    exits(&output, 0);
+    assert_status(&output, 0);
     assert!(
         output
             .text()
@@ -90,8 +90,8 @@ fn damage_is_named_with_what_to_do() {
 }
 
 #[test]
-fn no_more_is_promised_than_a_check_can_tell() {
-    // The newer meta page is damaged: what its transaction did is lost.
+fn the_summary_claims_only_what_was_verified() {
+    // The newer meta page is corrupted, so the last transaction is lost.
     let (_directory, path) = Fixture::named("meta-active-bad-checksum.db").copy();
     let output = check(&path);
     assert!(
@@ -100,7 +100,7 @@ fn no_more_is_promised_than_a_check_can_tell() {
             .contains("\nAll content of transaction 3 can be read.\n"),
         "{output}"
     );
-    // A value that says it is shorter than what lies there.
+    // Reduce the size field of one value.
     let (_directory, path) = Fixture::named("freelist-missing.db").copy();
     let mut bytes = fs::read(&path).unwrap();
     let value_size = 6 * 1024 + 16 + 3 * 16 + 12;
@@ -125,32 +125,32 @@ fn the_hash_of_an_etcd_snapshot_is_compared() {
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(&path, bytes).unwrap();
     let output = check(&path);
-    exits(&output, 0);
-    let said = "warning: file: ends in 32 bytes as an etcd snapshot does, and they are not";
-    assert!(output.text().contains(said), "{output}");
+    assert_status(&output, 0);
+    let expected = "warning: file: ends in 32 bytes as an etcd snapshot does, and they are not";
+    assert!(output.text().contains(expected), "{output}");
 }
 
 #[test]
-fn the_other_state_can_be_checked() {
+fn the_state_of_the_other_meta_page_can_be_checked() {
     let (_directory, path) = Fixture::named("shared-bucket-root.db").copy();
     let output = check(&path);
-    exits(&output, 1);
+    assert_status(&output, 1);
     assert!(output.text().contains("transaction 3 passes"), "{output}");
     let next = format!(": boltfs repair {}\n", path.display());
     assert!(output.text().ends_with(&next), "{output}");
     let output = run(boltfs().args(["check", "--meta", "1"]).arg(&path));
-    exits(&output, 0);
+    assert_status(&output, 0);
     assert!(output.text().contains("Transaction 3 (meta 1)"), "{output}");
 }
 
 // Proves D14.
 #[test]
-fn files_that_are_no_database() {
+fn files_that_are_not_databases_exit_with_2() {
     let directory = TempDir::new("check");
     let missing = check(&directory.path().join("missing"));
-    exits(&missing, 2);
+    assert_status(&missing, 2);
     assert!(missing.stderr.contains("does not exist"), "{missing}");
-    exits(&check(directory.path()), 2);
+    assert_status(&check(directory.path()), 2);
     for name in [
         "zero-length.db",
         "random-16k.db",
@@ -159,18 +159,18 @@ fn files_that_are_no_database() {
     ] {
         let (_directory, path) = Fixture::named(name).copy();
         let output = check(&path);
-        exits(&output, 2);
+        assert_status(&output, 2);
         assert!(output.stderr.starts_with("boltfs: "), "{output}");
         assert_eq!(output.text(), "");
-        // It must not send the person in a circle.
+        // The advice must not be to run the same command again.
         assert!(!output.stderr.contains("boltfs check"), "{output}");
     }
-    exits(&run(boltfs().arg("check")), 2);
-    exits(&run(boltfs().args(["check", "--meta", "2", "db"])), 2);
+    assert_status(&run(boltfs().arg("check")), 2);
+    assert_status(&run(boltfs().args(["check", "--meta", "2", "db"])), 2);
 }
 
 #[test]
-fn a_cut_file_is_checked_as_far_as_it_goes() {
+fn a_truncated_file_is_checked_up_to_its_end() {
     let (_directory, path) = Fixture::named("three-levels.db").copy();
     let len = fs::metadata(&path).unwrap().len();
     File::options()
@@ -180,7 +180,7 @@ fn a_cut_file_is_checked_as_far_as_it_goes() {
         .set_len(len / 3)
         .unwrap();
     let output = check(&path);
-    exits(&output, 1);
+    assert_status(&output, 1);
     assert!(
         output.text().contains("error: file: ends after "),
         "{output}"
@@ -196,19 +196,19 @@ fn a_cut_file_is_checked_as_far_as_it_goes() {
 
 // Proves D14.
 #[test]
-fn a_database_in_use_is_not_waited_for() {
+fn a_locked_database_fails_without_waiting() {
     let (_directory, path) = Fixture::named("one-bucket.db").copy();
     let holder = File::options().read(true).write(true).open(&path).unwrap();
     holder.lock().expect("nobody else has it");
     let output = check(&path);
-    exits(&output, 2);
-    let who = format!("(pid {})", std::process::id());
+    assert_status(&output, 2);
+    let pid = format!("(pid {})", std::process::id());
     assert!(
-        output.stderr.contains("is in use by ") && output.stderr.contains(&who),
+        output.stderr.contains("is in use by ") && output.stderr.contains(&pid),
         "{output}"
     );
-    // Other readers are no hindrance.
+    // A shared lock does not block the check.
     holder.unlock().unwrap();
     holder.lock_shared().unwrap();
-    exits(&check(&path), 0);
+    assert_status(&check(&path), 0);
 }

@@ -1,4 +1,4 @@
-//! One file for each thing that bbolt's check does not see, and for each way to keep ours busy.
+//! One handmade file for each kind of finding, including those that bbolt's check misses.
 
 mod file;
 
@@ -18,14 +18,14 @@ pub fn check(build: &Build) -> Report {
     check_bytes(build.file())
 }
 
-/// Exactly one finding but for notes, and about this.
+/// Asserts that `report` has exactly one warning or error, of this kind and at this place.
 #[track_caller]
-fn only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
-    let worse = report
+fn assert_only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
+    let above_note = report
         .findings
         .iter()
         .filter(|f| f.severity() > Severity::Note);
-    let found: Vec<&Finding> = worse.collect();
+    let found: Vec<&Finding> = above_note.collect();
     let [finding] = found[..] else {
         panic!("{}", all_text(report));
     };
@@ -36,14 +36,14 @@ fn only(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
 }
 
 #[track_caller]
-fn has(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
+fn assert_has(report: &Report, kind: Kind, path: &[&str], pgid: u64) {
     let path: Vec<Vec<u8>> = path.iter().map(|name| name.as_bytes().to_vec()).collect();
     let found = |f: &&Finding| (f.kind, f.path(), f.pgid) == (kind, &path[..], Some(pgid));
     let text = all_text(report);
     assert!(report.findings.iter().any(|f| found(&f)), "{text}");
 }
 
-/// Keys `a` to `j` with values of 100 bytes, in a root, bucket `b`, branch and two leaves.
+/// A bucket `b` with the keys `a` to `j`, stored in one branch page and two leaves.
 struct Sample {
     build: Build,
     root: u64,
@@ -52,15 +52,16 @@ struct Sample {
     high: u64,
 }
 
-fn ten(keys: &str) -> Vec<Item> {
+/// Returns one element with a 100-byte value for each character of `keys`.
+fn items(keys: &str) -> Vec<Item> {
     let value = [b'v'; 100];
     keys.bytes().map(|key| plain(&[key], &value)).collect()
 }
 
 fn sample() -> Sample {
     let mut build = Build::new(PS);
-    let low = build.leaf(&ten("abcde"));
-    let high = build.leaf(&ten("fghij"));
+    let low = build.leaf(&items("abcde"));
+    let high = build.leaf(&items("fghij"));
     let branch = build.branch(&[(b"a", low), (b"f", high)]);
     let root = build.leaf(&[paged(b"b", branch)]);
     build.root = root;
@@ -99,47 +100,47 @@ fn a_freelist_with_impossible_ids() {
         let list = s.build.list(ids);
         assert_eq!(list, 6);
         let report = check(&s.build);
-        only(&report, kind, &[], list);
+        assert_only(&report, kind, &[], list);
         assert!(!report.freelist_ok);
         assert!(report.free.is_some_and(|free| free.is_empty()));
     }
     let mut s = sample();
     let free = s.build.empty();
     let list = s.build.list(&[free, free]);
-    only(&check(&s.build), Kind::FreelistTwice, &[], list);
+    assert_only(&check(&s.build), Kind::FreelistTwice, &[], list);
 }
 
 #[test]
-fn a_listed_page_that_is_in_use() {
+fn a_free_page_that_is_in_use() {
     let mut s = sample();
     s.build.list(&[s.high]);
     let report = check(&s.build);
-    only(&report, Kind::FreelistLive, &["b"], s.high);
+    assert_only(&report, Kind::FreelistLive, &["b"], s.high);
     assert!(!report.freelist_ok);
     assert!(report.free.is_some_and(|free| free.is_empty()));
 
-    // A continuation page, which bbolt's check does not look at.
+    // An overflow page, which bbolt's check ignores.
     let mut build = Build::new(PS);
     let big = build.leaf(&[plain(b"k", &[b'v'; 2000])]);
     build.root = build.leaf(&[paged(b"b", big)]);
     build.list(&[big + 1]);
-    only(&check(&build), Kind::FreelistLive, &["b"], big + 1);
+    assert_only(&check(&build), Kind::FreelistLive, &["b"], big + 1);
 }
 
 #[test]
-fn a_freelist_that_is_not_to_be_read() {
+fn an_unreadable_freelist() {
     let mut s = sample();
     let list = s.build.list(&[]);
     s.build.put(list, 10, 2, 0xFFFF);
     s.build.put(list, 16, 8, 1 << 60);
     let report = check(&s.build);
-    only(&report, Kind::FreelistUnreadable, &[], list);
+    assert_only(&report, Kind::FreelistUnreadable, &[], list);
     assert!(!report.freelist_ok);
 
     s.build.freelist = 1 << 50;
-    has(&check(&s.build), Kind::FreelistUnreadable, &[], 1 << 50);
+    assert_has(&check(&s.build), Kind::FreelistUnreadable, &[], 1 << 50);
     s.build.freelist = s.low;
-    has(&check(&s.build), Kind::FreelistUnreadable, &[], s.low);
+    assert_has(&check(&s.build), Kind::FreelistUnreadable, &[], s.low);
 }
 
 #[test]
@@ -148,8 +149,8 @@ fn a_tree_that_uses_the_freelists_pages() {
     let list = s.build.list(&[]);
     s.build.put(s.root, 12, 4, 1);
     let report = check(&s.build);
-    has(&report, Kind::FreelistLive, &[], list);
-    has(&report, Kind::Surplus, &[], s.root);
+    assert_has(&report, Kind::FreelistLive, &[], list);
+    assert_has(&report, Kind::Surplus, &[], s.root);
 }
 
 #[test]
@@ -158,7 +159,7 @@ fn leaked_and_free_pages() {
     let (listed, leaked) = (s.build.empty(), s.build.empty());
     s.build.list(&[listed]);
     let report = check(&s.build);
-    only(&report, Kind::Leak, &[], leaked);
+    assert_only(&report, Kind::Leak, &[], leaked);
     assert!(report.freelist_ok);
     assert_eq!((report.counts.free, report.counts.leaked), (2, 1));
     let free = report.free.expect("nothing hides pages");
@@ -171,14 +172,14 @@ fn leaked_and_free_pages() {
     assert!(report.freelist_ok);
 }
 
-/// The element header of `index` on a page.
+/// Returns the offset of the element header with this index in a page.
 fn element(index: usize) -> usize {
     16 + 16 * index
 }
 
 #[test]
 fn elements_that_leave_their_page_or_share_bytes() {
-    let spoil = |field: usize, number: u64| {
+    let with_field = |field: usize, number: u64| {
         let mut s = sample();
         s.build.put(s.low, element(2) + field, 4, number);
         (check(&s.build), s.low)
@@ -193,56 +194,56 @@ fn elements_that_leave_their_page_or_share_bytes() {
         (12, 2000), // vsize
         (12, 0xFFFF_FFFF),
     ] {
-        let (report, low) = spoil(field, number);
-        has(&report, Kind::Unreadable, &["b"], low);
+        let (report, low) = with_field(field, number);
+        assert_has(&report, Kind::Unreadable, &["b"], low);
         assert!(report.free.is_none());
     }
-    // Within the page: the next item's bytes, or fewer than its own.
-    let (report, low) = spoil(12, 101);
-    only(&report, Kind::Overlap, &["b"], low);
-    let (report, low) = spoil(12, 99);
-    only(&report, Kind::Gaps, &["b"], low);
-    // The last item has no neighbour, only zeros behind it.
+    // The value stays inside the page, but overlaps the next element or leaves a gap.
+    let (report, low) = with_field(12, 101);
+    assert_only(&report, Kind::Overlap, &["b"], low);
+    let (report, low) = with_field(12, 99);
+    assert_only(&report, Kind::Gaps, &["b"], low);
+    // The last element is followed only by zeros.
     let mut s = sample();
     s.build.put(s.low, element(4) + 12, 4, 99);
-    only(&check(&s.build), Kind::Gaps, &["b"], s.low);
+    assert_only(&check(&s.build), Kind::Gaps, &["b"], s.low);
 }
 
 #[test]
 fn keys_out_of_order() {
     let mut s = sample();
-    let low = s.build.leaf(&ten("acbde"));
+    let low = s.build.leaf(&items("acbde"));
     s.build.put(s.branch, element(0) + 8, 8, low);
     let report = check(&s.build);
-    only(&report, Kind::KeyOrder, &["b"], low);
+    assert_only(&report, Kind::KeyOrder, &["b"], low);
     assert!(all_text(&report).contains("element 2 is \"b\" after \"c\""));
     assert!(report.free.is_none());
 
-    // Below what the branch says, and not below the next child.
+    // A key is below the branch key, or not below the key of the next child.
     for keys in ["Abcde", "abcdf", "abcdx"] {
         let mut s = sample();
-        let low = s.build.leaf(&ten(keys));
+        let low = s.build.leaf(&items(keys));
         s.build.put(s.branch, element(0) + 8, 8, low);
-        only(&check(&s.build), Kind::KeyOrder, &["b"], low);
+        assert_only(&check(&s.build), Kind::KeyOrder, &["b"], low);
     }
-    // The bound holds through levels: the last leaf below a branch, against the branch's neighbour.
+    // Bounds apply across levels: the last leaf of a branch is compared with the next branch.
     let mut build = Build::new(PS);
-    let leaves = ["ab", "cx", "ef", "gh"].map(|keys| build.leaf(&ten(keys)));
+    let leaves = ["ab", "cx", "ef", "gh"].map(|keys| build.leaf(&items(keys)));
     let left = build.branch(&[(b"a", leaves[0]), (b"c", leaves[1])]);
     let right = build.branch(&[(b"e", leaves[2]), (b"g", leaves[3])]);
     let top = build.branch(&[(b"a", left), (b"e", right)]);
     build.root = build.leaf(&[paged(b"b", top)]);
-    only(&check(&build), Kind::KeyOrder, &["b"], leaves[1]);
+    assert_only(&check(&build), Kind::KeyOrder, &["b"], leaves[1]);
 }
 
 #[test]
-fn shapes_that_bbolt_does_not_survive() {
+fn tree_shapes_that_crash_bbolt() {
     // P3: the branch says "b", the leaf starts with "c".
     let mut s = sample();
-    let low = s.build.leaf(&ten("cde"));
+    let low = s.build.leaf(&items("cde"));
     s.build.put(s.branch, element(0) + 8, 8, low);
     let report = check(&s.build);
-    only(&report, Kind::BranchKey, &["b"], low);
+    assert_only(&report, Kind::BranchKey, &["b"], low);
     assert_eq!(report.worst(), Some(Severity::Warning));
     assert!(!report.is_sound());
     assert!(report.free.is_some());
@@ -252,20 +253,20 @@ fn shapes_that_bbolt_does_not_survive() {
     let lone = s.build.branch(&[(b"a", s.low)]);
     s.build.put(s.branch, element(0) + 8, 8, lone);
     let report = check(&s.build);
-    has(&report, Kind::LoneChild, &["b"], lone);
-    has(&report, Kind::UnevenDepth, &["b"], s.high); // P6
+    assert_has(&report, Kind::LoneChild, &["b"], lone);
+    assert_has(&report, Kind::UnevenDepth, &["b"], s.high); // P6
     let mut s = sample();
     let none = s.build.leaf(&[]);
     s.build.put(s.branch, element(0) + 8, 8, none);
-    only(&check(&s.build), Kind::EmptyLeaf, &["b"], none);
+    assert_only(&check(&s.build), Kind::EmptyLeaf, &["b"], none);
 
     // P7 in a branch, and a branch without children.
     let mut s = sample();
     s.build.put(s.branch, element(0) + 4, 4, 0);
-    has(&check(&s.build), Kind::EmptyKey, &["b"], s.branch);
+    assert_has(&check(&s.build), Kind::EmptyKey, &["b"], s.branch);
     let mut s = sample();
     s.build.put(s.branch, 10, 2, 0);
-    only(&check(&s.build), Kind::Unreadable, &["b"], s.branch);
+    assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.branch);
 
     // P8.
     let mut build = Build::new(PS);
@@ -274,31 +275,31 @@ fn shapes_that_bbolt_does_not_survive() {
         .collect();
     let leaf = build.leaf(&many);
     build.root = build.leaf(&[paged(b"b", leaf)]);
-    only(&check(&build), Kind::Oversize, &["b"], leaf);
+    assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
     let mut build = Build::new(PS);
     let leaf = build.leaf(&[plain(&[b'k'; 32769], b"")]);
     build.root = build.leaf(&[paged(b"b", leaf)]);
-    only(&check(&build), Kind::Oversize, &["b"], leaf);
+    assert_only(&check(&build), Kind::Oversize, &["b"], leaf);
 }
 
 #[test]
-fn runs_that_are_too_long() {
+fn overflow_counts_that_are_too_large() {
     let mut s = sample();
     s.build.put(s.low, 12, 4, 1);
     let report = check(&s.build);
-    has(&report, Kind::Shared, &["b"], s.high);
-    has(&report, Kind::Surplus, &["b"], s.low);
+    assert_has(&report, Kind::Shared, &["b"], s.high);
+    assert_has(&report, Kind::Surplus, &["b"], s.low);
     assert!(report.free.is_none());
     assert!(all_text(&report).contains("page 3 is used in two places; the other one is in this"));
 
     let mut s = sample();
     s.build.empty();
     s.build.put(s.root, 12, 4, 1);
-    only(&check(&s.build), Kind::Surplus, &[], s.root);
+    assert_only(&check(&s.build), Kind::Surplus, &[], s.root);
 
     let mut s = sample();
     s.build.put(s.high, 12, 4, 0xFFFF_FFFF);
-    only(&check(&s.build), Kind::Unreadable, &["b"], s.high);
+    assert_only(&check(&s.build), Kind::Unreadable, &["b"], s.high);
 }
 
 #[test]
@@ -308,7 +309,7 @@ fn pages_in_two_buckets() {
         .build
         .leaf(&[paged(b"b", s.branch), paged(b"c", s.branch)]);
     let report = check(&s.build);
-    only(&report, Kind::Shared, &["c"], s.branch);
+    assert_only(&report, Kind::Shared, &["c"], s.branch);
     let text = all_text(&report);
     assert!(
         text.contains("used in two places; the other one is in bucket b"),
@@ -320,58 +321,58 @@ fn pages_in_two_buckets() {
 fn cycles() {
     let mut s = sample();
     s.build.put(s.branch, element(1) + 8, 8, s.branch);
-    has(&check(&s.build), Kind::Cycle, &["b"], s.branch);
+    assert_has(&check(&s.build), Kind::Cycle, &["b"], s.branch);
     // A bucket that contains itself, and one that is its own root page.
     let mut build = Build::new(PS);
     let inside = build.next();
     build.leaf(&[paged(b"c", inside + 1)]);
     build.leaf(&[paged(b"d", inside)]);
     build.root = build.leaf(&[paged(b"b", inside)]);
-    only(&check(&build), Kind::Cycle, &["b", "c", "d"], inside);
+    assert_only(&check(&build), Kind::Cycle, &["b", "c", "d"], inside);
 }
 
 #[test]
-fn inside_inline_buckets() {
+fn corrupted_inline_buckets() {
     let with = |item: Item| {
         let mut build = Build::new(4096);
         let below = build.leaf(&[paged(b"a", 3), item]);
-        build.leaf(&ten("ab"));
+        build.leaf(&items("ab"));
         build.root = build.leaf(&[paged(b"b", below)]);
         (check(&build), below)
     };
-    let (report, _) = with(inline(b"x", &ten("ab")));
+    let (report, _) = with(inline(b"x", &items("ab")));
     assert!(report.is_sound(), "{}", all_text(&report));
     assert_eq!((report.counts.inline_buckets, report.counts.keys), (1, 4));
 
-    let (report, page) = with(inline(b"x", &ten("ba")));
-    only(&report, Kind::KeyOrder, &["b", "x"], page);
+    let (report, page) = with(inline(b"x", &items("ba")));
+    assert_only(&report, Kind::KeyOrder, &["b", "x"], page);
     let (report, page) = with(inline(b"x", &[inline(b"y", &[])]));
-    only(&report, Kind::Inline, &["b", "x", "y"], page);
+    assert_only(&report, Kind::Inline, &["b", "x", "y"], page);
     let (report, page) = with(inline(b"x", &[paged(b"y", 3)]));
-    has(&report, Kind::Hidden, &["b", "x", "y"], page);
-    has(&report, Kind::Shared, &["b", "x", "y"], 3);
+    assert_has(&report, Kind::Hidden, &["b", "x", "y"], page);
+    assert_has(&report, Kind::Shared, &["b", "x", "y"], 3);
     let (report, page) = with(inline(b"x", &[plain(b"k", &[b'v'; 1000])]));
-    only(&report, Kind::Inline, &["b", "x"], page);
+    assert_only(&report, Kind::Inline, &["b", "x"], page);
 
-    let spoilt = |offset: usize, byte: u8| {
-        let mut item = inline(b"x", &ten("ab"));
+    let with_byte = |offset: usize, byte: u8| {
+        let mut item = inline(b"x", &items("ab"));
         item.value[offset] = byte;
         with(item)
     };
-    let (report, page) = spoilt(16, 1); // number
-    only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = spoilt(28, 1); // overflow
-    only(&report, Kind::Inline, &["b", "x"], page);
-    let (report, page) = spoilt(24, 1); // a branch
-    only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = spoilt(26, 50); // count
-    only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = spoilt(48 + 12, 101); // the last vsize: out of the value
-    only(&report, Kind::Unreadable, &["b", "x"], page);
-    let (report, page) = spoilt(48 + 12, 99);
-    only(&report, Kind::BucketValue, &["b", "x"], page);
-    let (report, page) = spoilt(32 + 12, 101);
-    only(&report, Kind::Overlap, &["b", "x"], page);
+    let (report, page) = with_byte(16, 1); // number
+    assert_only(&report, Kind::Inline, &["b", "x"], page);
+    let (report, page) = with_byte(28, 1); // overflow
+    assert_only(&report, Kind::Inline, &["b", "x"], page);
+    let (report, page) = with_byte(24, 1); // a branch
+    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
+    let (report, page) = with_byte(26, 50); // count
+    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
+    let (report, page) = with_byte(48 + 12, 101); // the last vsize: out of the value
+    assert_only(&report, Kind::Unreadable, &["b", "x"], page);
+    let (report, page) = with_byte(48 + 12, 99);
+    assert_only(&report, Kind::BucketValue, &["b", "x"], page);
+    let (report, page) = with_byte(32 + 12, 101);
+    assert_only(&report, Kind::Overlap, &["b", "x"], page);
 }
 
 #[test]
@@ -388,37 +389,37 @@ fn bucket_values_of_the_wrong_length() {
     };
     let header = |root: u64| [root.to_le_bytes(), [0; 8]].concat();
     let (report, root) = with(header(4)[..15].to_vec());
-    only(&report, Kind::Unreadable, &["b"], root);
+    assert_only(&report, Kind::Unreadable, &["b"], root);
     let (report, root) = with(vec![]);
-    only(&report, Kind::Unreadable, &["b"], root);
+    assert_only(&report, Kind::Unreadable, &["b"], root);
     let (report, root) = with([header(4), vec![0]].concat());
-    only(&report, Kind::BucketValue, &["b"], root);
+    assert_only(&report, Kind::BucketValue, &["b"], root);
     let (report, root) = with(header(0));
-    only(&report, Kind::Unreadable, &["b"], root);
+    assert_only(&report, Kind::Unreadable, &["b"], root);
     let short = [header(0), leaf_image(0, 0, &[])[..15].to_vec()].concat();
     let (report, root) = with(short);
-    only(&report, Kind::Unreadable, &["b"], root);
+    assert_only(&report, Kind::Unreadable, &["b"], root);
     let longer = [header(0), leaf_image(0, 0, &[]), vec![0]].concat();
     let (report, root) = with(longer);
-    only(&report, Kind::BucketValue, &["b"], root);
+    assert_only(&report, Kind::BucketValue, &["b"], root);
     for root in [1, 7, u64::MAX, 1 << 63] {
         let (report, _) = with(header(root));
-        only(&report, Kind::Unreadable, &["b"], root);
+        assert_only(&report, Kind::Unreadable, &["b"], root);
     }
 }
 
 #[test]
-fn pages_of_another_kind_or_number() {
+fn pages_with_wrong_flags_or_ids() {
     for flags in [0, 1, 3, 4, 8, 16, 0x8002] {
         let mut s = sample();
         s.build.put(s.low, 8, 2, flags);
         let report = check(&s.build);
-        has(&report, Kind::Unreadable, &["b"], s.low);
+        assert_has(&report, Kind::Unreadable, &["b"], s.low);
     }
     let mut s = sample();
     s.build.put(s.low, 0, 8, s.high);
     let report = check(&s.build);
-    only(&report, Kind::Unreadable, &["b"], s.low);
+    assert_only(&report, Kind::Unreadable, &["b"], s.low);
     let text = all_text(&report);
     assert!(
         text.contains("page 2 carries the number of page 3; the keys from \"a\" to before \"f\"")
@@ -426,7 +427,7 @@ fn pages_of_another_kind_or_number() {
     let mut s = sample();
     s.build.at(s.high)[..PS].fill(0);
     let report = check(&s.build);
-    only(&report, Kind::Unreadable, &["b"], s.high);
+    assert_only(&report, Kind::Unreadable, &["b"], s.high);
     assert!(
         all_text(&report).contains("all zeros"),
         "{}",
@@ -438,8 +439,8 @@ fn pages_of_another_kind_or_number() {
 fn plain_keys_in_the_root_and_unknown_flags() {
     let mut s = sample();
     s.build.root = s.build.leaf(&[plain(b"a", b"v"), paged(b"b", s.branch)]);
-    only(&check(&s.build), Kind::RootKey, &[], s.build.root);
+    assert_only(&check(&s.build), Kind::RootKey, &[], s.build.root);
     let mut s = sample();
     s.build.put(s.low, element(1), 4, 0x8000_0002);
-    only(&check(&s.build), Kind::ElementFlags, &["b"], s.low);
+    assert_only(&check(&s.build), Kind::ElementFlags, &["b"], s.low);
 }

@@ -1,5 +1,5 @@
-//! Sound databases, spoilt at random: never a panic or an endless walk, and whatever the real
-//! bbolt finds wrong, we find.
+//! Randomly corrupted fixtures: the check terminates without a panic, and finds every error that
+//! the real bbolt finds.
 
 use std::collections::HashMap;
 
@@ -7,18 +7,18 @@ use boltfs::bolt::check::Severity;
 use boltfs::bolt::{Bucket, Cursor, Snapshot};
 
 use super::{all_text, open, read, run};
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::{Fixture, Oracle, Rng, TempDir};
 
-/// Mutations of all fixtures together.
+/// The total number of mutated files.
 const ROUNDS: usize = 20_000;
-/// The real bbolt looks at one of so many that we call sound.
-const ASKED: usize = 6;
-/// Larger files only take longer.
-const LARGEST: usize = 600 << 10;
+/// One in this many files that pass our check is also checked by the real bbolt.
+const BBOLT_SAMPLING: usize = 6;
+/// The size limit for fixtures, in bytes. Larger ones add time, but no coverage.
+const MAX_FIXTURE_SIZE: usize = 600 << 10;
 
-/// Numbers at the borders of what fields can hold.
-const ODD: [u32; 10] = [
+/// Boundary values for the fields of a page.
+const BOUNDARY_VALUES: [u32; 10] = [
     0,
     1,
     2,
@@ -31,14 +31,14 @@ const ODD: [u32; 10] = [
     u32::MAX,
 ];
 
-/// Changes `file`, which has pages of `ps` bytes; says how.
-fn mutate(rng: &mut Rng, file: &mut Vec<u8>, ps: usize) -> String {
-    let pages = file.len() / ps;
-    let page = |rng: &mut Rng| rng.below(pages) * ps;
+/// Corrupts `file`, and returns a description of the change.
+fn mutate(rng: &mut Rng, file: &mut Vec<u8>, page_size: usize) -> String {
+    let pages = file.len() / page_size;
+    let page = |rng: &mut Rng| rng.below(pages) * page_size;
     match rng.below(12) {
         0..=2 => {
-            // Headers are where flips matter: of pages, and of the first elements.
-            let at = page(rng) + rng.below(160.min(ps));
+            // Flip a bit in the page header or in the first element headers.
+            let at = page(rng) + rng.below(160.min(page_size));
             let bit = rng.below(8);
             file[at] ^= 1 << bit;
             format!("bit {bit} of byte {at}")
@@ -51,39 +51,39 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, ps: usize) -> String {
         }
         5 => {
             let (a, b) = (page(rng), page(rng));
-            for i in 0..ps {
+            for i in 0..page_size {
                 file.swap(a + i, b + i);
             }
             format!("pages at {a} and {b} swapped")
         }
         6 => {
             let at = page(rng);
-            file[at..at + ps].fill(0);
+            file[at..at + page_size].fill(0);
             format!("page at {at} zeroed")
         }
         7 => {
             // Another page's content with this page's number: a stale or misdirected write.
             let (from, to) = (page(rng), page(rng));
-            let id = (to / ps) as u64;
-            file.copy_within(from..from + ps, to);
+            let id = (to / page_size) as u64;
+            file.copy_within(from..from + page_size, to);
             file[to..to + 8].copy_from_slice(&id.to_le_bytes());
             format!("page at {to} replaced by that at {from}")
         }
         8 => {
-            // A sector of it only: a torn write.
+            // A torn write: only one sector is replaced.
             let (from, to) = (page(rng), page(rng));
-            let sector = rng.below(ps / 512) * 512;
+            let sector = rng.below(page_size / 512) * 512;
             file.copy_within(from + sector..from + sector + 512, to + sector);
             format!("sector {sector} of page at {to} torn")
         }
         9 => {
             let len = rng.below(file.len());
-            file.truncate(len.max(2 * ps));
+            file.truncate(len.max(2 * page_size));
             format!("cut to {} bytes", file.len())
         }
         10 => {
             let at = page(rng) + 16 * rng.below(8) + 4 * rng.below(4);
-            let n = *rng.pick(&ODD);
+            let n = *rng.pick(&BOUNDARY_VALUES);
             file[at..at + 4].copy_from_slice(&n.to_le_bytes());
             format!("{n:#x} at {at}")
         }
@@ -96,7 +96,7 @@ fn mutate(rng: &mut Rng, file: &mut Vec<u8>, ps: usize) -> String {
     }
 }
 
-/// The first error that reading everything meets.
+/// Reads all buckets, and returns the first error.
 fn read_all(snapshot: &Snapshot) -> Option<String> {
     let mut buckets: Vec<(Cursor<'_>, usize)> = vec![(snapshot.root().iter(), 0)];
     let mut budget = 200_000;
@@ -123,31 +123,31 @@ fn read_all(snapshot: &Snapshot) -> Option<String> {
 }
 
 #[test]
-fn no_mutation_is_worse_to_bbolt_than_to_us() {
+fn the_check_finds_every_error_that_bbolt_finds() {
     let originals: Vec<(String, usize, Vec<u8>)> = Fixture::of_class("healthy")
         .filter_map(|fixture| {
             let (_directory, path) = fixture.copy();
             let bytes = read(&path);
             let page_size = fixture.number("page_size")? as usize;
             let name = fixture.name().to_owned();
-            (bytes.len() <= LARGEST).then_some((name, page_size, bytes))
+            (bytes.len() <= MAX_FIXTURE_SIZE).then_some((name, page_size, bytes))
         })
         .collect();
     assert!(originals.len() > 15);
     let (oracle, directory) = (Oracle::new(), TempDir::new("check"));
-    let (mut asked, mut seen) = (0, HashMap::new());
-    seeded(ROUNDS, |_, rng| {
-        let (name, ps, bytes) = rng.pick(&originals);
+    let (mut checked_by_bbolt, mut verdicts) = (0, HashMap::new());
+    seeded_from(0xc3e3_8d42_a287, ROUNDS, |_, rng| {
+        let (name, page_size, bytes) = rng.pick(&originals);
         let mut file = bytes.clone();
-        let mut what = format!("{name}: {}", mutate(rng, &mut file, *ps));
+        let mut what = format!("{name}: {}", mutate(rng, &mut file, *page_size));
         while rng.one_in(4) && file.len() == bytes.len() {
-            what = format!("{what}; {}", mutate(rng, &mut file, *ps));
+            what = format!("{what}; {}", mutate(rng, &mut file, *page_size));
         }
         if file == *bytes {
             return;
         }
         let Ok(snapshot) = open(file.clone()) else {
-            *seen.entry("refused").or_insert(0) += 1;
+            *verdicts.entry("refused").or_insert(0) += 1;
             return;
         };
         let report = run(&snapshot);
@@ -163,9 +163,9 @@ fn no_mutation_is_worse_to_bbolt_than_to_us() {
             Some(Severity::Warning) => "warnings",
             _ => "sound",
         };
-        *seen.entry(verdict).or_insert(0) += 1;
-        if report.is_sound() && rng.one_in(ASKED) {
-            asked += 1;
+        *verdicts.entry(verdict).or_insert(0) += 1;
+        if report.is_sound() && rng.one_in(BBOLT_SAMPLING) {
+            checked_by_bbolt += 1;
             let path = directory.path().join("db");
             std::fs::write(&path, &file).expect("the copy is written");
             match oracle.check(&path) {
@@ -174,12 +174,12 @@ fn no_mutation_is_worse_to_bbolt_than_to_us() {
             }
         }
     });
-    println!("{seen:?}, {asked} also looked at by bbolt");
-    if seen.values().sum::<i32>() > ROUNDS as i32 / 2 {
+    println!("{verdicts:?}, {checked_by_bbolt} also checked by bbolt");
+    if verdicts.values().sum::<i32>() > ROUNDS as i32 / 2 {
         for verdict in ["refused", "errors", "warnings", "sound"] {
             assert!(
-                seen.contains_key(verdict),
-                "no mutation was {verdict}: {seen:?}"
+                verdicts.contains_key(verdict),
+                "no mutation was {verdict}: {verdicts:?}"
             );
         }
     }

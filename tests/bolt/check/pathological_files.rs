@@ -1,4 +1,4 @@
-//! Files that would keep a careless reader busy for ever.
+//! Crafted files on which a naive check would take exponential or quadratic time.
 
 use std::time::Instant;
 
@@ -10,10 +10,10 @@ use super::findings::{PS, check};
 use crate::common::build::{Build, Item, inline, leaf_image, paged, plain};
 use crate::common::process::PATIENCE;
 
-/// Runs `what`, which must end.
-fn in_time<T>(what: impl FnOnce() -> T) -> T {
+/// Runs `work`, and asserts that it finishes within [`PATIENCE`].
+fn in_time<T>(work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
-    let result = what();
+    let result = work();
     let took = started.elapsed();
     assert!(took < PATIENCE, "took {took:?}");
     result
@@ -39,7 +39,7 @@ fn buckets_20_000_deep() {
 }
 
 #[test]
-fn inline_buckets_as_deep_as_they_go() {
+fn inline_buckets_2000_deep() {
     let mut item = inline(b"b", &[]);
     for _ in 0..2000 {
         item = inline(b"b", &[item]);
@@ -53,7 +53,7 @@ fn inline_buckets_as_deep_as_they_go() {
 #[test]
 fn elements_that_share_an_inline_bucket_are_not_all_followed() {
     for broken in [false, true] {
-        let report = in_time(|| check(&bomb(broken)));
+        let report = in_time(|| check(&shared_inline_buckets(broken)));
         let text = all_text(&report);
         assert!(
             report.findings.iter().any(|f| f.kind == Kind::Overlap),
@@ -62,9 +62,10 @@ fn elements_that_share_an_inline_bucket_are_not_all_followed() {
     }
 }
 
-/// `broken`: one more element of each page cannot be read.
-fn bomb(broken: bool) -> Build {
-    // 100 elements, each the whole of the next level: 100^8 pages to look at for who follows all.
+/// Builds nested inline buckets that share their bytes. If `broken` is set, the first element of
+/// each level also has an invalid value size.
+fn shared_inline_buckets(broken: bool) -> Build {
+    // Each of 100 elements contains the whole next level: a naive walk would visit 100^8 pages.
     let mut image = leaf_image(0, 0, &[plain(b"k", b"v")]);
     for _ in 0..8 {
         let (count, len) = (100usize, image.len());
@@ -72,7 +73,7 @@ fn bomb(broken: bool) -> Build {
         outer[10..12].copy_from_slice(&(count as u16).to_le_bytes());
         for i in 0..count {
             let pos = 16 * (count - i) as u32;
-            // Keys of growing length, so that they ascend; all in the same bytes.
+            // The keys overlap, and grow in length so that they are sorted.
             let vsize = if broken && i == 0 {
                 u32::MAX
             } else {
@@ -121,7 +122,7 @@ fn many_runs_that_claim_the_rest_of_the_file() {
 }
 
 #[test]
-fn a_branch_that_leads_back_thousands_of_times_from_deep_below() {
+fn a_deep_branch_with_60_000_links_to_an_ancestor() {
     let mut build = Build::new(512);
     let deep = 10_000u64;
     let first = build.next();

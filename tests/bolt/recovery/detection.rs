@@ -4,7 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Meta;
 
-use super::{Database, PAGE, assert_said, bucket, names, put, users};
+use super::{Database, PAGE, assert_output, bucket, names, put, users};
 use crate::common::Edit;
 
 // Proves D21.
@@ -14,7 +14,7 @@ fn pages_that_a_stale_page_cuts_off_are_an_error() {
     db.fill_like_containerd();
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
     let checked = db.boltfs("check db");
-    assert_said(&checked, 1, "error: bucket v1/containers: a page is stale");
+    assert_output(&checked, 1, "error: bucket v1/containers: a page is stale");
     assert!(!checked.text().contains("All content"), "{checked}");
 }
 
@@ -26,7 +26,7 @@ fn commands_that_drop_unused_pages_refuse_a_stale_page() {
         db.fill_like_containerd();
         db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
         let damaged = db.bytes();
-        assert_said(&db.boltfs(command), 1, "has lost a write");
+        assert_output(&db.boltfs(command), 1, "has lost a write");
         assert!(db.bytes() == damaged, "{command}");
         db.boltfs(&format!("{command} --force")).expect_success();
     }
@@ -40,7 +40,7 @@ fn a_commit_keeps_the_pages_that_a_stale_page_cuts_off() {
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
     let damaged = db.bytes();
     fs::write(db.directory.join("value"), "x".repeat(8 * PAGE)).unwrap();
-    assert_said(
+    assert_output(
         &db.boltfs("put db v1/leases/new value"),
         0,
         "a page is stale",
@@ -54,7 +54,7 @@ fn plain_keys_in_the_root_bucket_are_an_error() {
     let db = Database::without_freelist();
     db.fill_like_containerd();
     db.make_stale(db.state().meta().root, db.root_of("v1/leases"));
-    assert_said(&db.boltfs("check db"), 1, "error: root bucket: page ");
+    assert_output(&db.boltfs("check db"), 1, "error: root bucket: page ");
 }
 
 // Proves D21.
@@ -68,7 +68,7 @@ fn a_leaf_that_starts_with_another_key_than_its_parent_says_is_an_error() {
     db.change_page(db.leaf_of("users", b"099"), |page| {
         page[8..].copy_from_slice(&old[8..]);
     });
-    assert_said(&db.boltfs("check db"), 1, "bbolt never writes that");
+    assert_output(&db.boltfs("check db"), 1, "bbolt never writes that");
 }
 
 /// Returns a database with one value of four pages, and the first of them.
@@ -87,11 +87,11 @@ fn with_large_value() -> (Database, u64) {
 fn an_overflow_page_of_another_run_is_an_error() {
     let (db, first) = with_large_value();
     db.make_stale(first + 1, db.state().meta().root);
-    assert_said(&db.boltfs("check db"), 1, "error: bucket b: page ");
+    assert_output(&db.boltfs("check db"), 1, "error: bucket b: page ");
 
     let (db, first) = with_large_value();
     db.change_page(first + 3, |page| page[PAGE - 1] = b'x');
-    assert_said(&db.boltfs("check db"), 1, "error: bucket b: page ");
+    assert_output(&db.boltfs("check db"), 1, "error: bucket b: page ");
 }
 
 // Proves D21.
@@ -99,8 +99,8 @@ fn an_overflow_page_of_another_run_is_an_error() {
 fn zeros_in_text_are_a_warning() {
     let (db, first) = with_large_value();
     db.change_page(first + 2, |page| page.fill(0));
-    assert_said(&db.boltfs("check db"), 0, "warning: bucket b: a text value");
-    assert_said(&db.boltfs("salvage db out"), 1, "not verified");
+    assert_output(&db.boltfs("check db"), 0, "warning: bucket b: a text value");
+    assert_output(&db.boltfs("salvage db out"), 1, "not verified");
 }
 
 // Proves D21.
@@ -117,7 +117,7 @@ fn a_gap_between_the_transaction_ids_is_a_warning() {
     db.change_page(older as u64, |page| {
         page.copy_from_slice(&files[5][older * PAGE..][..PAGE]);
     });
-    assert_said(&db.boltfs("check db"), 0, "the disk has lost a write");
+    assert_output(&db.boltfs("check db"), 0, "the disk has lost a write");
 }
 
 // Proves D21.
@@ -133,12 +133,12 @@ fn a_rollback_leaves_a_sound_file() {
         panic!("a meta page is invalid");
     };
     assert_eq!(a.txid.abs_diff(b.txid), 1);
-    assert_said(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound.");
     // Versions up to 0.2.0 kept the older meta page, and so left a gap.
     db.change_page(older.into(), |page| {
         page.copy_from_slice(&old_meta.to_page(older));
     });
-    assert_said(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound.");
 }
 
 // Proves D21.
@@ -155,7 +155,7 @@ fn an_old_leak_is_only_a_warning() {
     for version in 0..5 {
         db.commit(vec![put("b", "k", &version.to_string())]);
     }
-    assert_said(&db.boltfs("check db"), 0, ": 1 warning.");
+    assert_output(&db.boltfs("check db"), 0, ": 1 warning.");
 }
 
 // Proves D21.
@@ -165,9 +165,9 @@ fn a_mass_deletion_is_at_most_a_warning() {
     db.commit(users());
     let path = names("users");
     db.commit(vec![Edit::DeleteBucket { path }, bucket("users")]);
-    assert_said(&db.boltfs("check db"), 0, "has just deleted the others");
+    assert_output(&db.boltfs("check db"), 0, "has just deleted the others");
     let bytes = db.bytes();
-    assert_said(&db.boltfs("repair db"), 0, "nothing to repair");
+    assert_output(&db.boltfs("repair db"), 0, "nothing to repair");
     assert!(db.bytes() == bytes);
 }
 
@@ -175,5 +175,5 @@ fn a_mass_deletion_is_at_most_a_warning() {
 fn an_application_may_repeat_the_name_of_its_top_level_bucket() {
     let db = Database::new();
     db.commit(vec![bucket("a"), bucket("a/a"), bucket("a/a/a")]);
-    assert_said(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound.");
 }

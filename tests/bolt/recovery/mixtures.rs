@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{Database, assert_said, bucket, names, put, users};
+use super::{Database, assert_output, bucket, names, put, users};
 use crate::common::Edit;
 
 // Proves R12.
@@ -18,13 +18,13 @@ fn a_hole_is_filled_from_the_previous_state_and_reported() {
     db.commit(vec![put("users", "100", "newer"), kept]);
     db.change_page(db.leaf_of("users", b"100"), |page| page.fill(0));
     let salvaged = db.boltfs("salvage db out --report report");
-    assert_said(
+    assert_output(
         &salvaged,
         1,
         "a mixture of states: 1 part has older content",
     );
-    assert_said(&salvaged, 1, "stale or incomplete: users.");
-    assert_said(&salvaged, 1, "copy its whole data directory");
+    assert_output(&salvaged, 1, "stale or incomplete: users.");
+    assert_output(&salvaged, 1, "copy its whole data directory");
     expected.assert_same(&db.content("out"), "the mixture");
     let report = fs::read(db.directory.join("report")).unwrap();
     let report: Value = serde_json::from_slice(&report).unwrap();
@@ -38,7 +38,7 @@ fn a_stale_top_page_of_a_bucket_is_replaced() {
     let db = Database::new();
     let before = db.fill_like_containerd();
     db.make_stale(db.root_of("v1/containers"), db.root_of("v1/leases"));
-    assert_said(&db.boltfs("salvage db out"), 1, "a mixture of states");
+    assert_output(&db.boltfs("salvage db out"), 1, "a mixture of states");
     before.assert_same(&db.content("out"), "the mixture");
 }
 
@@ -59,7 +59,7 @@ fn a_nested_bucket_is_not_taken_for_the_root() {
         let whole = db.content("db");
         db.change_page(0, |page| page.fill(0));
         db.change_page(1, |page| page.fill(0));
-        assert_said(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
+        assert_output(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
         whole.assert_same(&db.content("out"), "without meta pages");
     }
 }
@@ -94,7 +94,7 @@ fn the_root_is_found_above_a_bucket_with_plain_keys() {
     });
     db.change_page(0, |page| page.fill(0));
     db.change_page(1, |page| page.fill(0));
-    assert_said(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
+    assert_output(&db.boltfs("salvage db out"), 1, "both meta pages are lost");
     whole.assert_same(&db.content("out"), "without meta pages");
 }
 
@@ -117,5 +117,5 @@ fn a_hole_in_consecutive_ids_is_reported() {
         lost[0],
         lost[lost.len() - 1]
     );
-    assert_said(&db.boltfs("salvage db out"), 1, &hole);
+    assert_output(&db.boltfs("salvage db out"), 1, &hole);
 }

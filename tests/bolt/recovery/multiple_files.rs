@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{Database, assert_said, users};
+use super::{Database, assert_output, users};
 use crate::common::Fixture;
 
 /// Returns a directory with a sound `db`, and more files below `lib`.
@@ -29,8 +29,8 @@ fn each_bbolt_file_gets_a_line_and_the_damaged_one_is_named() {
     Fixture::named("page-zeroed.db").copy_to(&db.directory.join("lib"));
     for command in ["check lib", "check db lib/page-zeroed.db"] {
         let checked = db.boltfs(command);
-        assert_said(&checked, 1, "2 paths: 1 damaged, 1 sound.\n");
-        assert_said(&checked, 1, "boltfs check lib/page-zeroed.db\n");
+        assert_output(&checked, 1, "2 paths: 1 damaged, 1 sound.\n");
+        assert_output(&checked, 1, "boltfs check lib/page-zeroed.db\n");
     }
     let json: Value = serde_json::from_str(&db.boltfs("check lib --json").text()).unwrap();
     assert_eq!(json["files"][0]["status"], "damaged");
@@ -44,18 +44,18 @@ fn a_file_without_meta_pages_is_found() {
     let mut bytes = fs::read(Fixture::named("ps-4096.db").copy_to(db.directory.path())).unwrap();
     bytes[..2 * 4096].fill(0);
     fs::write(db.directory.join("lib/headless"), bytes).unwrap();
-    assert_said(&db.boltfs("check lib"), 1, "lib/headless: damaged");
+    assert_output(&db.boltfs("check lib"), 1, "lib/headless: damaged");
     fs::write(db.directory.join("lib/zeros.db"), [0; 8192]).unwrap();
-    assert_said(&db.boltfs("check lib"), 1, "lib/zeros.db: not checked");
+    assert_output(&db.boltfs("check lib"), 1, "lib/zeros.db: not checked");
 }
 
 // Proves D23.
 #[test]
-fn a_file_that_cannot_be_checked_is_no_success() {
+fn a_file_that_cannot_be_checked_exits_with_2() {
     let db = application();
     for other in ["lib/notes.db", "missing"] {
         let checked = db.boltfs(&format!("check db {other}"));
-        assert_said(&checked, 2, &format!("{other}: not checked: "));
+        assert_output(&checked, 2, &format!("{other}: not checked: "));
     }
-    assert_said(&db.boltfs("check lib/volumes/empty"), 2, "is a directory");
+    assert_output(&db.boltfs("check lib/volumes/empty"), 2, "is a directory");
 }

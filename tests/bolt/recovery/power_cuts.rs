@@ -1,5 +1,5 @@
-//! Power failures on a simulated disk that ignores flushes. The advice of `check` is followed as it
-//! is printed, and the real bbolt judges the result.
+//! Power failures on a simulated disk that ignores flushes. The tests run the command that `check`
+//! advises, and the real bbolt verifies the result.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
 use super::workloads::{Commit, PAGE, Workload, distance, record};
 use super::{advised_command, boltfs};
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
 const COMMITS: usize = 130;
@@ -28,7 +28,7 @@ fn histories(rng: &mut Rng) -> Vec<Vec<Commit>> {
     histories
 }
 
-/// Returns the file after the first of `commits`, with those pages of the others that `arrives`.
+/// Returns the file of the first of `commits`, plus the later page writes that `arrives` accepts.
 fn replay(commits: &[Commit], mut arrives: impl FnMut(usize) -> bool) -> Vec<u8> {
     let mut disk = commits[0].file.clone();
     for pair in commits.windows(2) {
@@ -110,7 +110,7 @@ impl Tally {
 // Proves D21, D22, R12.
 #[test]
 fn no_advice_vouches_for_a_state_that_never_existed() {
-    seeded(1, |_, rng| {
+    seeded_from(0xa7ea_debe_38f1, 1, |_, rng| {
         let mut tally = Tally::default();
         for history in histories(rng) {
             for _ in 0..60 {
@@ -130,11 +130,11 @@ fn no_advice_vouches_for_a_state_that_never_existed() {
     });
 }
 
-/// An honest disk has any part of an interrupted commit, except for its meta page.
+/// A disk that honours flushes may have any page of an interrupted commit, except the meta page.
 // Proves D21.
 #[test]
 fn healthy_files_and_interrupted_commits_are_sound() {
-    seeded(1, |_, rng| {
+    seeded_from(0x27db_8590_6950, 1, |_, rng| {
         let directory = TempDir::new("honest");
         for history in histories(rng) {
             for (number, pair) in history.windows(2).enumerate() {

@@ -1,11 +1,10 @@
-//! The search of all states and the mixture on files that no failure leaves: pages in each other's
-//! places, and altered links and sizes.
+//! `repair` and `salvage` on randomly corrupted files: misplaced pages, altered links and sizes.
 
 use std::fs;
 
 use super::boltfs;
 use super::workloads::{PAGE, Workload, record};
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::{Options, Oracle, Rng, TempDir};
 
 fn scramble(file: &mut [u8], rng: &mut Rng) {
@@ -27,7 +26,7 @@ fn scramble(file: &mut [u8], rng: &mut Rng) {
 // Proves R3.
 #[test]
 fn every_scrambled_file_gives_a_database_that_bbolt_can_check() {
-    seeded(3, |seed, rng| {
+    seeded_from(0x01ce_eead_0130, 3, |seed, rng| {
         let all = [Workload::Objects, Workload::RaftLog, Workload::Documents];
         let options = Options {
             no_freelist_sync: rng.one_in(2),

@@ -4,7 +4,7 @@ use std::fs;
 
 use boltfs::bolt::Meta;
 
-use super::{Database, PAGE, advised_command, assert_said, boltfs, bucket, put, users};
+use super::{Database, PAGE, advised_command, assert_output, boltfs, bucket, put, users};
 use crate::common::Tree;
 use crate::common::mount::BOLTFS;
 use crate::common::process::sh;
@@ -25,16 +25,16 @@ fn the_advised_repair_restores_the_previous_state_and_keeps_the_original() {
     let checked = db.boltfs("check db");
     let cost = "21 keys instead of the 2 that were readable: 20 restored, 1 lost, 0 with another \
                 value. Buckets that differ: v1/containers";
-    assert_said(&checked, 1, cost);
-    assert_said(&checked, 1, "copy its whole data directory");
-    assert_said(&db.boltfs("repair db --dry-run"), 1, cost);
+    assert_output(&checked, 1, cost);
+    assert_output(&checked, 1, "copy its whole data directory");
+    assert_output(&db.boltfs("repair db --dry-run"), 1, cost);
     assert!(db.bytes() == damaged && db.kept_originals().is_empty());
 
     let repaired = boltfs(&db.directory, &advised_command(&checked).unwrap());
-    assert_said(&repaired, 1, cost);
+    assert_output(&repaired, 1, cost);
     before.assert_same(&db.content("db"), "after the rollback");
     assert!(db.kept_originals() == [damaged]);
-    assert_said(&db.boltfs("check db"), 0, ": sound.");
+    assert_output(&db.boltfs("check db"), 0, ": sound.");
 }
 
 // Proves D22.
@@ -58,7 +58,7 @@ fn a_state_that_no_meta_page_names_is_found() {
         });
     }
     let found = format!("rolled back to the state of root page {}", meta.root);
-    assert_said(&db.boltfs("repair db"), 1, &found);
+    assert_output(&db.boltfs("repair db"), 1, &found);
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
@@ -76,7 +76,7 @@ fn an_old_tree_under_a_new_meta_page_is_not_called_complete() {
     file.resize(later.len(), 0);
     file[..2 * PAGE].copy_from_slice(&later[..2 * PAGE]);
     fs::write(db.directory.join("db"), file).unwrap();
-    assert_said(&db.boltfs("repair db"), 1, "the content is not verified");
+    assert_output(&db.boltfs("repair db"), 1, "the content is not verified");
     before.assert_same(&db.content("db"), "after the repair");
 }
 
@@ -97,7 +97,7 @@ fn the_freelist_of_the_last_meta_page_identifies_the_last_tree() {
                 page.copy_from_slice(&wrong.to_page(slot as u8))
             });
         }
-        assert_said(
+        assert_output(
             &db.boltfs(&format!("repair db --output {version}")),
             1,
             "rolled back",
@@ -116,22 +116,22 @@ fn a_stale_nested_page_under_the_last_meta_page_is_not_taken_for_the_root() {
     let (root, changed) = (db.state().meta().root, db.root_of("v1/containers/c15"));
     db.make_stale(root, db.root_of("v1"));
     db.change_page(changed, |page| page.fill(0));
-    assert_said(&db.boltfs("salvage db out"), 1, "root page is lost");
+    assert_output(&db.boltfs("salvage db out"), 1, "root page is lost");
     before.assert_same(&db.content("out"), "the salvage");
-    assert_said(&db.boltfs("repair db"), 1, "rolled back to transaction");
+    assert_output(&db.boltfs("repair db"), 1, "rolled back to transaction");
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
 // Proves D15.
 #[test]
-fn a_chosen_state_with_a_lost_freelist_is_not_said_to_pass_all_tests() {
+fn a_chosen_state_with_a_lost_freelist_gets_a_warning() {
     let db = Database::new();
     db.commit(users());
     let (before, older) = (db.content("db"), db.state());
     db.commit(vec![put("users", "100", "changed")]);
     db.change_page(older.meta().freelist, |page| page.fill(0));
     let repaired = db.boltfs(&format!("repair db --meta {}", older.slot()));
-    assert_said(&repaired, 1, "shows signs of a lost write itself");
+    assert_output(&repaired, 1, "shows signs of a lost write itself");
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
@@ -143,7 +143,7 @@ fn a_truncated_file_is_rolled_back_to_the_state_that_it_still_has() {
     let (before, len) = (db.content("db"), db.bytes().len());
     db.commit(vec![put("users", "100", &"x".repeat(20 * PAGE))]);
     fs::write(db.directory.join("db"), &db.bytes()[..len]).unwrap();
-    assert_said(&db.boltfs("repair db"), 1, "rolled back to ");
+    assert_output(&db.boltfs("repair db"), 1, "rolled back to ");
     before.assert_same(&db.content("db"), "after the rollback");
 }
 
@@ -157,13 +157,13 @@ fn a_rollback_that_loses_more_than_the_damage_needs_force() {
     db.change_page(db.leaf_of("users", b"250"), |page| page.fill(0));
     let damaged = db.bytes();
     let checked = db.boltfs("check db");
-    assert_said(&checked, 1, "would leave only 1.");
+    assert_output(&checked, 1, "would leave only 1.");
     assert_eq!(advised_command(&checked).unwrap()[0], "salvage");
     for command in ["repair db".to_owned(), format!("repair db --meta {older}")] {
-        assert_said(&db.boltfs(&command), 1, "loses more than the damage did");
+        assert_output(&db.boltfs(&command), 1, "loses more than the damage did");
         assert!(db.bytes() == damaged);
     }
-    assert_said(&db.boltfs("repair db --force"), 1, "rolled back to ");
+    assert_output(&db.boltfs("repair db --force"), 1, "rolled back to ");
     before.assert_same(&db.content("db"), "after the forced rollback");
     assert!(db.kept_originals() == [damaged]);
 }
@@ -179,20 +179,20 @@ fn content_is_kept_and_called_unverified_after_a_lost_freelist() {
     ]);
     let last = db.content("db");
     db.change_page(db.state().meta().freelist, |page| page.fill(0));
-    assert_said(&db.boltfs("check db"), 1, "some may be stale or missing");
-    assert_said(&db.boltfs("salvage db out"), 1, "not verified");
-    assert_said(&db.boltfs("repair db"), 1, "the content is not verified");
+    assert_output(&db.boltfs("check db"), 1, "some may be stale or missing");
+    assert_output(&db.boltfs("salvage db out"), 1, "not verified");
+    assert_output(&db.boltfs("repair db"), 1, "the content is not verified");
     last.assert_same(&db.content("db"), "after the repair");
 }
 
 // Proves D22.
 #[test]
-fn without_room_for_the_original_a_repair_needs_force_as_root() {
+fn without_disk_space_for_the_original_a_repair_needs_force_as_root() {
     let (db, before) = with_stale_page();
     let damaged = db.bytes();
-    let room = damaged.len() + 16 * PAGE;
+    let disk_size = damaged.len() + 16 * PAGE;
     let lines = format!(
-        "mkdir small; mount -t tmpfs -o size={room} none small; cp db small
+        "mkdir small; mount -t tmpfs -o size={disk_size} none small; cp db small
          {BOLTFS} repair small/db 2>refusal || cmp db small/db
          {BOLTFS} repair small/db --force || cp small/db forced"
     );
@@ -203,7 +203,7 @@ fn without_room_for_the_original_a_repair_needs_force_as_root() {
         "sudo -n"
     };
     let line = format!("{sudo} unshare --mount bash -e -c '. ./script; chmod a+rw forced'");
-    assert_said(
+    assert_output(
         &sh(db.directory.path(), &line),
         0,
         "the original is not kept",

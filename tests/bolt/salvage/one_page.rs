@@ -1,30 +1,29 @@
-//! One page of a sound database is zeroed, overwritten by another one, or filled with noise: each
-//! kind of page. Every key on the others is salvaged, in its place where that can be known, and
-//! nothing is invented.
+//! One page of each role is zeroed, replaced by another page, or filled with random bytes. Every
+//! key on the other pages is salvaged, at its path if that can be known, and nothing is invented.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use boltfs::bolt::meta::NO_FREELIST;
 use boltfs::bolt::page::Page;
 use boltfs::bolt::salvage::{Options as State, Salvage, Start};
 use boltfs::bolt::{Map, OpenOptions, Snapshot};
 
-use super::{Content, elements, split};
+use super::{Content, Salvaged, elements};
 use crate::common::disk::MemDisk;
 use crate::common::read::read;
-use crate::common::rng::seeded;
+use crate::common::rng::seeded_from;
 use crate::common::tree::Edit;
 use crate::common::{Options, Oracle, Rng, TempDir, Tree};
 
 type Path = Vec<Vec<u8>>;
 
-/// What a page is for.
+/// The role of a page in the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
-    /// Of the state that is current.
+    /// The meta page of the current state.
     Meta,
-    /// Of the state before.
+    /// The meta page of the previous state.
     OlderMeta,
     Freelist,
     /// The root page of the root bucket.
@@ -35,13 +34,13 @@ enum Role {
     Leaf,
 }
 
-/// Where everything lies in a sound database.
+/// The location of all pages and elements in a sound database.
 #[derive(Default)]
 struct Layout {
-    /// The pages of each kind, with the length of their runs.
-    pages: BTreeMap<Role, Vec<(u64, u64)>>,
-    /// The page that each element lies on.
-    on: BTreeMap<Path, u64>,
+    /// The page runs of each role, as ranges of page IDs.
+    pages: BTreeMap<Role, Vec<Range<u64>>>,
+    /// The page of each element.
+    page_of: BTreeMap<Path, u64>,
 }
 
 impl Layout {
@@ -60,7 +59,7 @@ impl Layout {
     }
 
     fn add(&mut self, role: Role, pgid: u64, pages: u64) {
-        self.pages.entry(role).or_default().push((pgid, pages));
+        self.pages.entry(role).or_default().push(pgid..pgid + pages);
     }
 
     fn walk(&mut self, snapshot: &Snapshot, pgid: u64, path: &[Vec<u8>], role: Role) {
@@ -81,22 +80,21 @@ impl Layout {
         for index in 0..page.count() {
             let element = page.leaf(index).unwrap();
             let path = [path, &[element.key.to_vec()]].concat();
-            self.on.insert(path.clone(), page.pgid());
+            self.page_of.insert(path.clone(), page.pgid());
             if element.is_bucket() {
                 let at = snapshot.bucket_ref(&element).unwrap();
-                match at.is_inline() {
-                    true => {
-                        let inside = snapshot.bucket(at).root_page().unwrap();
-                        self.leaf(snapshot, &inside, &path);
-                    }
-                    false => self.walk(snapshot, at.root, &path, Role::BucketRoot),
+                if at.is_inline() {
+                    let inside = snapshot.bucket(at).root_page().unwrap();
+                    self.leaf(snapshot, &inside, &path);
+                } else {
+                    self.walk(snapshot, at.root, &path, Role::BucketRoot);
                 }
             }
         }
     }
 }
 
-/// Keys as people have them: numbered, random, or each bucket's with a beginning of its own.
+/// Returns a realistic key: numbered, random, or with a prefix that is specific to its bucket.
 fn key(style: usize, path: &[Vec<u8>], number: usize) -> Vec<u8> {
     let mixed = Rng::new(number as u64).next();
     match style {
@@ -107,7 +105,7 @@ fn key(style: usize, path: &[Vec<u8>], number: usize) -> Vec<u8> {
     }
 }
 
-/// Several transactions that make a database.
+/// Returns the transactions that create a random database.
 fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
     let style = rng.below(5);
     let (mut paths, mut first) = (Vec::new(), Vec::new());
@@ -153,13 +151,11 @@ fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
         let edits = (0..rng.range(1, 40)).map(|_| {
             let (path, keys) = rng.pick(&paths).clone();
             let key = key(style, &path, rng.below(keys));
-            match rng.one_in(3) {
-                true => Edit::Delete { path, key },
-                false => Edit::Put {
-                    path,
-                    key,
-                    value: rng.bytes(20),
-                },
+            if rng.one_in(3) {
+                Edit::Delete { path, key }
+            } else {
+                let value = rng.bytes(20);
+                Edit::Put { path, key, value }
             }
         });
         let edits = edits.collect();
@@ -168,8 +164,8 @@ fn script(rng: &mut Rng) -> Vec<Vec<Edit>> {
     script
 }
 
-/// Spoils the page at `start`; the words say how.
-fn spoil(file: &mut [u8], start: usize, page_size: usize, rng: &mut Rng) -> &'static str {
+/// Corrupts the page at the offset `start`, and returns a description of the change.
+fn corrupt(file: &mut [u8], start: usize, page_size: usize, rng: &mut Rng) -> &'static str {
     let others: Vec<_> = (2..file.len() / page_size)
         .filter(|n| n * page_size != start)
         .collect();
@@ -183,8 +179,8 @@ fn spoil(file: &mut [u8], start: usize, page_size: usize, rng: &mut Rng) -> &'st
     how
 }
 
-/// What is salvaged of `file`: in its place, and in `lost+found`.
-fn salvaged(file: &[u8]) -> (Tree, Tree) {
+/// Salvages `file` in memory.
+fn salvage(file: &[u8]) -> Salvaged {
     let map = Map::from(file.to_vec());
     let start = Start::find(&map, State::default()).unwrap();
     let tick = || ();
@@ -193,10 +189,10 @@ fn salvaged(file: &[u8]) -> (Tree, Tree) {
     salvage.write(&disk, &mut || ()).unwrap();
     let reading = read(&disk.snapshot());
     assert!(reading.errors.is_empty(), "{:?}", reading.errors);
-    split(reading.tree)
+    Salvaged::split(reading.tree)
 }
 
-/// All keys with their values, wherever they are.
+/// Returns all keys with their values, regardless of their buckets.
 fn pairs(tree: &Tree) -> BTreeSet<(Vec<u8>, Vec<u8>)> {
     let elements = elements(tree).into_iter();
     let keys = elements.filter_map(|(path, content)| match content {
@@ -206,34 +202,37 @@ fn pairs(tree: &Tree) -> BTreeSet<(Vec<u8>, Vec<u8>)> {
     keys.collect()
 }
 
-/// The first or the last key below a page.
-fn edge(snapshot: &Snapshot, page: Page<'_>, last: bool) -> Vec<u8> {
-    let index = if last { page.count() - 1 } else { 0 };
+/// Returns the range from the first to the last key below `page`.
+fn key_range(snapshot: &Snapshot, page: Page<'_>) -> RangeInclusive<Vec<u8>> {
+    let last = page.count() - 1;
     if page.is_leaf() {
-        return page.key(index).unwrap().to_vec();
+        return page.key(0).unwrap().to_vec()..=page.key(last).unwrap().to_vec();
     }
-    let child = snapshot.page(page.child(index).unwrap().pgid).unwrap();
-    edge(snapshot, child, last)
+    let child_range = |index| {
+        let child = snapshot.page(page.child(index).unwrap().pgid).unwrap();
+        key_range(snapshot, child)
+    };
+    child_range(0).start().clone()..=child_range(last).end().clone()
 }
 
-/// Each page below the branch page `pgid` has keys that begin in a way of their own: without the
-/// branch, they could be the root pages of buckets.
+/// Returns the length of the prefix that all keys below the page `pgid` share.
+fn common_prefix_len(snapshot: &Snapshot, pgid: u64) -> usize {
+    let keys = key_range(snapshot, snapshot.page(pgid).unwrap());
+    let bytes = keys.start().iter().zip(keys.end());
+    bytes.take_while(|(first, last)| first == last).count()
+}
+
+/// Returns true if the keys of each child of the branch `pgid` have a prefix of their own. Without
+/// the branch, the children could then be mistaken for the root pages of buckets.
 fn looks_like_buckets(snapshot: &Snapshot, pgid: u64) -> bool {
     let page = snapshot.page(pgid).unwrap();
-    let children = (0..page.count()).map(|index| {
-        let child = snapshot.page(page.child(index).unwrap().pgid).unwrap();
-        (edge(snapshot, child, false), edge(snapshot, child, true))
-    });
-    let children: Vec<_> = children.collect();
-    let common = |a: &[u8], b: &[u8]| a.iter().zip(b).take_while(|(a, b)| a == b).count();
-    let all = common(&children[0].0, &children[children.len() - 1].1);
-    children
-        .iter()
-        .all(|(first, last)| common(first, last) > all)
+    let shared = common_prefix_len(snapshot, pgid);
+    (0..page.count())
+        .all(|index| common_prefix_len(snapshot, page.child(index).unwrap().pgid) > shared)
 }
 
-/// Whether any transaction has put this there.
-fn was_once(script: &[Vec<Edit>], path: &[Vec<u8>], content: &Content) -> bool {
+/// Returns true if any transaction of `script` has stored `content` at `path`.
+fn was_ever_stored(script: &[Vec<Edit>], path: &[Vec<u8>], content: &Content) -> bool {
     script.iter().flatten().any(|edit| match (edit, content) {
         (
             Edit::Put {
@@ -250,37 +249,39 @@ fn was_once(script: &[Vec<Edit>], path: &[Vec<u8>], content: &Content) -> bool {
     })
 }
 
-/// One damaged database, and what may be lost of it, or be in `lost+found`.
-fn judge(
+/// Asserts that the salvage of `file` invents nothing, and loses only the pages `lost`. `states`
+/// has the current and the previous content. With `allows_orphans`, keys may be in `lost+found`.
+fn assert_salvaged(
     file: &[u8],
     role: Role,
     lost: Range<u64>,
     layout: &Layout,
     states: &[Tree; 2],
     script: &[Vec<Edit>],
-    may_be_aside: bool,
+    allows_orphans: bool,
 ) {
-    let (tree, aside) = salvaged(file);
+    let Salvaged { in_place, orphans } = salvage(file);
     let (now, before) = (elements(&states[0]), elements(&states[1]));
-    let (there, elsewhere) = (elements(&tree), pairs(&aside));
-    // Where the current state is lost, an earlier one is salvaged.
+    let there = elements(&in_place);
+    let elsewhere = pairs(&orphans);
+    // If the current state is lost, an earlier one is salvaged.
     let goes_back = [Role::Meta, Role::Root].contains(&role);
     for (path, content) in &there {
         let is_known = now.get(path) == Some(content);
-        let was = || before.get(path) == Some(content) || was_once(script, path, content);
+        let was = || before.get(path) == Some(content) || was_ever_stored(script, path, content);
         let is_known = is_known || (goes_back && was());
         assert!(is_known, "invented: {}", crate::common::read::show(path));
     }
-    let everywhere = pairs(&tree);
+    let everywhere = pairs(&in_place);
     for (path, content) in now
         .iter()
-        .filter(|(path, _)| !lost.contains(&layout.on[*path]))
+        .filter(|(path, _)| !lost.contains(&layout.page_of[*path]))
     {
         if there.get(path) == Some(content) {
             continue;
         }
         let shown = crate::common::read::show(path);
-        assert!(may_be_aside, "{shown} is not in its place");
+        assert!(allows_orphans, "{shown} is not in its place");
         if let Content::Value(value) = content {
             let pair = (path.last().unwrap().clone(), value.clone());
             let is_saved = elsewhere.contains(&pair) || everywhere.contains(&pair);
@@ -291,10 +292,10 @@ fn judge(
 
 // Proves R3, R4.
 #[test]
-fn one_lost_page_costs_what_is_on_it_and_nothing_else() {
+fn one_lost_page_loses_only_its_own_keys() {
     let directory = TempDir::new("one-page");
     let mut damaged = BTreeMap::<_, usize>::new();
-    seeded(60, |seed, rng| {
+    seeded_from(0x2cd7_d7e5_f137, 60, |seed, rng| {
         let path = directory.join(&format!("{seed}.db"));
         let options = Options {
             page_size: Some(*rng.pick(&[1024, 4096])),
@@ -319,30 +320,23 @@ fn one_lost_page_costs_what_is_on_it_and_nothing_else() {
         let states = [read(&current).tree, read(&older).tree];
         let layout = Layout::of(&current);
         for (&role, pages) in &layout.pages {
-            let &(pgid, run) = rng.pick(pages);
+            let lost = rng.pick(pages).clone();
+            let pgid = lost.start;
             let mut file = sound.clone();
             let page_size = current.page_size();
-            let how = spoil(&mut file, pgid as usize * page_size, page_size, rng);
+            let how = corrupt(&mut file, pgid as usize * page_size, page_size, rng);
             println!("{role:?} {pgid}: {how}");
-            // Kept if the judge is not content: bbolt lays pages out differently each time.
+            // Keep the file for a failure: bbolt's page layout differs from run to run.
             std::fs::write(&path, &file).unwrap();
-            // Without a list nobody knows which pages are in use.
-            let is_listed = current.meta().freelist != NO_FREELIST;
-            let may_be_aside = match role {
-                _ if !is_listed => true,
+            // Without a freelist, the salvage cannot know which pages are in use.
+            let has_freelist = current.meta().freelist != NO_FREELIST;
+            let allows_orphans = match role {
+                _ if !has_freelist => true,
                 Role::Meta | Role::Root | Role::Leaf => true,
                 Role::BucketRoot => looks_like_buckets(&current, pgid),
                 Role::OlderMeta | Role::Freelist | Role::Branch => false,
             };
-            judge(
-                &file,
-                role,
-                pgid..pgid + run,
-                &layout,
-                &states,
-                &script,
-                may_be_aside,
-            );
+            assert_salvaged(&file, role, lost, &layout, &states, &script, allows_orphans);
             *damaged.entry(role).or_default() += 1;
         }
     });

@@ -1,12 +1,11 @@
-//! Our writer against the real bbolt: random edits by both, in turn, on the same file. After each
-//! of ours bbolt's check finds nothing and bbolt's dump is what a plain map has; after each of
-//! bbolt's we read what the map has.
+//! Our writer and the real bbolt take turns at random edits of one file. After each commit, the
+//! other implementation must find the file sound and read the content of the model.
 
 use std::fs;
 
 use crate::common::commits::{Db, Leaks, assert_content};
 use crate::common::disk::MemDisk;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::{Options, Oracle, TempDir, Tree};
 use boltfs::bolt::empty_database;
@@ -26,10 +25,10 @@ fn options(rng: &mut Rng) -> Options {
 
 // Proves D17.
 #[test]
-fn in_turn_with_bbolt() {
+fn our_writer_and_bbolt_commit_in_turn() {
     let oracle = Oracle::shared();
     let dir = TempDir::new("writer");
-    seeded(200, |seed, rng| {
+    seeded_from(0x7a4b_cbde_63b2, 200, |seed, rng| {
         let page_size = *rng.pick(&PAGE_SIZES);
         let file = dir.join(&format!("{seed}.db"));
         let mut db = Db {
@@ -45,7 +44,7 @@ fn in_turn_with_bbolt() {
                 db.mount(rng);
                 fs::write(&file, db.disk.bytes()).unwrap();
                 oracle.assert_sound(&file);
-                // The library that bbolt comes from needs a stored list of free pages.
+                // boltdb/bolt, bbolt's ancestor, needs a stored freelist.
                 if rng.one_in(4) && db.disk.snapshot().meta().freelist != u64::MAX {
                     oracle.assert_sound_for_original(&file);
                 }

@@ -1,45 +1,45 @@
-//! The writer on every shape that a sound tree can have: leaves of a single small key, branches of
-//! two children, runs beside them. bbolt makes such trees, now and then; our own writer makes none,
-//! so no test that starts from its files meets them.
+//! The writer on all valid tree shapes: leaves with one small key, branches with two children, and
+//! overflow pages next to them. bbolt sometimes writes such trees, but our writer never does.
 
 use crate::common::build::{Build, Item as Element, paged, plain};
 use crate::common::commits::{Leaks, assert_content, findings};
 use crate::common::disk::MemDisk;
-use crate::common::rng::{Rng, seeded};
+use crate::common::rng::{Rng, seeded_from};
 use crate::common::staged::{Item, Staged};
 use crate::common::tree::{Node, Tree};
 use boltfs::bolt::{CommitOptions, commit};
 
-/// A tree over these elements, as wide and as deep as chance has it: its root page.
-fn grow(build: &mut Build, rng: &mut Rng, elements: &[Element]) -> u64 {
+/// Builds a B+tree of random shape over `elements`, and returns its root page.
+fn build_tree(build: &mut Build, rng: &mut Rng, elements: &[Element]) -> u64 {
     let (widest, fanout) = (rng.range(1, 9), rng.range(2, 6));
     let mut level: Vec<(Vec<u8>, u64)> = Vec::new();
     let mut rest = elements;
     while !rest.is_empty() {
-        let (leaf, behind) = rest.split_at(rng.range(1, widest).min(rest.len()));
+        let (leaf, tail) = rest.split_at(rng.range(1, widest).min(rest.len()));
         level.push((leaf[0].key.clone(), build.leaf(leaf)));
-        rest = behind;
+        rest = tail;
     }
     while level.len() > 1 {
         let mut above = Vec::new();
         let mut rest = &level[..];
         while !rest.is_empty() {
-            // Two at least, and none left alone.
+            // Each branch gets at least two children, also the last one.
             let mut take = rng.range(2, fanout).min(rest.len());
             if rest.len() - take == 1 {
                 take += 1;
             }
-            let (children, behind) = rest.split_at(take);
+            let (children, tail) = rest.split_at(take);
             let entries: Vec<_> = children
                 .iter()
                 .map(|(key, pgid)| (&key[..], *pgid))
                 .collect();
             above.push((children[0].0.clone(), build.branch(&entries)));
-            rest = behind;
+            rest = tail;
         }
         level = above;
     }
-    level[0].1
+    let (_, root) = level[0];
+    root
 }
 
 fn database(rng: &mut Rng) -> (Vec<u8>, Tree) {
@@ -62,7 +62,7 @@ fn database(rng: &mut Rng) -> (Vec<u8>, Tree) {
             Node::Bucket(_) => unreachable!(),
         })
         .collect();
-    let root = grow(&mut build, rng, &elements);
+    let root = build_tree(&mut build, rng, &elements);
     build.root = build.leaf(&[paged(b"b", root)]);
     build.list(&[]);
     let mut tree = Tree::default();
@@ -72,7 +72,7 @@ fn database(rng: &mut Rng) -> (Vec<u8>, Tree) {
 
 #[test]
 fn any_sound_tree_can_be_edited() {
-    seeded(200, |_, rng| {
+    seeded_from(0xf885_b589_6e21, 200, |_, rng| {
         let (file, tree) = database(rng);
         let base = MemDisk::new(file.clone()).snapshot();
         assert_content(&base, &tree, Leaks::Forbidden);

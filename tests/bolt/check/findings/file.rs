@@ -1,31 +1,30 @@
-//! What concerns the file and not a page of its tree: the other meta page, cuts, and bytes after
-//! the last page.
+//! Findings about the file as a whole: the other meta page, truncation, and trailing bytes.
 
 use boltfs::bolt::check as bolt_check;
 use boltfs::bolt::check::{Finding, Kind, OtherState, Report, Severity, other_meta};
 
 use super::super::{all_text, open};
-use super::{PS, check, check_bytes, has, only, sample, ten};
+use super::{PS, assert_has, assert_only, check, check_bytes, items, sample};
 use crate::common::build::{Build, paged, plain};
 
 #[test]
-fn the_other_meta() {
+fn an_invalid_other_meta_page() {
     let mut s = sample();
     s.build.list(&[]);
-    // Damaged.
+    // A wrong checksum.
     let mut file = s.build.file();
     file[PS + 16 + 50] ^= 1;
     let report = check_bytes(file.clone());
-    only(&report, Kind::Meta, &[], 1);
-    // Its page has another header.
+    assert_only(&report, Kind::Meta, &[], 1);
+    // A wrong page ID in the header.
     let mut file = s.build.file();
     file[PS] = 9;
-    only(&check_bytes(file), Kind::Meta, &[], 1);
-    // Right checksum, and nothing in it that can be.
+    assert_only(&check_bytes(file), Kind::Meta, &[], 1);
+    // A valid checksum, but an impossible root page.
     let mut second = s.build.meta(1);
     second.root = 99;
     let report = check_bytes(s.build.file_with(s.build.meta(2), second));
-    only(&report, Kind::Meta, &[], 1);
+    assert_only(&report, Kind::Meta, &[], 1);
     second.root = s.root;
     second.flags = 4;
     let report = check_bytes(s.build.file_with(s.build.meta(2), second));
@@ -37,11 +36,11 @@ fn the_other_meta() {
 fn the_other_state_is_walked_when_this_one_is_damaged() {
     let mut s = sample();
     let old = s.build.meta(7);
-    let low = s.build.leaf(&ten("acbde"));
+    let low = s.build.leaf(&items("acbde"));
     let branch = s.build.branch(&[(b"a", low), (b"f", s.high)]);
     s.build.root = s.build.leaf(&[paged(b"b", branch)]);
     let report = check_bytes(s.build.file_with(s.build.meta(8), old));
-    has(&report, Kind::KeyOrder, &["b"], low);
+    assert_has(&report, Kind::KeyOrder, &["b"], low);
     let other = report.other.expect("the other meta was looked at");
     assert!(other.is_sound(), "{other:?}");
     assert_eq!(other.slot, 1);
@@ -68,7 +67,7 @@ fn the_other_state_is_walked_when_this_one_is_damaged() {
 }
 
 #[test]
-fn a_file_that_was_cut() {
+fn a_truncated_file() {
     let mut s = sample();
     s.build.root = s.root;
     let mut file = s.build.file();
@@ -76,9 +75,9 @@ fn a_file_that_was_cut() {
     file.truncate(s.high as usize * PS + 100);
     let report = check_bytes(file);
     assert!(report.findings.iter().any(|f| f.kind == Kind::Truncated));
-    has(&report, Kind::Unreadable, &[], s.root);
+    assert_has(&report, Kind::Unreadable, &[], s.root);
     assert!(report.free.is_none());
-    // Only what nobody uses is gone.
+    // Only an unused page is missing.
     let mut s = sample();
     s.build.empty();
     let mut file = s.build.file();
@@ -86,7 +85,7 @@ fn a_file_that_was_cut() {
     let report = check_bytes(file);
     assert!(report.findings.iter().any(|f| f.kind == Kind::Truncated));
     assert_eq!(report.findings.count(Severity::Error), 1);
-    // A high-water mark that no file vouches for costs no memory.
+    // A high-water mark far beyond the end of the file must not allocate memory.
     s.build.hwm = Some(1 << 40);
     s.build.list(&[(1 << 40) - 1, 12345678]);
     let report = check_bytes(s.build.file());
@@ -95,7 +94,7 @@ fn a_file_that_was_cut() {
 }
 
 #[test]
-fn what_follows_the_pages_in_use() {
+fn bytes_after_the_high_water_mark() {
     let mut s = sample();
     s.build.list(&[]);
     let file = s.build.file();
@@ -105,7 +104,7 @@ fn what_follows_the_pages_in_use() {
     let report = with(b"interrupted");
     assert_eq!(report.worst(), Some(Severity::Note));
 
-    // Whoever knows what it is says so.
+    // The caller's `trailing` callback can identify the bytes.
     let snapshot = open([&file[..], b"known"].concat()).expect("the file opens");
     let options = bolt_check::Options {
         trailing: Some(|_| Some((Kind::SnapshotHash, "ends in a word".to_owned()))),
@@ -117,19 +116,19 @@ fn what_follows_the_pages_in_use() {
 }
 
 #[test]
-fn names_are_never_printed_raw() {
+fn control_characters_in_names_are_escaped() {
     let name = b"\x1b[2J\n/..";
     let mut build = Build::new(PS);
     let leaf = build.leaf(&[plain(b"\x1b]0;x\x07", b""), plain(b"\x1b", b"")]);
     build.root = build.leaf(&[paged(name, leaf)]);
     let report = check(&build);
-    has_path(&report, &[name]);
+    assert_has_path(&report, &[name]);
     let text = all_text(&report);
     let clean = |c: char| c == '\n' || !c.is_control();
     assert!(text.chars().all(clean), "{text:?}");
 }
 
-fn has_path(report: &Report, path: &[&[u8]]) {
-    let is = |f: &Finding| f.path().iter().map(Vec::as_slice).eq(path.iter().copied());
-    assert!(report.findings.iter().any(is), "{}", all_text(report));
+fn assert_has_path(report: &Report, path: &[&[u8]]) {
+    let has_path = |f: &Finding| f.path().iter().map(Vec::as_slice).eq(path.iter().copied());
+    assert!(report.findings.iter().any(has_path), "{}", all_text(report));
 }

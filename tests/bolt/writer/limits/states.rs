@@ -1,8 +1,8 @@
-//! Freelists, metas and the states between them, and what a commit refuses.
+//! Freelist lengths, meta page slots, and change sets that a commit refuses.
 
 use super::*;
 
-/// Freelists of every length around the limits of their form and of a page.
+/// The lengths surround a page boundary, and the limit of the 16-bit count.
 #[test]
 fn freelists_of_every_length() {
     let dir = TempDir::new("freelist");
@@ -15,17 +15,17 @@ fn freelists_of_every_length() {
         (512, 65_548..=65_557, 1),
     ] {
         for target in targets {
-            let disk = new(page_size);
+            let disk = empty_disk(page_size);
             let value = vec![b'v'; (target - 3) * page_size - 32];
-            commit_all(&disk, vec![bucket("b", From::New, vec![put("k", value)])]);
+            commit_all(&disk, vec![bucket("b", Origin::New, vec![put("k", value)])]);
             commit_all(
                 &disk,
-                vec![bucket("b", From::Existing, vec![gone(b"k".to_vec())])],
+                vec![bucket("b", Origin::Existing, vec![delete(b"k".to_vec())])],
             );
             for n in 0..rounds {
                 let done = commit_all(
                     &disk,
-                    vec![bucket("b", From::Existing, vec![put("k", vec![n; 200])])],
+                    vec![bucket("b", Origin::Existing, vec![put("k", vec![n; 200])])],
                 );
                 let now = disk.snapshot();
                 let ids = now.freelist().unwrap().unwrap().len() as u64;
@@ -52,15 +52,15 @@ fn freelists_of_every_length() {
     }
 }
 
-/// Copies made by bbolt's Tx.WriteTo have their current meta in slot 0 whatever its number is, and
-/// equal ones occur.
+/// In a copy by bbolt's `Tx.WriteTo`, the current meta is in slot 0 whatever its transaction ID.
+/// Both metas can also have the same ID.
 #[test]
 fn the_current_meta_is_never_overwritten() {
-    let built = new(1024);
+    let built = empty_disk(1024);
     for n in 0..3 {
         commit_all(
             &built,
-            vec![bucket(format!("b{n}"), From::New, vec![put("k", "v")])],
+            vec![bucket(format!("b{n}"), Origin::New, vec![put("k", "v")])],
         );
     }
     let now = built.snapshot();
@@ -96,7 +96,7 @@ fn the_current_meta_is_never_overwritten() {
         let done = commit(&disk, &base, None, changes, &CommitOptions::default()).unwrap();
         assert_eq!(done.meta.txid, expected, "{slots:?}");
         assert_eq!(u64::from(done.slot), expected % 2);
-        assert_eq!(sound(&disk).count(), (4, 3));
+        assert_eq!(verified_content(&disk).count(), (4, 3));
     }
     let disk = with([3, u64::MAX]);
     let before = disk.bytes();
@@ -107,22 +107,21 @@ fn the_current_meta_is_never_overwritten() {
     assert!(disk.bytes() == before);
 }
 
-/// The state of the older meta may be the base of a commit: until that is durable, nothing of the
-/// newer one may be lost.
+/// A commit can be based on the older meta. Until it is durable, the newer state must stay intact.
 #[test]
 fn a_commit_on_the_older_meta() {
-    let disk = new(1024);
+    let disk = empty_disk(1024);
     for n in 0..6 {
         let value = vec![b'v'; 3000];
         commit_all(
             &disk,
-            vec![bucket(format!("b{n}"), From::New, vec![put("k", value)])],
+            vec![bucket(format!("b{n}"), Origin::New, vec![put("k", value)])],
         );
         commit_all(
             &disk,
             vec![bucket(
                 format!("b{n}"),
-                From::Existing,
+                Origin::Existing,
                 vec![put("k", "small")],
             )],
         );
@@ -171,14 +170,13 @@ fn a_commit_on_the_older_meta() {
     assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
 }
 
-/// The state that a commit made stays whole while others follow, for as long as somebody holds its
-/// pages; the last one always does.
+/// The pages of a commit are not reused while a reader holds them, or while it is the last commit.
 #[test]
-fn pages_that_are_held_are_not_written_to() {
-    let disk = new(1024);
+fn pages_held_by_a_reader_are_not_reused() {
+    let disk = empty_disk(1024);
     commit_all(
         &disk,
-        vec![bucket("b1", From::New, vec![put("k", vec![1; 3000])])],
+        vec![bucket("b1", Origin::New, vec![put("k", vec![1; 3000])])],
     );
     let base = disk.snapshot();
     let tree = read(&base).tree;
@@ -186,7 +184,7 @@ fn pages_that_are_held_are_not_written_to() {
     let options = CommitOptions::proven_by(&report);
     let mut staged = Staged::new(&tree, vec![]);
     let mut prior: Option<boltfs::bolt::Committed> = None;
-    let mut used_again = 0;
+    let mut reused = 0;
     let mut held = None;
     for n in 0..12u8 {
         let item = crate::common::staged::Item::Value(vec![n; 700]);
@@ -202,28 +200,28 @@ fn pages_that_are_held_are_not_written_to() {
         let done = commit(&disk, &base, prior.as_ref(), changes, &options).unwrap();
         assert_content(&disk.snapshot(), &staged.tree(), Leaks::Forbidden);
         match n {
-            // From the fourth commit to the eighth its pages are read.
+            // A reader holds the pages of the fourth commit until the ninth.
             3 => held = Some(std::sync::Arc::clone(done.pages())),
             8 => held = None,
             _ => {}
         }
         let before = prior.as_ref().map(|p| p.meta.hwm);
-        used_again += usize::from(before.is_some_and(|hwm| done.meta.hwm <= hwm));
+        reused += usize::from(before.is_some_and(|hwm| done.meta.hwm <= hwm));
         prior = Some(done);
     }
-    assert!(used_again > 3, "pages of earlier commits are used again");
+    assert!(reused > 3, "pages of earlier commits are used again");
 }
 
-/// A change set that says one thing and its opposite is refused, and nothing is written.
+/// An inconsistent change set is refused, and nothing is written.
 #[test]
 fn contradictions_are_refused() {
-    let disk = new(1024);
-    let inner = vec![bucket("sub", From::New, vec![put("k", vec![1; 600])])];
+    let disk = empty_disk(1024);
+    let inner = vec![bucket("sub", Origin::New, vec![put("k", vec![1; 600])])];
     commit_all(
         &disk,
         vec![
-            bucket("a", From::New, inner),
-            bucket("b", From::New, vec![]),
+            bucket("a", Origin::New, inner),
+            bucket("b", Origin::New, vec![]),
             put("key", "v"),
         ],
     );
@@ -233,34 +231,42 @@ fn contradictions_are_refused() {
     let key = base.root().get(b"key").unwrap().unwrap();
     let moved = || HashSet::from([a.offset]);
     let none = HashSet::new;
-    let cases: Vec<(&str, Vec<Named>, HashSet<u64>)> = vec![
+    let cases: Vec<(&str, Vec<KeyEdit>, HashSet<u64>)> = vec![
         ("descending", vec![put("z", "v"), put("y", "v")], none()),
         ("twice", vec![put("y", "v"), put("y", "v")], none()),
-        ("absent", vec![bucket("c", From::Existing, vec![])], none()),
-        ("a key", vec![bucket("key", From::Existing, vec![])], none()),
+        (
+            "absent",
+            vec![bucket("c", Origin::Existing, vec![])],
+            none(),
+        ),
+        (
+            "a key",
+            vec![bucket("key", Origin::Existing, vec![])],
+            none(),
+        ),
         (
             "unannounced",
-            vec![bucket("c", From::Moved(a.offset), vec![])],
+            vec![bucket("c", Origin::Moved(a.offset), vec![])],
             none(),
         ),
         (
             "moved and kept",
-            vec![bucket("c", From::Moved(a.offset), vec![])],
+            vec![bucket("c", Origin::Moved(a.offset), vec![])],
             moved(),
         ),
-        ("nowhere", vec![gone(b"a".to_vec())], moved()),
+        ("nowhere", vec![delete(b"a".to_vec())], moved()),
         (
             "two places",
             vec![
-                gone(b"a".to_vec()),
-                bucket("c", From::Moved(a.offset), vec![]),
-                bucket("d", From::Moved(a.offset), vec![]),
+                delete(b"a".to_vec()),
+                bucket("c", Origin::Moved(a.offset), vec![]),
+                bucket("d", Origin::Moved(a.offset), vec![]),
             ],
             moved(),
         ),
         (
             "no bucket",
-            vec![bucket("c", From::Moved(key.offset), vec![])],
+            vec![bucket("c", Origin::Moved(key.offset), vec![])],
             HashSet::from([key.offset]),
         ),
     ];
@@ -275,13 +281,12 @@ fn contradictions_are_refused() {
     }
 }
 
-/// Pages that were free in an earlier state can be in use now: a proof of that state must not
-/// count.
+/// Pages that were free in an earlier state can be in use now, so its free set must be refused.
 #[test]
-fn a_proof_of_another_state_is_refused() {
-    let disk = new(1024);
+fn the_free_pages_of_another_state_are_refused() {
+    let disk = empty_disk(1024);
     let before = findings(&disk.snapshot()).0.free;
-    commit_all(&disk, vec![bucket("a", From::New, vec![put("k", "v")])]);
+    commit_all(&disk, vec![bucket("a", Origin::New, vec![put("k", "v")])]);
     let (base, bytes) = (disk.snapshot(), disk.bytes());
     let list = [put("key", "v")];
     let commit_with = |free| {
@@ -308,13 +313,13 @@ fn a_proof_of_another_state_is_refused() {
     commit_with(now.as_ref()).expect("the proof is of this state");
 }
 
-/// Somebody who takes no lock wrote to the file, or cut it, while it was mounted.
+/// A process that ignores the lock has written to the file, or truncated it, since it was opened.
 #[test]
-fn a_file_that_changed_is_left_alone() {
-    let disk = new(1024);
+fn an_externally_modified_file_is_not_written() {
+    let disk = empty_disk(1024);
     commit_all(
         &disk,
-        vec![bucket("a", From::New, vec![put("k", vec![1; 600])])],
+        vec![bucket("a", Origin::New, vec![put("k", vec![1; 600])])],
     );
     let base = disk.snapshot();
     let others = MemDisk::new(disk.bytes());
